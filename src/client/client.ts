@@ -102,7 +102,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     this.#closed = closed;
     this.#kv = new Kv(this.core, this.leasedTxns);
     this.#lanes = new Lanes(this.core);
-    this.#locking = new Locking(this.core, this.#lanes, (ttl, settings) => this.lease({ ttl, ...settings }));
+    this.#locking = new Locking(this.leaseParts, this.#lanes, (ttl, settings) => this.lease({ ttl, ...settings }));
   }
 
   /** Reads one key; undefined if it does not exist. */

@@ -60,7 +60,7 @@ export function elapsedMs(clock: Clock, then: Instant): number {
 }
 
 /** Resolves after `delayMs`, or as soon as the signal fires. */
-export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
+export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal, background?: 'background'): Promise<void> {
   if (signal?.aborted === true) return Promise.resolve();
   return new Promise((resolve) => {
     let undo = (): void => {};
@@ -69,7 +69,7 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
       undo();
       resolve();
     };
-    const timer = clock.after(delayMs, end);
+    const timer = clock.after(delayMs, end, background);
     if (signal !== undefined) undo = onAbort(signal, end);
   });
 }

@@ -4,6 +4,7 @@
  */
 
 import { unreachable } from '../base/assert.ts';
+import { extrasDataFormat } from '../base/data-format.ts';
 import type { Steps } from '../base/steps.ts';
 import { encodingAhead } from '../state/codec.ts';
 import type { Command, NewLease, Range, Txn } from '../state/command.ts';
@@ -22,6 +23,7 @@ import type { Answer, CallContext } from '../wire/transport.ts';
 import { type FlatTxnRequest, flatTxnRequest, unfolding } from '../wire/txn-steps.ts';
 import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
+import { leaseCallerOf } from './lease-callers.ts';
 import { mayRead } from './may-read.ts';
 import type { Member, MemberState } from './member.ts';
 import { hotUnary, unary } from './method.ts';
@@ -37,6 +39,7 @@ const largeTxnBytes = 16 * 1024;
 const leasedTxnRequest = wireType<{
   readonly txn: Uint8Array;
   readonly leases: readonly { readonly id: Int; readonly ttlMs: Int }[];
+  readonly shortcut: boolean;
 }>('etcdserverpb.FlatLeasedTxnRequest');
 /** Answers within a txn's that one step looks at. */
 const looksMax = 512;
@@ -97,13 +100,18 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
       return longAnswer(header, result, revision) ?? deleteRangeAnswer(header, result);
     }),
     '/etcdserverpb.KV/Txn': hotUnary(flatTxnRequest, (flat, ctx, requestBytes) => runTxn(flat, [], ctx, requestBytes)),
-    '/leasehold.v1.KV/Txn': hotUnary(leasedTxnRequest, async ({ txn, leases }, ctx, requestBytes) => {
+    '/leasehold.v1.KV/Txn': hotUnary(leasedTxnRequest, async ({ txn, leases, shortcut }, ctx, requestBytes) => {
       if (leases.length > member.options.maxTxnOps) throw rpcError('tooManyOps');
       const made = leases.map(({ id, ttlMs }) => ({
         id: bigintOf(id),
         ttlMs: Math.max(numberOf(ttlMs), member.options.minTtlMs),
       }));
-      return await runTxn(flatTxnRequest.decode(txn), made, ctx, requestBytes);
+      if (shortcut && !isLikeGrant(member, made)) throw rpcError('noShortcut');
+      const answer = await runTxn(flatTxnRequest.decode(txn), made, ctx, requestBytes);
+      for (const { id } of made)
+        if (shortcut && member.state.lessor.slotOf(id) >= 0)
+          member.leaseCallers.granted(id, leaseCallerOf(ctx, true), member.clock.nowMs());
+      return answer;
     }),
     // `physical`: answered once the compacted data is gone from this member's memory and its image on disk.
     '/etcdserverpb.KV/Compact': unary(
@@ -117,6 +125,12 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
       },
     ),
   };
+}
+
+/** Whether a txn makes these leases as `LeaseGrant` would: with the same TTLs, and without a rise of the data format (decision 0037). */
+function isLikeGrant({ state, options }: Member, leases: readonly NewLease[]): boolean {
+  const hasRisen = state.numbers.get('format') >= extrasDataFormat;
+  return hasRisen && leases.every(({ ttlMs }) => ttlMs >= options.minTtlSeconds * 1_000);
 }
 
 /** Reads a single key, if the caller may. */

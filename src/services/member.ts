@@ -19,6 +19,7 @@ import type { KvHash } from '../state/hash-kv.ts';
 import type { History } from '../state/history.ts';
 import type { Refused } from '../state/kv.ts';
 import type { FoundLeases, LeaseSearch } from '../state/lease-search.ts';
+import type { Numbers } from '../state/numbers.ts';
 import type { OpenRead } from '../state/open-read.ts';
 import type { Outcome, RangeResult, TxnResult } from '../state/outcome.ts';
 import type { MemberId } from '../store/entry.ts';
@@ -52,6 +53,7 @@ export interface MemberState {
   readonly compactRevision: number;
   readonly users: Users;
   readonly permits: Permits;
+  readonly numbers: Pick<Numbers, 'get'>;
   range(range: Range): RangeResult | Refused;
   /** The same in steps, with entries applied in between. Close it. */
   openRange(range: Range): OpenRead<RangeResult | Refused>;

@@ -66,6 +66,7 @@ function defineFlatTxn(types: protobuf.Root): void {
       fields: {
         txn: { type: 'bytes', id: 1 },
         leases: { rule: 'repeated', type: 'leasehold.v1.NewLease', id: 2 },
+        shortcut: { type: 'bool', id: 3 },
       },
     },
   });

@@ -143,6 +143,7 @@ const rows = {
     'FailedPrecondition',
     'leasehold: a member runs a release that cannot read this change; upgrade it first',
   ],
+  noShortcut: ['Unimplemented', 'leasehold: no shortcut in this data format or for this TTL; grant the lease first'],
   noDowngrade: ['Unimplemented', 'leasehold: a downgrade needs no preparation; start the earlier release'],
   imageUnreadable: ['Unavailable', 'leasehold: the image of this member cannot be read now; ask another member'],
   catchingUp: ['Unavailable', 'leasehold: this member is still applying its log; try again, or ask another member'],

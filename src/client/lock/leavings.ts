@@ -26,6 +26,8 @@ const pauseMsMax = 5_000;
 /** Pauses between checks for a late key: 1 s, 2 s and so on, 17 minutes in all. */
 const latecomerMs = 1_000;
 const latecomerLooks = 10;
+/** The same for a key that nobody renews, half a minute in all: one that comes later ends by its TTL. */
+const strayLooks = 5;
 
 export class Leavings {
   readonly #core: Core;
@@ -54,7 +56,21 @@ export class Leavings {
     void this.leave(leaving).catch(() => {});
   }
 
-  async #delete({ key, token }: Leaving, settings: CallSettings): Promise<boolean> {
+  /** Deletes a key that an unanswered request may have made with a lease of its own, or may still make. In the background. */
+  leaveStray(key: Uint8Array): void {
+    void this.#lookForStray(key);
+  }
+
+  async #lookForStray(key: Uint8Array): Promise<void> {
+    const { clock, closed } = this.#core;
+    for (let look = 0; !closed.aborted; look++) {
+      await this.#delete({ key, token: undefined }, {}).catch(() => {});
+      if (look === strayLooks) return;
+      await sleep(clock, latecomerMs * 2 ** look, closed, 'background');
+    }
+  }
+
+  async #delete({ key, token }: Pick<Leaving, 'key' | 'token'>, settings: CallSettings): Promise<boolean> {
     let inDoubt = false;
     const onAttempt = (isRepeated: boolean): void => {
       inDoubt = isRepeated;

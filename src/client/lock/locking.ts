@@ -1,5 +1,5 @@
 /** Sessions, locks and elections of one client, and the cleaning of queues that they share. */
-import type { Core } from '../core.ts';
+import type { LeaseParts } from '../lease/lease.ts';
 import type { KeyLike } from '../values.ts';
 import type { Lanes } from '../watch/lanes.ts';
 import { Election, type ElectionOptions } from './election.ts';
@@ -7,16 +7,18 @@ import { Leavings } from './leavings.ts';
 import { Locks } from './locks.ts';
 import type { QueueParts } from './queue.ts';
 import { type KeepLease, type Session, type SessionOptions, Sessions } from './session.ts';
+import { Shortcut } from './shortcut.ts';
 
 export class Locking {
   readonly locks: Locks;
   readonly #parts: QueueParts;
   readonly #sessions: Sessions;
 
-  constructor(core: Core, lanes: Lanes, keep: KeepLease) {
+  constructor(leaseParts: LeaseParts, lanes: Lanes, keep: KeepLease) {
+    const { core } = leaseParts;
     this.#parts = { core, lanes, leavings: new Leavings(core) };
     this.#sessions = new Sessions(keep);
-    this.locks = new Locks(this.#parts, this.#sessions);
+    this.locks = new Locks(this.#parts, this.#sessions, new Shortcut(leaseParts, this.#parts.leavings));
   }
 
   session(options: SessionOptions = {}): Promise<Session> {

@@ -5,7 +5,8 @@ import { Ends } from './ends.ts';
 import { Held } from './held.ts';
 import { type Candidacy, firstPlace, placeIfEmpty, type QueueParts } from './queue.ts';
 import { queueRange } from './queue-wire.ts';
-import type { Session, Sessions } from './session.ts';
+import { type Session, type Sessions, sessionTtl } from './session.ts';
+import type { Shortcut } from './shortcut.ts';
 
 export interface LockOptions extends CallSettings {
   /** Session of the lock. By default one of the client's own, which ends with its last lock. */
@@ -23,18 +24,30 @@ const empty = new Uint8Array();
 export class Locks {
   readonly #parts: QueueParts;
   readonly #sessions: Sessions;
+  readonly #shortcut: Shortcut;
 
-  constructor(parts: QueueParts, sessions: Sessions) {
+  constructor(parts: QueueParts, sessions: Sessions, shortcut: Shortcut) {
     this.#parts = parts;
     this.#sessions = sessions;
+    this.#shortcut = shortcut;
   }
 
   async lock(name: KeyLike, options: LockOptions): Promise<Held> {
-    return new Held(this.#parts, await this.#enter(firstPlace, name, options));
+    const place = await this.#enter(name, options, async (queue, ends) =>
+      firstPlace(this.#parts, queue, await this.#candidacy(options, ends), ends),
+    );
+    return new Held(this.#parts, place);
   }
 
   async tryLock(name: KeyLike, options: LockOptions): Promise<Held | undefined> {
-    const place = await this.#enter(placeIfEmpty, name, options);
+    const place = await this.#enter(name, options, async (queue, ends) => {
+      const ttl = options.ttl ?? sessionTtl;
+      if (options.session === undefined && !this.#sessions.hasOwn(ttl)) {
+        const tried = await this.#shortcut.try(queue, ttl, ends);
+        if (tried !== 'undecided') return tried === 'taken' ? undefined : tried;
+      }
+      return await placeIfEmpty(this.#parts, queue, await this.#candidacy(options, ends), ends);
+    });
     return place === undefined ? undefined : new Held(this.#parts, place);
   }
 
@@ -52,17 +65,20 @@ export class Locks {
     return result;
   }
 
+  async #candidacy({ session, ttl }: LockOptions, ends: Ends): Promise<Candidacy> {
+    return { use: await this.#sessions.use(session, ttl, ends.signal), value: empty };
+  }
+
   async #enter<P>(
-    enter: (parts: QueueParts, queue: WireRange, candidacy: Candidacy, ends: Ends) => Promise<P>,
     name: KeyLike,
-    { session, ttl, ...settings }: LockOptions,
+    settings: CallSettings,
+    enter: (queue: WireRange, ends: Ends) => Promise<P>,
   ): Promise<P> {
     const queue = queueRange(name, this.#parts.core.namespace);
     const ends = new Ends(this.#parts.core, settings, 'waiting for the lock');
     try {
       ends.check();
-      const use = await this.#sessions.use(session, ttl, ends.signal);
-      return await enter(this.#parts, queue, { use, value: empty }, ends);
+      return await enter(queue, ends);
     } finally {
       ends.close();
     }

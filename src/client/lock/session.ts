@@ -132,6 +132,12 @@ export class Sessions {
     }
   }
 
+  /** Whether the client has a session of its own for this TTL, or is getting one. */
+  hasOwn(ttl: Duration): boolean {
+    const found = this.#own.get(durationMs(ttl, 'ttl'));
+    return found !== undefined && found.session?.held() !== false;
+  }
+
   #ownOf(ttlMs: number): OwnSession {
     const found = this.#own.get(ttlMs);
     if (found !== undefined && found.session?.held() !== false) return found;

@@ -29,7 +29,7 @@ export const operatorSchema = {
   MoveLeaderResponse: 'header=1:ResponseHeader',
   DowngradeRequest: 'action=1:int32 version=2:string',
   DowngradeResponse: 'header=1:ResponseHeader version=2:string',
-  LeasedTxnRequest: 'txn=1:TxnRequest leases=2:*NewLease',
+  LeasedTxnRequest: 'txn=1:TxnRequest leases=2:*NewLease shortcut=3:bool',
   WatchCausesResponse: `${watchOfEtcd} events=11:*Event causes=100:*int32 endedLeases=101:*int64`,
   RangeStreamResponse: 'rangeResponse=1:RangeResponse',
 

@@ -53,9 +53,14 @@ async function bareHold({ client, clock, ttlMs, stop }: Wish): Promise<Hold | un
   return undefined;
 }
 
-/** By a lock, under a session of the client's own or one that is brought. */
+/** By a lock: tried with a lease of its own, or waited for under a session of the client's own or one that is brought. */
 async function lockHold({ client, clock, ttlMs, stop }: Wish): Promise<Hold | undefined> {
-  if (clock.random() < 0.5) {
+  const drawn = clock.random();
+  if (drawn < 0.3) {
+    const held = await client.tryLock(name, { ttl: ttlMs, signal: stop });
+    if (held !== undefined) return heldHold(held, ttlMs, () => held.release());
+  }
+  if (drawn < 0.5) {
     const held = await client.lock(name, { ttl: ttlMs, signal: stop });
     return heldHold(held, ttlMs, () => held.release());
   }

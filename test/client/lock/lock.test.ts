@@ -135,8 +135,8 @@ describe('trying', () => {
     let txns = 0;
     const client = hall.client({
       connect: meddled((path, pass) => {
-        if (path !== txnPath || ++txns !== 1) return undefined;
-        return pass().then(() => Promise.reject(lost()));
+        if (!path.endsWith('.KV/Txn')) return undefined;
+        return pass().then((answer) => (++txns === 1 ? Promise.reject(lost()) : answer));
       }),
     });
     const held = await client.tryLock('again');
