@@ -24,7 +24,6 @@ import { Members } from './transport/members.ts';
 import { Streams } from './transport/streams.ts';
 import { Tokens } from './transport/tokens.ts';
 import type { Codec, KeyLike, KeyRange, ValueLike } from './values.ts';
-import { Lanes } from './watch/lanes.ts';
 import { View } from './watch/view.ts';
 import { Watch, type WatchOptions } from './watch/watch.ts';
 
@@ -82,7 +81,6 @@ export type { Watch, WatchOptions } from './watch/watch.ts';
 /** A client of one cluster. Options: `ClientOptions`. Close it after use, or create it with `await using`. */
 export class Client extends LeaseClient implements AsyncDisposable {
   readonly #kv: Kv;
-  readonly #lanes: Lanes;
   readonly #locking: Locking;
   readonly #members: Members;
   readonly #closed: AbortController;
@@ -101,8 +99,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     this.#members = members;
     this.#closed = closed;
     this.#kv = new Kv(this.core, this.leasedTxns);
-    this.#lanes = new Lanes(this.core);
-    this.#locking = new Locking(this.leaseParts, this.#lanes, (ttl, settings) => this.lease({ ttl, ...settings }));
+    this.#locking = new Locking(this.leaseParts, this.lanes, (ttl, settings) => this.lease({ ttl, ...settings }));
   }
 
   /** Reads one key; undefined if it does not exist. */
@@ -159,12 +156,12 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * }
    */
   watch<T = Uint8Array>(range: KeyRange, options: WatchOptions<T> = {}): Watch<T> {
-    return new Watch(this.#lanes, range, options);
+    return new Watch(this.lanes, range, options);
   }
 
   /** A map that mirrors a range until it is closed. Resolves once it holds all current keys. */
   view<T = Uint8Array>(range: KeyRange, codec?: Codec<T>, settings: CallSettings = {}): Promise<View<T>> {
-    return View.open(this.#lanes, range, codec, settings);
+    return View.open(this.lanes, range, codec, settings);
   }
 
   /** Members of the cluster. */
@@ -244,6 +241,6 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   #registrationParts(): RegistrationParts {
-    return { ...this.leaseParts, lanes: this.#lanes };
+    return { ...this.leaseParts, lanes: this.lanes };
   }
 }

@@ -1,5 +1,8 @@
 /** A key that belongs to whoever puts it first, for as long as he lives. */
 import { bytesOf, type KeyLike, type ValueLike, wireKey } from '../values.ts';
+import type { Lanes } from '../watch/lanes.ts';
+import { Watch } from '../watch/watch.ts';
+import { headerOf } from '../wire/codec.ts';
 import { Lease, type LeaseOptions, type LeaseParts } from './lease.ts';
 import type { LeasedTxns } from './leased-txn.ts';
 
@@ -10,7 +13,7 @@ export type ClaimOptions = Omit<LeaseOptions, 'id' | 'exact'>;
 const [compareEqual, compareCreate] = [0, 1];
 
 export async function claimKey(
-  parts: LeaseParts,
+  parts: LeaseParts & { readonly lanes: Lanes },
   txns: LeasedTxns,
   key: KeyLike,
   value: ValueLike,
@@ -26,5 +29,19 @@ export async function claimKey(
   if (!answer.succeeded) return undefined;
   const lease = new Lease(parts, granted, label);
   if (!lease.held()) throw lease.signal.reason;
+  void endWithKey(lease, parts.lanes, key, headerOf(answer).revision);
   return lease;
+}
+
+/** Revokes the lease once the key is no longer under it. Renewals go on succeeding on etcd, and wherever the lease has other keys. */
+async function endWithKey(lease: Lease, lanes: Lanes, key: KeyLike, revision: bigint): Promise<void> {
+  try {
+    for await (const event of new Watch(lanes, key, { from: revision + 1n, signal: lease.signal })) {
+      if (event.type === 'progress') continue;
+      const now = event.type === 'resync' ? event.items[0] : event.type === 'put' ? event.kv : undefined;
+      if (now?.lease !== lease.id && lease.held()) await lease.revoke();
+    }
+  } catch {
+    // The key may not be watched, or the client is closed. A lease that cannot be revoked runs out.
+  }
 }

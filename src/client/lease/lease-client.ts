@@ -2,6 +2,7 @@
 import type { Core } from '../core.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Duration, KeyLike, LeaseIdLike, ValueLike } from '../values.ts';
+import { Lanes } from '../watch/lanes.ts';
 import { type ClaimOptions, claimKey } from './claim.ts';
 import { keepAlive, keepAliveOnce } from './keep-alive.ts';
 import type { Renewed } from './kept.ts';
@@ -17,6 +18,7 @@ export class LeaseClient {
   readonly #calls: LeaseCalls;
   readonly #renewer: Renewer;
   /** @internal */ readonly leasedTxns: LeasedTxns;
+  /** @internal */ readonly lanes: Lanes;
 
   /** @internal */
   constructor(core: Core) {
@@ -24,6 +26,7 @@ export class LeaseClient {
     this.#calls = new LeaseCalls(core);
     this.#renewer = new Renewer(core);
     this.leasedTxns = new LeasedTxns(core, this.#calls);
+    this.lanes = new Lanes(core);
   }
 
   /** @internal */
@@ -38,13 +41,13 @@ export class LeaseClient {
 
   /**
    * Puts a key unless there is one, and keeps it for as long as this process lives, or until you close the lease. Undefined: somebody has
-   * the key. Never retried if it may have been applied. If others delete or overwrite the key, the lease is lost; on etcd it is not.
+   * the key. Never retried if it may have been applied. If others delete or overwrite the key, the lease is lost as `revoked`.
    * @example
    * await using job = await client.claim('job/7', 'host-3', { ttl: '10s' });
    * if (job !== undefined) await work({ signal: job.signal });
    */
   claim(key: KeyLike, value: ValueLike, options: ClaimOptions): Promise<Lease | undefined> {
-    return claimKey(this.leaseParts, this.leasedTxns, key, value, options);
+    return claimKey({ ...this.leaseParts, lanes: this.lanes }, this.leasedTxns, key, value, options);
   }
 
   /** Grants a lease without keeping it alive; `lease` does both. */

@@ -18,6 +18,17 @@ async function check(cluster: TestCluster, client: Client): Promise<void> {
   expect((await client.get('job/7'))?.text).toBe('host-3');
   await first?.close();
   expect(await client.get('job/7')).toBeUndefined();
+  for (const take of [() => client.delete('job/8'), () => client.put('job/8', 'host-4')]) {
+    const job = await client.claim('job/8', 'host-3', { ttl: '60s' });
+    await job?.put('job/8', 'half done');
+    await job?.put('job/8/notes', '');
+    await cluster.advance('100ms');
+    expect(job?.held()).toBe(true);
+    await take();
+    await cluster.advance('100ms');
+    expect(job?.lost).toBe('revoked');
+  }
+  expect((await client.get('job/8'))?.text).toBe('host-4');
   expect(await client.leases()).toEqual([]);
   await expect(client.put('k', '', { ttl: '5s', lease })).rejects.toMatchObject({ code: 'invalid_argument' });
 }
