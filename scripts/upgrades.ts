@@ -6,7 +6,7 @@ import { runTests, summaryLine } from './vitest-run.ts';
 
 if (process.argv.length > 2) {
   process.stdout.write(
-    'npm run upgrades\n  every listed release: up and back one by one, its data in ours; installs from git\n',
+    'npm run upgrades\n  every listed release: up and back one by one, its data in ours, the library on it; installs from git\n',
   );
 } else {
   process.env['UPGRADES'] = 'all';
