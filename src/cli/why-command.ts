@@ -28,8 +28,8 @@ const why: Command = {
   name: 'why',
   usage: '<leaseID or key>',
   summary: 'Say why a lease ended or a lock was lost, or who keeps it',
-  about: `Asks every member, as each remembers what it saw: ends of leases, the last renewal and whose it was, changes of leader. They
-remember it until they are started again. Of a key or a lock it names the last holders, as far back as history is not compacted.`,
+  about: `Asks every member, as each remembers what it saw: ends of leases, the last renewal and whose it was, changes of leader,
+freezes. They remember it until they are started again. Of a key or a lock it names the last holders, back to the last compaction.`,
   examples: ['why lock/invoice', 'why 694d81417acd4c0a  # as lease list prints it'],
   flags: [],
   prints: 'rows',

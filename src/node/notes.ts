@@ -30,6 +30,10 @@ export type Incident =
   | { readonly type: 'leader'; readonly member: MemberId; readonly atMs: number }
   /** This member stood still until now, for so long. */
   | { readonly type: 'stalled'; readonly ms: number; readonly atMs: number }
+  /** No lease runs out from here on. */
+  | { readonly type: 'frozen'; readonly atMs: number }
+  /** A freeze is over, after so long. */
+  | { readonly type: 'thawed'; readonly ms: number; readonly atMs: number }
   /** Another member's state replaced this one's: ends of leases may be missing before it. */
   | { readonly type: 'installed'; readonly atMs: number };
 
@@ -48,6 +52,7 @@ export class Notes {
   #incidents: Incident[] = [];
   #leader = NO_MEMBER;
   #stalledMs = 0;
+  #frozenAtMs: number | undefined;
 
   /** Entries are applied to this state from here on. All but the first one came from another member. */
   stateBegan(lastIndex: Index): void {
@@ -56,11 +61,19 @@ export class Notes {
   }
 
   /** Call it each turn. */
-  look(leader: MemberId, { hostMs: nowMs, stalledMs }: Pick<LessorClock, 'hostMs' | 'stalledMs'>): void {
+  look(leader: MemberId, clock: Pick<LessorClock, 'hostMs' | 'stalledMs'> & { readonly frozenForMs?: number }): void {
+    const { hostMs: nowMs, stalledMs, frozenForMs = 0 } = clock;
     this.nowMs = nowMs;
     const ms = stalledMs - this.#stalledMs;
     this.#stalledMs = stalledMs;
     if (ms >= stallMsMin) this.#happened({ type: 'stalled', ms, atMs: nowMs });
+    if (frozenForMs > 0 && this.#frozenAtMs === undefined) {
+      this.#frozenAtMs = nowMs;
+      this.#happened({ type: 'frozen', atMs: nowMs });
+    } else if (frozenForMs === 0 && this.#frozenAtMs !== undefined) {
+      this.#happened({ type: 'thawed', ms: nowMs - this.#frozenAtMs, atMs: nowMs });
+      this.#frozenAtMs = undefined;
+    }
     if (leader === this.#leader) return;
     this.#leader = leader;
     this.#happened({ type: 'leader', member: leader, atMs: nowMs });

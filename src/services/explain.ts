@@ -58,7 +58,7 @@ export const explainWire = {
 /** In the order of their numbers. */
 const causes: readonly (NotedEnd['cause'] | undefined)[] = [undefined, 'expired', 'revoked', 'emptied'];
 const clients: readonly ClientState[] = ['unknown', 'there', 'closed', 'stopped', 'cut', 'silent'];
-const incidentKinds: readonly Incident['type'][] = ['leader', 'stalled', 'installed'];
+const incidentKinds: readonly Incident['type'][] = ['leader', 'stalled', 'installed', 'frozen', 'thawed'];
 
 export function explainService(member: Member): Served {
   const headers = new Headers(member);
@@ -82,7 +82,7 @@ export function explainService(member: Member): Served {
           kind: incidentKinds.indexOf(incident.type),
           agoMs: Math.floor(notes.nowMs - incident.atMs),
           ...(incident.type === 'leader' ? { member: int64Of(incident.member) } : {}),
-          ...(incident.type === 'stalled' ? { lastedMs: Math.round(incident.ms) } : {}),
+          ...('ms' in incident ? { lastedMs: Math.round(incident.ms) } : {}),
         })),
       };
     }),

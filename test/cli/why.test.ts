@@ -201,3 +201,23 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
   ];
   expect(reader.holdings).toEqual({ past: own, pastCount: 3, present: [holds], waiting: ['lock/a/4'] });
 });
+
+test('a freeze is named if it put the end off, and the renewal before it still counts', () => {
+  /** `changes`: kind, how long ago, how long it lasted. */
+  const frozen = (witness: Witness, ...changes: (readonly [number, bigint, bigint])[]): Witness => {
+    const all = witness.told as Explained;
+    const more = changes.map(([kind, agoMs, lastedMs]) => ({ kind, agoMs, lastedMs, member: 0n }));
+    return { ...witness, told: { ...all, incidents: [...all.incidents, ...more] } };
+  };
+  const lines = (witness: Witness) =>
+    storyOf(5n, accountOf([witness]), '', clock).flatMap(([what, text]) => (what === '  frozen' ? [text] : []));
+  const cut = told(1, steady, { end: expired, renewals: renewed(80_000, 'cut') });
+  const ended = frozen(cut, [4, 85_000n, 1_000n], [3, 78_000n, 0n], [4, 28_000n, 50_000n], [3, 5_000n, 0n]);
+  expect(lines(ended)).toEqual(['from -78 to -28: no lease ran out for 50 s']);
+  expect(says([ended, dead(2)])).toMatch(/^the client was cut off/);
+  const life = { grantedMs: 10_000n, leftMs: 8_200n, keyCount: 0n, key: new Uint8Array() };
+  expect(lines(frozen(told(1, steady, { life }), [3, 60_000n, 0n]))).toEqual([
+    'since -60: no lease runs out, renewed or not',
+  ]);
+  expect(lines(frozen(told(1, steady), [3, 60_000n, 0n]))).toEqual([]);
+});

@@ -57,3 +57,12 @@ test('incidents are changes of leader, stalls, and states that came from elsewhe
   expect(notes.incidents.length).toBeLessThan(2_000);
   expect(notes.incidents.at(-1)).toEqual({ type: 'leader', member: 1n, atMs: 5_009 });
 });
+
+test('a freeze is noted when it begins and when it ends', () => {
+  const notes = new Notes();
+  for (const [at, frozenForMs] of [0, 1, 101, 0, 0].entries()) notes.look(0n, { ...clock(100 * at), frozenForMs });
+  expect(notes.incidents).toEqual([
+    { type: 'frozen', atMs: 100 },
+    { type: 'thawed', ms: 200, atMs: 300 },
+  ]);
+});

@@ -18,6 +18,9 @@ export interface Witness {
 const clientStates = ['unknown', 'there', 'closed', 'stopped', 'cut', 'silent'] as const;
 export type ClientState = (typeof clientStates)[number];
 
+/** Numbers of incidents in `lease.proto`. */
+const kinds = { leader: 0, stalled: 1, frozen: 3, thawed: 4 } as const;
+
 /** A member that answers. */
 type Teller = Witness & { readonly told: Explained };
 
@@ -71,6 +74,8 @@ export interface Account {
   readonly leaderless: Gap | undefined;
   /** The same as the member saw it through which the last renewal came. */
   readonly apart: Gap | undefined;
+  /** Freezes that put its end off, the oldest first. One that is still on reaches to 0. */
+  readonly freezes: readonly Gap[];
   /** Members that may know more: they do not answer, or were started after the last renewal that could have come through them. */
   readonly missing: readonly { readonly name: string; readonly why: string }[];
   /** The longest memory. */
@@ -91,16 +96,21 @@ export function accountOf(witnesses: readonly Witness[]): Account {
   const life = living ?? (end === undefined ? lives[0] : undefined);
   const nameOf = (id: bigint): string => witnesses.find((each) => each.id === id)?.name ?? id.toString(16);
   const { agoMs: toAgoMs = 0, grantedMs = 0 } = end ?? {};
+  const freezes = freezesOf(told);
+  const earliestAgoMs = before(toAgoMs, livesOnMax * grantedMs, freezes);
+  const renewal = renewalOf(told, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
+  const lastTtlAgoMs = before(toAgoMs, end?.grantedMs ?? Number(life?.grantedMs ?? 0n), freezes);
+  // What happened in a long freeze well before the last renewal did the lease no harm.
+  const fromAgoMs = Math.min(earliestAgoMs, (renewal?.agoMs ?? earliestAgoMs) + livesOnMax * grantedMs);
   const views = (end === undefined ? [] : told).map((each) => {
-    const leads = leadsOf(each, nameOf, toAgoMs + livesOnMax * grantedMs, toAgoMs);
+    const leads = leadsOf(each, nameOf, fromAgoMs, toAgoMs);
     return {
       name: each.name,
       leads,
       gap: longest(gapsOf(leads, toAgoMs)),
-      isBlind: isBlind(each.told, toAgoMs, grantedMs),
+      isBlind: isBlind(each.told, { fromAgoMs, toAgoMs }, lastTtlAgoMs),
     };
   });
-  const renewal = renewalOf(told, end);
   // A member that was cut off from the others saw no leader though there was one.
   const lengthOf = ({ gap }: (typeof views)[number]): number => (gap === undefined ? 0 : gap.fromAgoMs - gap.toAgoMs);
   const [best] = [...views].sort(
@@ -108,9 +118,7 @@ export function accountOf(witnesses: readonly Witness[]): Account {
   );
   const silent = witnesses.flatMap(({ name, silence }) => (silence === undefined ? [] : [{ name, why: silence }]));
   const forgetful = told.flatMap(({ name, told: { remembersMs } }) =>
-    end !== undefined && Number(remembersMs) < end.agoMs + end.grantedMs
-      ? [{ name, why: 'was started again since' }]
-      : [],
+    end !== undefined && Number(remembersMs) < lastTtlAgoMs ? [{ name, why: 'was started again since' }] : [],
   );
   return {
     life: life && {
@@ -125,6 +133,10 @@ export function accountOf(witnesses: readonly Witness[]): Account {
     leads: best?.leads ?? [],
     leaderless: best?.gap,
     apart: views.find(({ name }) => name === renewal?.through)?.gap,
+    freezes:
+      (life ?? end) === undefined
+        ? []
+        : freezes.filter((each) => each.fromAgoMs > toAgoMs && each.toAgoMs <= (renewal?.agoMs ?? lastTtlAgoMs)),
     missing: [...silent, ...forgetful],
     remembersMs: Math.max(0, ...told.map(({ told: { remembersMs } }) => Number(remembersMs))),
   };
@@ -148,7 +160,26 @@ function endOf(told: readonly Explained[]): Ended | undefined {
   };
 }
 
-function renewalOf(told: readonly Teller[], end: Ended | undefined): Renewal | undefined {
+/** As the member with the longest memory saw them: one that starts goes through old freezes again. */
+function freezesOf(told: readonly Teller[]): readonly Gap[] {
+  const [eldest] = [...told].sort((a, b) => Number(b.told.remembersMs - a.told.remembersMs));
+  const changes = eldest?.told.incidents.filter(({ kind }) => kind === kinds.frozen || kind === kinds.thawed) ?? [];
+  return changes.flatMap(({ kind, agoMs, lastedMs }, at) => {
+    if (kind === kinds.thawed) return [{ fromAgoMs: Number(agoMs + lastedMs), toAgoMs: Math.max(1, Number(agoMs)) }];
+    return at === changes.length - 1 ? [{ fromAgoMs: Number(agoMs), toAgoMs: 0 }] : [];
+  });
+}
+
+/** The moment that is `leaseMs` before `agoMs` on the leases' clock, which stands still in a freeze. */
+export function before(agoMs: number, leaseMs: number, freezes: readonly Gap[]): number {
+  return freezes.reduceRight(
+    (ms, { fromAgoMs, toAgoMs }) => (toAgoMs <= ms ? ms + Math.max(0, fromAgoMs - Math.max(toAgoMs, agoMs)) : ms),
+    agoMs + leaseMs,
+  );
+}
+
+/** One from before `earliestAgoMs` is of another life. */
+function renewalOf(told: readonly Teller[], earliestAgoMs: number): Renewal | undefined {
   const renewals = told.flatMap(({ name, told: { renewals: each } }): readonly Renewal[] => {
     if (!each || each.lastAgoMs === 0n) return [];
     const { address, user, onlyGranted: isGrant } = each;
@@ -157,8 +188,7 @@ function renewalOf(told: readonly Teller[], end: Ended | undefined): Renewal | u
   });
   // A client that moved on has left an older one behind.
   const [last] = renewals.sort((a, b) => a.agoMs - b.agoMs);
-  const isOfThisLife = end === undefined || (last?.agoMs ?? 0) <= end.agoMs + livesOnMax * end.grantedMs;
-  return isOfThisLife ? last : undefined;
+  return (last?.agoMs ?? 0) <= earliestAgoMs ? last : undefined;
 }
 
 /** Times without a leader, as one member saw them between these two moments. */
@@ -173,13 +203,12 @@ export function longest(gaps: readonly Gap[]): Gap | undefined {
 }
 
 /** It was started after the lease's last TTL had begun, or stood still meanwhile. */
-function isBlind({ remembersMs, incidents }: Explained, endedAgoMs: number, ttlMs: number): boolean {
-  const beganAgoMs = endedAgoMs + livesOnMax * ttlMs;
+function isBlind({ remembersMs, incidents }: Explained, { fromAgoMs, toAgoMs }: Gap, lastTtlAgoMs: number): boolean {
   const stood = incidents.some(({ kind, agoMs, lastedMs }) => {
     const wokeAgoMs = Number(agoMs);
-    return kind === 1 && lastedMs >= stallMsMin && wokeAgoMs <= beganAgoMs && wokeAgoMs >= endedAgoMs;
+    return kind === kinds.stalled && lastedMs >= stallMsMin && wokeAgoMs <= fromAgoMs && wokeAgoMs >= toAgoMs;
   });
-  return stood || Number(remembersMs) < endedAgoMs + ttlMs;
+  return stood || Number(remembersMs) < lastTtlAgoMs;
 }
 
 /** Who led between these two moments, as one member saw it, and who led when they began. */
@@ -190,7 +219,7 @@ function leadsOf(
   toAgoMs: number,
 ): readonly Lead[] {
   const leads = told.incidents
-    .filter(({ kind }) => kind === 0)
+    .filter(({ kind }) => kind === kinds.leader)
     .map(({ member, agoMs }) => ({ leader: member === 0n ? undefined : nameOf(member), agoMs: Number(agoMs) }));
   const before = leads.findLast(({ agoMs }) => agoMs > fromAgoMs);
   const since = leads.filter(({ agoMs }) => agoMs <= fromAgoMs && agoMs >= toAgoMs);

@@ -1,5 +1,5 @@
 /** Says in one sentence why a lease ended: what members saw, what follows from it, and what nobody knows. */
-import type { Account, Ended, Gap, Renewal } from './account.ts';
+import { type Account, before, type Ended, type Gap, type Renewal } from './account.ts';
 
 /** Words for a time so many milliseconds ago. */
 export type Clock = (agoMs: number) => string;
@@ -80,6 +80,8 @@ function unseen({ leads, missing, end }: Account, clock: Clock): string {
 }
 
 /** Later renewals must have come through a member that does not tell. */
-function isOld({ agoMs }: Renewal, end: Ended, { leads, missing }: Account): boolean {
-  return missing.length > 0 && leads.length < 2 && agoMs > end.agoMs + punctualPart * end.grantedMs + 1_000;
+function isOld({ agoMs }: Renewal, end: Ended, { leads, missing, freezes }: Account): boolean {
+  return (
+    missing.length > 0 && leads.length < 2 && agoMs > before(end.agoMs, punctualPart * end.grantedMs + 1_000, freezes)
+  );
 }

@@ -1,6 +1,6 @@
 /** The lines of `leasectl why` about one lease. */
 import { hex16 } from '../go-text.ts';
-import type { Account, Ended, Renewal } from './account.ts';
+import type { Account, Ended, Gap, Renewal } from './account.ts';
 import type { Holding } from './holdings.ts';
 import type { Clock } from './sentence.ts';
 
@@ -26,7 +26,7 @@ export function spanText(ms: number): string {
 }
 
 export function storyOf(id: bigint, account: Account, so: string, clock: Clock): readonly Row[] {
-  const { life, end, renewal, leads, missing } = account;
+  const { life, end, renewal, leads, freezes, missing } = account;
   const rows: Row[] = [];
   if (life !== undefined && life.leftMs === 0)
     rows.push([`lease ${hex16(id)}`, `lives, and no leader says for how long${keysText(life)}`]);
@@ -48,6 +48,7 @@ export function storyOf(id: bigint, account: Account, so: string, clock: Clock):
         .map(({ leader, agoMs }) => `${clock(agoMs)} ${leader ?? 'nobody'} leads`)
         .join(', '),
     ]);
+  for (const freeze of freezes) rows.push(['  frozen', freezeText(freeze, clock)]);
   for (const { name, why } of missing) rows.push([`  ${name}`, why]);
   if (so !== '' && end !== undefined) rows.push(['  so', so]);
   return rows;
@@ -74,6 +75,11 @@ export function holderRows(
   return [
     [key, `${held}, when ${isKnown ? 'a client deleted or replaced it' : 'it was deleted; nobody remembers why'}`],
   ];
+}
+
+function freezeText({ fromAgoMs, toAgoMs }: Gap, clock: Clock): string {
+  if (toAgoMs === 0) return `since ${clock(fromAgoMs)}: no lease runs out, renewed or not`;
+  return `from ${clock(fromAgoMs)} to ${clock(toAgoMs)}: no lease ran out for ${spanText(fromAgoMs - toAgoMs)}`;
 }
 
 function sinceText(revision: bigint): string {
