@@ -57,8 +57,8 @@ async function showWide({ client, values, output, interrupted }: Context): Promi
     simple: () => columns([titles, ...leases.map(cellsOf)], 1).map((line) => `${line}\n`),
     table: () => table(titles, leases.map(cellsOf)),
     json: () => ({
-      leases: leases.map(({ id, ttl, remaining, keyCount, keys }) => {
-        return { id, grantedMs: ttl, leftMs: remaining, keyCount, keys };
+      leases: leases.map(({ id, ttl, remaining, keyCount, keys, withItsKeys }) => {
+        return { id, grantedMs: ttl, leftMs: remaining, keyCount, keys, ...(withItsKeys ? { withItsKeys } : {}) };
       }),
     }),
     fields: (lines) => {
@@ -71,12 +71,14 @@ async function showWide({ client, values, output, interrupted }: Context): Promi
   });
 }
 
-function cellsOf({ id, ttl, remaining, keyCount, keys }: LeaseInfo): readonly string[] {
+function cellsOf({ id, ttl, remaining, keyCount, keys, withItsKeys }: LeaseInfo): readonly string[] {
   const more = keyCount > keys.length ? `and ${grouped(keyCount - keys.length)} more` : '';
   return [
     hex16(id),
     remaining > 0 ? `${(remaining / 1_000).toFixed(1)} s` : 'due',
     `${ttl / 1_000} s`,
-    [...keys.map((key) => quoteGo(key).slice(1, -1)), more].filter(Boolean).join('  ') || '-',
+    [...keys.map((key) => quoteGo(key).slice(1, -1)), more, withItsKeys ? '(ends with its keys)' : '']
+      .filter(Boolean)
+      .join('  ') || '-',
   ];
 }

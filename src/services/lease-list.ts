@@ -96,12 +96,12 @@ async function timesOf(
   for (let from = 0; from < leases.length; from += leasesPerKeepAliveMax) {
     const some = leases.slice(from, from + leasesPerKeepAliveMax);
     const answers = await timesToLive(member, some, ctx);
-    for (const [index, { id, keyCount, keys }] of some.entries()) {
+    for (const [index, { id, keyCount, keys, withItsKeys }] of some.entries()) {
       const answer = answers[index];
       if (answer?.type === 'unavailable') throw unavailableError(answer.why);
       if (answer?.type !== 'alive') continue;
       const leftMs = Math.max(0, Math.floor(answer.remainingMs));
-      listed.push({ id, grantedMs: answer.grantedMs, leftMs, keyCount, keys });
+      listed.push({ id, grantedMs: answer.grantedMs, leftMs, keyCount, keys, withItsKeys });
     }
   }
   return listed;

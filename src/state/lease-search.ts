@@ -23,6 +23,8 @@ export interface LeaseSearch {
 export interface FoundLease {
   readonly id: LeaseId;
   readonly keyCount: number;
+  /** It ends with its last key. */
+  readonly withItsKeys: boolean;
   /** Some of its keys, or of those in the interval; ascending. */
   readonly keys: readonly KeyVersion[];
 }
@@ -58,7 +60,7 @@ export function* findingLeases(lessor: Lessor, index: KeyIndex, search: LeaseSea
       if (fits) roomBytes -= keyLength;
       return fits;
     });
-    leases.push({ id, keyCount, keys: shown });
+    leases.push({ id, keyCount, withItsKeys: lessor.endsWithKeysAt(slot), keys: shown });
     if (roomBytes <= 0) return { leases, next: id };
   }
   return { leases, next };

@@ -37,6 +37,7 @@ export interface ListedLease {
   readonly grantedMs: number;
   readonly leftMs: number;
   readonly keyCount: number;
+  readonly withItsKeys: boolean;
   readonly keys: readonly { readonly key: ByteString }[];
 }
 
@@ -44,19 +45,19 @@ export interface ListedLease {
 export function* listAnswer(header: Uint8Array, leases: readonly ListedLease[], next: bigint): Steps<Uint8Array> {
   const pauses = new Pauses(itemsPerStep);
   const sizes: number[] = [];
-  for (const { id, grantedMs, leftMs, keyCount, keys } of leases) {
+  for (const { id, grantedMs, leftMs, keyCount, keys, withItsKeys } of leases) {
     const { hi, lo } = halvesOf(id);
     let size =
       halvesFieldSize(hi, lo) + numberFieldSize(grantedMs) + numberFieldSize(leftMs) + numberFieldSize(keyCount);
     for (const { key } of keys) size += lengthFieldSize(key.length);
-    sizes.push(size);
+    sizes.push(size + numberFieldSize(Number(withItsKeys)));
     if (pauses.due(1 + keys.length)) yield false;
   }
   const end = halvesOf(next);
   const tailSize = halvesFieldSize(end.hi, end.lo);
   const bytes = Buffer.allocUnsafe(sizes.reduce((sum, size) => sum + lengthFieldSize(size), header.length + tailSize));
   let at = putCopy(bytes, 0, header);
-  for (const [index, { id, grantedMs, leftMs, keyCount, keys }] of leases.entries()) {
+  for (const [index, { id, grantedMs, leftMs, keyCount, keys, withItsKeys }] of leases.entries()) {
     const { hi, lo } = halvesOf(id);
     at = putHalvesField(bytes, putLength(bytes, at, 2, sizes[index] as number), 1, hi, lo);
     at = putNumberField(bytes, putNumberField(bytes, putNumberField(bytes, at, 2, grantedMs), 3, leftMs), 4, keyCount);
@@ -64,6 +65,7 @@ export function* listAnswer(header: Uint8Array, leases: readonly ListedLease[], 
       at = putLength(bytes, at, 5, key.length);
       at += bytes.write(key, at, 'latin1');
     }
+    at = putNumberField(bytes, at, 6, Number(withItsKeys));
     if (pauses.due(1 + keys.length)) yield false;
   }
   putHalvesField(bytes, at, 3, end.hi, end.lo);

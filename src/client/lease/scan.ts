@@ -39,6 +39,8 @@ export interface LeaseInfo {
   readonly keyCount: number;
   /** Some of its keys, ascending, without the client's namespace; with a prefix, of those that begin so. */
   readonly keys: readonly Uint8Array[];
+  /** It ends with its last key: `put` with `ttl`, `claim` or `tryLock` made it. Never on etcd. */
+  readonly withItsKeys: boolean;
 }
 
 const pageLeases = 10_000n;
@@ -71,13 +73,14 @@ export async function* scanLeases(
   } while (after !== 0n);
 }
 
-function infoOf({ id, grantedMs, leftMs, keyCount, keys }: WireLease, namespace: Uint8Array): LeaseInfo {
+function infoOf({ id, grantedMs, leftMs, keyCount, keys, withItsKeys }: WireLease, namespace: Uint8Array): LeaseInfo {
   return {
     id,
     ttl: Number(grantedMs),
     remaining: Number(leftMs),
     keyCount: Number(keyCount),
     keys: keys.filter((key) => isWithin(key, namespace)).map((key) => withoutNamespace(key, namespace)),
+    withItsKeys,
   };
 }
 
@@ -121,7 +124,14 @@ async function askedFor({ calls }: Core, id: bigint, settings: CallSettings): Pr
     );
     if (TTL < 0n) return undefined;
     const sorted = [...keys].sort(compareBytes);
-    return { id, grantedMs: grantedTTL * 1_000n, leftMs: TTL * 1_000n, keyCount: BigInt(keys.length), keys: sorted };
+    return {
+      id,
+      grantedMs: grantedTTL * 1_000n,
+      leftMs: TTL * 1_000n,
+      keyCount: BigInt(keys.length),
+      keys: sorted,
+      withItsKeys: false,
+    };
   } catch (error) {
     if (error instanceof LeaseError && error.code === 'permission_denied') return undefined;
     throw error;

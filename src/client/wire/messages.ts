@@ -195,6 +195,7 @@ export interface LeaseInfo {
   readonly leftMs: bigint;
   readonly keyCount: bigint;
   readonly keys: readonly Uint8Array[];
+  readonly withItsKeys: boolean;
 }
 export interface ListResponse extends Answer {
   readonly leases: readonly LeaseInfo[];

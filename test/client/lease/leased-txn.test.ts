@@ -42,6 +42,7 @@ test('a put with a TTL and a claim are one call each, and leave no lease behind'
     const old = (await client.get('cache/1'))?.lease ?? 0n;
     await client.put('cache/1', '', { ttl: '60s' });
     expect((await client.timeToLive(old)).ttl).toBe(-1n);
+    expect((await client.scanLeases().next()).value).toMatchObject({ keyCount: 1, withItsKeys: true });
     await client.delete('cache/1');
     await check(cluster, client);
   });
