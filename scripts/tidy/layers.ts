@@ -41,12 +41,14 @@ export const layers: ReadonlyMap<string, Layer> = new Map([
   ['server', impure([...core, 'disk', 'peer', 'wire', 'services', 'grpc', 'gateway', 'ops', 'client', 'tls'])],
   ['restore', impure([...core, 'etcd-file', 'disk', 'ops', 'server'])],
   ['client', impure([])],
+  // The lines of `why`, for the tool and for the page: without Node.
+  ['why', impure([])],
   // The page that members serve. It runs in a browser and knows only their JSON.
-  ['console', impure([])],
+  ['console', impure(['why'])],
   // Tests without a server: whole members answer the library's calls.
   ['testing', impure([...core, 'disk', 'peer', 'wire', 'services', 'ops', 'server', 'client'])],
   // The floors below the client are for `leasectl log`, which loads them when it runs.
-  ['cli', impure(['base', 'store', 'raft', 'disk', 'etcd-file', 'client', 'tls'])],
+  ['cli', impure(['base', 'store', 'raft', 'disk', 'etcd-file', 'client', 'tls', 'why'])],
   ['programs', impure(['base', 'ops', 'server', 'restore', 'cli'])],
   // Only settings that must be made before a program loads.
   ['bin', impure(['programs'])],

@@ -1,5 +1,9 @@
 /** `leasectl why`: asks all members why a lease ended or a lock was lost, or who keeps it. */
 import { LeaseError } from '../client/errors.ts';
+import type { ResponseOf } from '../client/wire/codec.ts';
+import type { Witness } from '../why/account.ts';
+import { inquire, type Told } from '../why/inquiry.ts';
+import type { Row } from '../why/story.ts';
 import { allMembers, type MemberAsked } from './all-members.ts';
 import { type Command, type Context, onlyArgument } from './context.ts';
 import { errorText } from './errors.ts';
@@ -7,21 +11,11 @@ import { Exit, exitCodes } from './exit.ts';
 import { hex16, type JsonValue } from './go-text.ts';
 import { messageJson } from './output/message.ts';
 import { table } from './output/table.ts';
-import { type Account, accountOf, type Witness } from './why/account.ts';
-import { pastOf } from './why/past.ts';
-import { because, type Clock } from './why/sentence.ts';
-import { clockText, holderRows, type Row, storyOf } from './why/story.ts';
+import { pastOf } from './why-past.ts';
 
-/** Former holders that are shown. */
-const pastMax = 3;
-
-/** A lease, and what is told of it. */
-interface Told {
-  readonly lease: bigint;
-  readonly witnesses: readonly Witness[];
-  readonly account: Account;
-  readonly so: string;
-  readonly rows: readonly Row[];
+/** With its whole answer, for JSON. */
+interface WireWitness extends Witness {
+  readonly told?: ResponseOf<'explain'>;
 }
 
 const why: Command = {
@@ -37,29 +31,16 @@ freezes. They remember it until they are started again. Of a key or a lock it na
   async run(context) {
     const name = onlyArgument(context, 'why needs a lease ID or a key as argument');
     const all = await allMembers(context);
-    const clock = clockAt(Date.now());
-    const lease = isLease.test(name) ? await tell(context, all, BigInt(`0x${name}`), clock) : undefined;
-    if (lease !== undefined && (lease.account.life ?? lease.account.end) !== undefined) {
-      show(context, lease.rows, { ...jsonOf(lease) });
-      return;
-    }
-    const { past, pastCount, present, waiting } = await pastOf(context, name, pastMax);
-    const holders = await Promise.all(
-      [...past, ...present].map(async (holding) => ({
-        holding,
-        told: holding.lease === 0n ? undefined : await tell(context, all, holding.lease, clock),
-      })),
-    );
-    if (holders.length === 0) {
-      // A member that does not tell may know the lease.
-      const unsure = lease !== undefined && lease.account.missing.length > 0 ? lease.rows : [];
-      const none = `no ${unsure.length > 0 ? '' : 'such lease, and no '}key of that name since the last compaction`;
-      show(context, [...unsure, [name, none]], { key: name });
+    const found = await inquire(name, {
+      witnessesOf: (lease) => Promise.all(all.map((member) => witnessOf(context, member, lease))),
+      pastOf: (key, pastMax) => pastOf(context, key, pastMax),
+    });
+    if (found.type === 'lease') return show(context, found.rows, jsonOf(found.told));
+    if (found.type === 'nothing') {
+      show(context, found.rows, { key: name });
       throw new Exit(exitCodes.error, '');
     }
-    const rows = holders.flatMap(({ holding, told }) => holderRows(holding, told?.account, told?.rows));
-    if (pastCount > past.length) rows.unshift([name, `${pastCount - past.length} earlier holders are not shown`]);
-    if (waiting.length > 0) rows.push(['  waiting', `${waiting.length}, next ${waiting[0]}`]);
+    const { rows, holders, waiting } = found;
     show(context, rows, {
       key: name,
       holders: holders.map(({ holding: { key, from, to }, told }) => ({
@@ -73,21 +54,6 @@ freezes. They remember it until they are started again. Of a key or a lock it na
   },
 };
 
-/** As leases are printed: up to 16 hexadecimal digits. */
-const isLease = /^[0-9a-f]{1,16}$/i;
-
-const clockAt =
-  (nowMs: number): Clock =>
-  (agoMs) =>
-    clockText(nowMs - agoMs, nowMs);
-
-async function tell(context: Context, all: readonly MemberAsked[], lease: bigint, clock: Clock): Promise<Told> {
-  const witnesses = await Promise.all(all.map((member) => witnessOf(context, member, lease)));
-  const account = accountOf(witnesses);
-  const so = account.life === undefined ? because(account, clock) : '';
-  return { lease, witnesses, account, so, rows: storyOf(lease, account, so, clock) };
-}
-
 function show({ output }: Context, rows: readonly Row[], json: JsonValue): void {
   const width = Math.max(...rows.map(([what]) => what.length));
   output.rows({
@@ -100,7 +66,7 @@ function show({ output }: Context, rows: readonly Row[], json: JsonValue): void 
   });
 }
 
-function jsonOf({ lease, witnesses, account, so }: Told) {
+function jsonOf({ lease, witnesses, account, so }: Told<WireWitness>) {
   return {
     lease: hex16(lease),
     lives: account.life !== undefined,
@@ -112,7 +78,7 @@ function jsonOf({ lease, witnesses, account, so }: Told) {
   };
 }
 
-async function witnessOf(context: Context, { id, name, endpoint }: MemberAsked, lease: bigint): Promise<Witness> {
+async function witnessOf(context: Context, { id, name, endpoint }: MemberAsked, lease: bigint): Promise<WireWitness> {
   const who = { name, ...(id === undefined ? {} : { id }) };
   if (endpoint === '') return { ...who, silence: 'has not started yet' };
   try {

@@ -2,7 +2,11 @@
 import type { LogLine, Look } from './member.ts';
 import { nameOf } from './text.ts';
 
+/** Why a lease and its keys are gone. `deleted`: it ended with its last key. */
+export type Cause = 'expired' | 'revoked' | 'deleted';
+
 export interface Happening {
+  readonly cause?: Cause;
   readonly atMs: number;
   readonly level: string;
   readonly text: string;

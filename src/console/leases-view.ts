@@ -7,11 +7,13 @@ const table = byId('leases');
 const rows = table.querySelector('tbody') as HTMLTableSectionElement;
 const note = byId('leases-note');
 
-/** A lease whose time was over when it left the list. */
-export interface DueLease {
+/** A lease that has left the list. */
+export interface LeftLease {
   readonly id: string;
   readonly ttl: string;
   readonly keys: string;
+  /** Its time was over. */
+  readonly isDue: boolean;
   /** When it left. */
   readonly goneMs: number;
 }
@@ -29,8 +31,8 @@ interface Row {
 /** By lease id, so that a row stays the same element while its lease lives. */
 const shown = new Map<string, Row>();
 
-/** Returns the leases that have left the list when their time was over: they have ended, or were renewed at the last moment. */
-export function showLeases({ leases = [], count: all = '0', exact = false }: Soonest): readonly DueLease[] {
+/** Returns the leases that have left the list, those that were due first: they have ended, or others end sooner now. */
+export function showLeases({ leases = [], count: all = '0', exact = false }: Soonest): readonly LeftLease[] {
   const total = Number(all);
   table.hidden = leases.length === 0;
   const which = exact ? 'the soonest' : 'those with the shortest TTLs; the leader knows exactly';
@@ -42,11 +44,11 @@ export function showLeases({ leases = [], count: all = '0', exact = false }: Soo
     );
   const nowMs = performance.now();
   const ids = new Set(leases.map(({ id }) => id));
-  const left: DueLease[] = [];
+  const left: LeftLease[] = [];
   for (const [id, { row, endsMs }] of shown) {
     if (ids.has(id)) continue;
     const [, , keys, ttl] = Array.from(row.cells, (cell) => cell.textContent);
-    if (endsMs - nowMs < dueWithinMs) left.push({ id, ttl: ttl ?? '', keys: keys ?? '', goneMs: nowMs });
+    left.push({ id, isDue: endsMs - nowMs < dueWithinMs, ttl: ttl ?? '', keys: keys ?? '', goneMs: nowMs });
     row.remove();
     shown.delete(id);
   }
@@ -59,7 +61,7 @@ export function showLeases({ leases = [], count: all = '0', exact = false }: Soo
     if (rows.children[at] !== each.row) rows.insertBefore(each.row, rows.children[at] ?? null);
   });
   countDown();
-  return left;
+  return left.sort((a, b) => Number(b.isDue) - Number(a.isDue));
 }
 
 /** Call it often. */

@@ -69,22 +69,50 @@ export interface Soonest {
 }
 
 const answerMsMax = 8_000;
+const streamMsMax = 30_000;
 let token: string | undefined;
 
-async function ask<T>(path: string, request: object = {}): Promise<T> {
+async function post(url: string, requests: readonly object[], waitMsMax: number): Promise<Response> {
   const headers = token === undefined ? {} : { Authorization: token };
-  const signal = AbortSignal.timeout(answerMsMax);
-  const answer = await fetch(`${answering()}${path}`, {
-    method: 'POST',
-    body: JSON.stringify(request),
-    headers,
-    signal,
-  }).catch(() => {
-    throw new Refusal(0, 'it does not answer');
-  });
-  const told = (await answer.json()) as T & { readonly message?: string };
-  if (!answer.ok) throw new Refusal(answer.status, told.message ?? answer.statusText);
-  return told;
+  const body = requests.map((request) => JSON.stringify(request)).join('\n');
+  const answer = await fetch(url, { method: 'POST', body, headers, signal: AbortSignal.timeout(waitMsMax) }).catch(
+    () => {
+      throw new Refusal(0, 'it does not answer');
+    },
+  );
+  if (answer.ok) return answer;
+  const { message } = (await answer.json().catch(() => ({}))) as { readonly message?: string };
+  throw new Refusal(answer.status, message ?? answer.statusText);
+}
+
+/** Throws a `Refusal`. */
+export async function ask<T>(
+  path: string,
+  request: object,
+  { origin = answering(), waitMsMax = answerMsMax } = {},
+): Promise<T> {
+  return (await (await post(`${origin}${path}`, [request], waitMsMax)).json()) as T;
+}
+
+/** The answers of a stream, a line each. Leaving the loop ends it. */
+export async function* follow<T>(path: string, requests: readonly object[]): AsyncGenerator<T> {
+  const { body } = await post(`${answering()}${path}`, requests, streamMsMax);
+  if (body === null) return;
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  try {
+    let rest = '';
+    for (let part = await reader.read(); !part.done; part = await reader.read()) {
+      const lines = (rest + part.value).split('\n');
+      rest = lines.pop() ?? '';
+      for (const line of lines) {
+        const { result, error } = JSON.parse(line) as { result?: T; error?: { message?: string } };
+        if (result === undefined) throw new Error(error?.message);
+        yield result;
+      }
+    }
+  } finally {
+    await reader.cancel();
+  }
 }
 
 /** Throws a `Refusal` if the password is wrong. */

@@ -2,12 +2,14 @@
 import { answering, comeBack, takeAnother } from './answering.ts';
 import { showCharts } from './charts.ts';
 import { byId, element, say } from './dom.ts';
-import { noteEnds, showEvents } from './events-view.ts';
-import { countDown, type DueLease, showLeases } from './leases-view.ts';
+import { noteEnds, noteGivenUp, showEvents } from './events-view.ts';
+import { countDown, type LeftLease, showLeases } from './leases-view.ts';
 import { hasEnded, isSignedIn, type Look, look, type MemberLook, Refusal, signIn, signOut, soonest } from './member.ts';
 import { leaderOf, showMembers } from './members-view.ts';
 import { RateHistory } from './rates.ts';
 import { nameOf, span } from './text.ts';
+import { causeOf } from './why.ts';
+import { clearWhy, showWhy } from './why-view.ts';
 
 const askEveryMs = 1_000;
 const countEveryMs = 100;
@@ -30,7 +32,7 @@ let lastAt: string | undefined;
 let paused = false;
 const history = new RateHistory();
 /** Leases that have left the list and are not told of yet: the members' totals may be a moment older. */
-let gone: readonly DueLease[] = [];
+let gone: readonly LeftLease[] = [];
 const goneMsMax = 3_000;
 
 async function turn(): Promise<void> {
@@ -63,12 +65,19 @@ async function turn(): Promise<void> {
   }
 }
 
-/** Returns the leases of the list that have ended. */
-async function showSoonest(): Promise<readonly DueLease[]> {
+/** Returns the leases of the list that have expired, and notes those that clients ended. */
+async function showSoonest(): Promise<readonly LeftLease[]> {
   try {
-    const due = showLeases(await soonest(leasesMax)).slice(0, checkedMax);
-    const ended = await Promise.all(due.map(({ id }) => hasEnded(id)));
-    return due.filter((_lease, at) => ended[at]);
+    const left = showLeases(await soonest(leasesMax)).slice(0, checkedMax);
+    const ended = await Promise.all(left.map(({ id }) => hasEnded(id)));
+    const over = left.filter((_lease, at) => ended[at]);
+    const causes = await Promise.all(over.map(({ id }) => causeOf(id)));
+    for (const cause of ['revoked', 'deleted'] as const)
+      noteGivenUp(
+        cause,
+        over.filter((_lease, at) => causes[at] === cause),
+      );
+    return over.filter(({ isDue }, at) => (causes[at] === undefined ? isDue : causes[at] === 'expired'));
   } catch (error) {
     if (!(error instanceof Refusal) || error.asksWho) throw error;
     showLeases({});
@@ -84,6 +93,7 @@ async function showSoonest(): Promise<readonly DueLease[]> {
 function askWho(): void {
   const wasIn = isSignedIn();
   signOut();
+  clearWhy();
   if (wasIn) say(refusal, 'You are signed out: the token is no longer good.');
   say(summary, 'Sign in to see more');
   trouble.hidden = true;
@@ -154,6 +164,10 @@ form.addEventListener('submit', (event) => {
       return turn();
     })
     .catch((error: unknown) => say(refusal, error instanceof Error ? error.message : String(error)));
+});
+byId('why-form').addEventListener('submit', (event) => {
+  event.preventDefault();
+  void showWhy();
 });
 leave.addEventListener('click', () => {
   signOut();

@@ -1,9 +1,10 @@
 /** `leasectl why`: what all members together know, and the sentence that follows from it. */
 import { expect, test } from 'vitest';
-import { accountOf, type Explained, type Witness } from '../../src/cli/why/account.ts';
-import { HoldingReader } from '../../src/cli/why/holdings.ts';
-import { because } from '../../src/cli/why/sentence.ts';
-import { clockText, holderRows, spanText, storyOf } from '../../src/cli/why/story.ts';
+import { accountOf, type Witness } from '../../src/why/account.ts';
+import type { Explained } from '../../src/why/explained.ts';
+import { HoldingReader } from '../../src/why/holdings.ts';
+import { because } from '../../src/why/sentence.ts';
+import { clockText, holderRows, spanText, storyOf } from '../../src/why/story.ts';
 
 type End = NonNullable<Explained['end']>;
 type Renewals = NonNullable<Explained['renewals']>;
@@ -42,7 +43,7 @@ function told(
     agoMs: BigInt(agoMs),
     lastedMs: 0n,
   }));
-  const empty = { header: null, life: null, end: null, renewals: null, remembersMs: 90_000n };
+  const empty = { life: null, end: null, renewals: null, remembersMs: 90_000n };
   return { id: BigInt(number), name: `n${number}`, told: { ...empty, incidents, ...more } };
 }
 const dead = (number: number): Witness => ({ id: BigInt(number), name: `n${number}`, silence: 'does not answer' });
@@ -171,7 +172,7 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
   const event = (type: number, key: string, modRevision: number, lease = 0, createRevision = modRevision): void => {
     const kv = { key: Buffer.from(key), value: new Uint8Array(), version: 1n };
     const numbers = { modRevision: BigInt(modRevision), createRevision: BigInt(createRevision), lease: BigInt(lease) };
-    reader.take({ type, kv: { ...kv, ...numbers }, prevKv: null });
+    reader.take({ type, kv: { ...kv, ...numbers } });
   };
   event(0, 'lock/a/1', 2, 1);
   event(0, 'lock/a/2', 3, 2);

@@ -46,6 +46,11 @@ describe('the console', () => {
   const says = (selector: string, text: string): Promise<void> =>
     tab.until(`document.querySelector('${selector}')?.innerText.includes(${JSON.stringify(text)})`);
 
+  const search = (name: string): Promise<void> =>
+    tab.run(
+      `document.getElementById('why-name').value = ${JSON.stringify(name)}; document.getElementById('why-form').requestSubmit()`,
+    );
+
   /** In both themes and widths. */
   const keepPictures = async (name: string): Promise<void> => {
     mkdirSync(pictures, { recursive: true });
@@ -63,17 +68,49 @@ describe('the console', () => {
     await says('#summary', `3 of 3 members answer, ${leader.name} leads`);
     const { ID } = await ask<{ ID: string }>('/v3/lease/grant', { TTL: 2 });
     await ask('/v3/kv/put', { key: btoa(key), value: btoa('x'), lease: ID });
+    await ask('/v3/lease/grant', { TTL: 60, ID: 0xa1 });
+    await ask('/v3/kv/put', { key: btoa('invoice/a1'), lease: 0xa1 });
+    const txn = { success: [{ request_put: { key: btoa('cache/42'), lease: 0xa2 } }] };
+    await ask('/v1/kv/txn', { txn, leases: [{ id: 0xa2, ttl_ms: 60_000 }] });
     await says('#leases', key);
+    await says('#leases', 'cache/42');
+    await ask('/v3/lease/revoke', { ID: 0xa1 });
+    await ask('/v3/kv/deleterange', { key: btoa('cache/42') });
     await says('#events', `Gone: ${key}. Nobody renewed the lease for 2 s`);
+    await says('#events li:has(.expired)', key);
+    await says('#events li:has(.revoked)', 'invoice/a1');
+    await says('#events li:has(.deleted)', 'cache/42');
+  });
+
+  test('the search tells of a key, a lease and a lock, from all members, also after a compaction', async () => {
+    await search(key);
+    await says('#why', 'of 2 s expired at');
+    await search('a1');
+    await says('#why', 'of 60 s was revoked at');
+    await search('nobody');
+    await says('#why', 'no such lease, and no key of that name');
+    await fetch(`http://${leader.endpoint}/v3/lease/grant`, { method: 'POST', body: '{"TTL":600,"ID":163}' });
+    const { header } = await ask<{ header: { revision: string } }>('/v3/kv/put', {
+      key: btoa('invoice/a3'),
+      lease: 0xa3,
+    });
+    await ask('/v3/kv/compaction', { revision: header.revision });
+    await search('invoice');
+    await says('#why', 'holds it since before the last compaction');
+    await says('#why', `through ${leader.name}`);
   });
 
   test('a freeze of the leases stands above all, and counts down', async () => {
     await ask('/v1/lease/freeze', { for_ms: 1_200_000, why: 'new switch' });
     await says('#frozen', 'none runs out for another 19 min 5');
     await says('#events', 'the leases are frozen');
+    await search('invoice');
+    await says('#why', 'no lease runs out, renewed or not');
     await keepPictures('frozen');
     await ask('/v1/lease/freeze', {});
     await tab.until("document.getElementById('frozen').hidden");
+    await search('invoice');
+    await says('#why', 'no lease ran out for');
   });
 
   test('the leader dies: the page says who leads, and why that changed', async () => {
@@ -102,6 +139,8 @@ describe('the console', () => {
     await says('#trouble', `${follower.name} does not answer. Until it does, this page asks n`);
     await says('#summary', '2 of 3 members answer');
     await says('#leases', 'workers/7200/a');
+    await search('invoice');
+    await says('#why', 'does not answer');
     await keepPictures('own-member-died');
     follower.start();
     await cluster.ready(60_000);
@@ -126,9 +165,15 @@ describe('the console', () => {
     await signIn('app', 'app-secret');
     await says('#leases-note', 'You may not read the keys');
     await says('#events-note', 'root alone');
+    expect(await tab.run("document.getElementById('why').textContent")).toBe('');
+    await search('invoice');
+    await says('#why-note', 'permission denied');
     await tab.run("document.getElementById('leave').click()");
     await tab.until("!document.getElementById('sign-in').hidden");
     await signIn('root', 'root-secret');
+    await tab.until("!document.getElementById('view').hidden");
+    await search('invoice');
+    await says('#why', 'lives');
     await says('#leases', 'workers/7200/a');
     expect(await tab.run('JSON.stringify([localStorage.length, sessionStorage.length, document.cookie])')).toBe(
       '[0,0,""]',

@@ -1,5 +1,4 @@
 /** The lines of `leasectl why` about one lease. */
-import { hex16 } from '../go-text.ts';
 import type { Account, Ended, Gap, Renewal } from './account.ts';
 import type { Holding } from './holdings.ts';
 import type { Clock } from './sentence.ts';
@@ -82,6 +81,11 @@ function freezeText({ fromAgoMs, toAgoMs }: Gap, clock: Clock): string {
   return `from ${clock(fromAgoMs)} to ${clock(toAgoMs)}: no lease ran out for ${spanText(fromAgoMs - toAgoMs)}`;
 }
 
+/** As `lease list` prints it. */
+function hex16(id: bigint): string {
+  return id < 0n ? `-${(-id).toString(16).padStart(15, '0')}` : id.toString(16).padStart(16, '0');
+}
+
 function sinceText(revision: bigint): string {
   return revision === 0n ? 'before the last compaction' : `revision ${revision}`;
 }
@@ -97,7 +101,7 @@ function endText(end: Ended, clock: Clock): string {
 
 function keysText({ keyCount, key }: { readonly keyCount: number; readonly key: Uint8Array }): string {
   if (keyCount === 0) return ', without keys';
-  const name = key.length === 0 ? '' : `: ${Buffer.from(key).toString()}${keyCount > 1 ? ', …' : ''}`;
+  const name = key.length === 0 ? '' : `: ${new TextDecoder().decode(key)}${keyCount > 1 ? ', …' : ''}`;
   return `, with ${keyCount} ${keyCount === 1 ? 'key' : 'keys'}${name}`;
 }
 

@@ -2,9 +2,7 @@
  * What all members together know of a lease: each tells what it saw itself. Times are milliseconds before now, as their clocks differ. A
  * member that was started again has forgotten, and one that does not answer may know more.
  */
-import type { ResponseOf } from '../../client/wire/codec.ts';
-
-export type Explained = ResponseOf<'explain'>;
+import type { Explained } from './explained.ts';
 
 /** A member, and its answer or why there is none. */
 export interface Witness {

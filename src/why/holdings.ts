@@ -2,7 +2,26 @@
  * Who held a key, or the lock of that name, one after the other, as its history tells. A lock is a queue of keys `NAME/…`: the oldest owns
  * it, the others wait.
  */
-import type { DeletionCause, EndingEvent } from '../../client/watch/causes.ts';
+
+type DeletionCause = 'deleted' | 'expired' | 'revoked';
+
+/** An event of a watch. */
+export interface KeyEvent {
+  /** 0: a put. */
+  readonly type: number;
+  readonly kv?:
+    | {
+        readonly key: Uint8Array;
+        readonly lease: bigint;
+        readonly createRevision: bigint;
+        readonly modRevision: bigint;
+      }
+    | null
+    | undefined;
+  readonly cause?: DeletionCause | undefined;
+}
+
+const utf8 = new TextDecoder();
 
 export interface Holding {
   readonly key: string;
@@ -46,9 +65,9 @@ export class HoldingReader {
   }
 
   /** Takes events in their order. `revision`: 0 for keys of which only this is known, that they were there. */
-  take({ type, kv, cause }: EndingEvent, revision = kv?.modRevision ?? 0n): void {
+  take({ type, kv, cause }: KeyEvent, revision = kv?.modRevision ?? 0n): void {
     if (!kv) return;
-    const key = Buffer.from(kv.key).toString();
+    const key = utf8.decode(kv.key);
     if (key !== this.#name && !key.startsWith(`${this.#name}/`)) return;
     const { createRevision, lease } = kv;
     const before = this.#live.get(key);

@@ -1,10 +1,10 @@
 /** Reads all that happened to a key, and to the queue of that name, since the last compaction. */
-import { Lanes } from '../../client/watch/lanes.ts';
-import { headerOf } from '../../client/wire/codec.ts';
-import type { Context } from '../context.ts';
-import { Exit, exitCodes } from '../exit.ts';
-import { isProgress, Watching } from '../watching.ts';
-import { HoldingReader, type Holdings } from './holdings.ts';
+import { Lanes } from '../client/watch/lanes.ts';
+import { headerOf } from '../client/wire/codec.ts';
+import { HoldingReader, type Holdings } from '../why/holdings.ts';
+import type { Context } from './context.ts';
+import { Exit, exitCodes } from './exit.ts';
+import { isProgress, Watching } from './watching.ts';
 
 const askEveryMs = 50;
 
@@ -37,7 +37,7 @@ export async function pastOf(context: Context, name: string, pastMax: number): P
         { ...range, revision: compacted, sortTarget: 2, sortOrder: 1 },
         'read',
       );
-      for (const kv of kvs) reader.take({ type: 0, kv, prevKv: null }, 0n);
+      for (const kv of kvs) reader.take({ type: 0, kv }, 0n);
       startRevision = compacted + 1n;
     }
   } finally {
