@@ -179,7 +179,7 @@ pause.addEventListener('click', () => {
 });
 
 setInterval(() => {
-  if (!paused) countDown();
+  if (!paused && byId('frozen').hidden) countDown();
 }, countEveryMs);
 
 for (;;) {
