@@ -24,7 +24,7 @@ constexpr int memberSpace = 4, logSpace = 8, renewalSpace = 2;
 static int ttl = 2, units = 1, slowest = 0, fastest = 1;
 static int logMax = 4, termMax = 3, renewalMax = 1;
 static int members = 3, voters = 3, changes = 0;
-static int expires = 1, checkpoints = 1, clears = 1, empties = 0, revokes = 0, grants = 0;
+static int expires = 1, checkpoints = 1, clears = 1, empties = 0, revokes = 0, endingPuts = 0, grants = 0;
 static int notes = 1, handOvers = 1, toItself = 0, lag = 0, outbox = 0, lateAnswers = 0, raised = 0, handOverFirst = 0;
 static int bits = 24, seconds = 600, trace = 1;
 
@@ -49,7 +49,8 @@ static const Option options[] = {
     {"clears", &clears, "entries of this kind"},
     {"empties", &empties, "empty entries besides each leader's first"},
     {"revokes", &revokes, "entries of this kind, by a user"},
-    {"grants", &grants, "entries of this kind: the id again, after a revoke"},
+    {"puts", &endingPuts, "entries that take the lease's last key, and so end it: no leader sees that coming"},
+    {"grants", &grants, "entries of this kind: the id again, after a revoke or a put"},
     {"notes", &notes, "1: a recorded time runs on every member's clock; 0: from the promotion on"},
     {"handOvers", &handOvers, "members that know from a leader what is left, at once; it tells them any number of times"},
     {"toItself", &toItself, "1: a leader may tell itself, too"},
@@ -66,7 +67,8 @@ static const Option options[] = {
 // ── Guards: `without=name` removes one ──────────────────────────────────────────────────────────────────────────────────────────
 
 enum Guard {
-  ROUND, FRESH_ROUND, OWN_ENTRY, PENDING_EXPIRE, PENDING_CHECKPOINT, PENDING_REVOKE, RECORD, LOOK_AGAIN, LEADERSHIP, ONE_STEP, LATER_DEADLINE,
+  ROUND, FRESH_ROUND, OWN_ENTRY, READ_INDEX,
+  PENDING_EXPIRE, PENDING_CHECKPOINT, PENDING_REVOKE, RECORD, LOOK_AGAIN, LEADERSHIP, ONE_STEP, LATER_DEADLINE,
   DUTY_BEGINS, DUTY_ENDS, STAMP, DECISION, MARGIN,
   NOTE_ENDS, NOTE_BEGINS, NOTE_APPLIED,
   PAUSE, PAUSE_APPLIED, LAST_ENTRY, LAST_TERM, TOLD_STAMP, LEFT_RAISED,
@@ -81,6 +83,7 @@ static const GuardText guardTexts[GUARDS] = {
     {"round", "a renewal waits for a quorum round"},
     {"freshRound", "... that began after it arrived"},
     {"ownEntry", "... and for the leader's first entry to be applied"},
+    {"readIndex", "... and for a put that was committed when it arrived to be applied"},
     {"pendingExpire", "no renewal while an expire is decided"},
     {"pendingCheckpoint", "no renewal while a checkpoint is decided"},
     {"pendingRevoke", "no renewal while a revoke is proposed"},
@@ -119,15 +122,15 @@ static bool fixed() { return changes == 0 && voters == members && members == 3; 
 
 // ── State ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-enum Kind { NOTHING, EMPTY, EXPIRE, CHECKPOINT, CLEAR, REVOKE, GRANT, VOTERS };
-static const char* const kindNames[] = {"-", "empty", "expire", "checkpoint", "clear", "revoke", "grant", "voters"};
+enum Kind { NOTHING, EMPTY, EXPIRE, CHECKPOINT, CLEAR, REVOKE, GRANT, VOTERS, PUT };
+static const char* const kindNames[] = {"-", "empty", "expire", "checkpoint", "clear", "revoke", "grant", "voters", "put"};
 
 /** A set of members: bit n is member n. */
 using Set = u8;
 
 /** `remaining` is the new set where the kind is VOTERS. */
 struct Entry {
-  u16 kind : 3, term : 3, stamp : 3, remaining : 4, spare : 3;
+  u16 kind : 4, term : 3, stamp : 3, remaining : 4, spare : 2;
 };
 static Entry entry(Kind kind, int term, int stamp = 0, int remaining = 0) {
   return Entry{u16(kind), u16(term), u16(stamp), u16(remaining), 0};
@@ -150,6 +153,8 @@ struct Renewal {
   u8 cleared, looked, life;
   /** Until a quorum has answered its round: who has. Who voted when it came, where that guard is removed. */
   Set answered : 4, firstVoters : 4;
+  /** It waits until so many entries are applied; 0 once they are. */
+  u8 readIndex;
 };
 constexpr int DONE = 15;
 
@@ -182,7 +187,7 @@ struct State {
   /** What is on a quorum: the earliest moment at which anybody may apply it. */
   Lease chosen;
   u8 chosenLength, chosenTerm;
-  u8 expires, checkpoints, clears, empties, revokes, grants, changes;
+  u8 expires, checkpoints, clears, empties, revokes, puts, grants, changes, spare;
   Set firstVoters;
   /** The last field, as only the first `members` are read. */
   Member member[memberSpace];
@@ -233,6 +238,7 @@ static bool apply(Lease& lease, Entry e) {
     case CLEAR:
       if (meant) lease.remaining = 0, lease.stamp = lease.stamps++;
       return meant;
+    case PUT:
     case REVOKE: {
       bool lived = lease.lives;
       lease.lives = lease.remaining = 0;
@@ -306,7 +312,7 @@ static void choose(State& s, Member& leader, int length) {
         for (Renewal& r : m.renewals)
           if (r.here && r.left > 0) r.ended |= 1 << before.life;
     }
-    if (e.kind == EXPIRE || e.kind == REVOKE) s.promised[before.life] = 0;
+    if (!s.chosen.lives) s.promised[before.life] = 0;
     if (e.kind == GRANT) s.promised[s.chosen.life] = ttl;
   }
 }
@@ -402,6 +408,8 @@ static void applyTo(State& s, Member& m, int length) {
       if (r.here && r.term == m.term) r.own = 1;
   }
   if (!kept(NOTE_BEGINS)) m.sinceApply = 0;
+  for (Renewal& r : m.renewals)
+    if (m.applied >= r.readIndex) r.readIndex = 0;
   if (m.applied >= m.pausedTo) m.pausedTo = m.followed = 0;
 }
 
@@ -422,10 +430,12 @@ static void lead(State& s, int n, int term) {
 /** Nothing is recorded, nothing is decided, and no hand-over is out. */
 static bool mayAcknowledge(const Member& m, const Renewal& r, const Lease& lease) {
   int reached = kept(PAUSE_APPLIED) ? m.applied : m.length;
-  if (reached < m.pausedTo) return false;
+  if (reached < m.pausedTo || m.applied < r.readIndex) return false;
   bool permitted = !kept(LOOK_AGAIN) && r.cleared == DONE;
   if (kept(RECORD) && lease.remaining && !permitted) return false;
   auto decided = [&](Entry e) {
+    // What was decided about a life ends with it.
+    if (e.kind != REVOKE && lease.life > 0 && e.stamp != lease.stamp) return false;
     return (e.kind == EXPIRE && kept(PENDING_EXPIRE)) || (e.kind == REVOKE && kept(PENDING_REVOKE)) ||
            (e.kind == CHECKPOINT && kept(PENDING_CHECKPOINT) && !permitted);
   };
@@ -676,7 +686,8 @@ static void forEachStep(const State& s, Visit visit) {
     }
     if (s.empties < empties) propose(entry(EMPTY, m.term), &State::empties);
     if (s.revokes < revokes) propose(entry(REVOKE, m.term), &State::revokes);
-    if (s.grants < grants && s.revokes > 0) propose(entry(GRANT, m.term), &State::grants);
+    if (s.puts < endingPuts) propose(entry(PUT, m.term), &State::puts);
+    if (s.grants < grants && s.revokes + s.puts > 0) propose(entry(GRANT, m.term), &State::grants);
 
     // It changes who votes, by one. Whether a learner is in sync only decides how soon it is promoted: that is left open here.
     Set voting = votersOf(s, m);
@@ -709,7 +720,10 @@ static void forEachStep(const State& s, Visit visit) {
     if (underWay < renewalMax)
       step(change([&](State& t, Member& u) {
              Renewal* free = std::find_if(u.renewals, u.renewals + renewalSpace, [](const Renewal& r) { return !r.here; });
-             *free = Renewal{1, u.term, u8(!kept(FRESH_ROUND) && u.earlierRound), u8(ownApplied(u)), u8(ttl), u8(grantedSteps()), 0, 0, 0, 0, 0, 0, 0};
+             *free = Renewal{1, u.term, u8(!kept(FRESH_ROUND) && u.earlierRound), u8(ownApplied(u)), u8(ttl), u8(grantedSteps()), 0, 0, 0, 0, 0, 0, 0, 0};
+             // A member waits for all that is committed. To wait only for puts allows more, in fewer states.
+             for (int i = u.applied; i < u.committed && kept(READ_INDEX); i++)
+               if (u.log[i].kind == PUT) free->readIndex = i + 1;
              if (!kept(VOTERS_AT_END)) free->firstVoters = voting;
              if (kept(ROUND) && !free->confirmed) completeRound(t, u, *free);
              free->oldestLife = t.chosen.lives ? t.chosen.life : t.chosen.lifes;

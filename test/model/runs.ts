@@ -73,6 +73,18 @@ export const bounds: readonly Run[] = [
   { words: 'log=3 slowest=1 lateAnswers=1 checkpoints=0 clears=0', expected: 'holds' },
   { words: 'log=4 handOvers=0', expected: 'holds' },
   { words: 'log=4 slowest=1 revokes=1 grants=1 checkpoints=0 clears=0', expected: 'holds' },
+  {
+    words: 'log=3 terms=2 slowest=1 puts=1 grants=1 checkpoints=0 clears=0 handOvers=0',
+    expected: 'holds',
+    short: true,
+  },
+  { words: 'log=4 slowest=1 puts=1 grants=1 checkpoints=0 clears=0', expected: 'holds' },
+  { words: 'log=4 slowest=1 puts=1 grants=1 clears=0 handOvers=0', expected: 'holds' },
+  { words: 'log=4 terms=2 slowest=1 puts=1 grants=1 handOvers=0', expected: 'holds' },
+  {
+    words: 'log=3 slowest=1 puts=1 grants=1 lag=1 lateAnswers=1 checkpoints=0 clears=0 handOvers=0',
+    expected: 'holds',
+  },
   { words: 'log=4 notes=0 handOvers=0', expected: 'holds' },
   { words: 'members=4 changes=1 log=3 slowest=1 handOvers=0 checkpoints=0 clears=0', expected: 'holds' },
   { words: 'members=4 voters=4 changes=1 log=3 slowest=1 handOvers=0 checkpoints=0 clears=0', expected: 'holds' },
@@ -88,12 +100,13 @@ export const bounds: readonly Run[] = [
 /** The last three are not needed: the rules hold without them. */
 export const guards: readonly Run[] = [
   {
-    words: 'without=learnerRounds members=4 log=2 terms=2 slowest=1 handOvers=0 checkpoints=0 clears=0',
+    words: 'without=learnerRounds members=4 log=2 terms=2 slowest=1 handOvers=0 checkpoints=0 clears=0 only=L1',
     expected: 'L1',
     short: true,
   },
   {
-    words: 'without=newestVoters members=4 changes=2 log=4 terms=2 ttl=1 slowest=1 handOvers=0 checkpoints=0 clears=0',
+    words:
+      'without=newestVoters members=4 changes=2 log=4 terms=2 ttl=1 slowest=1 handOvers=0 checkpoints=0 clears=0 only=L1',
     expected: 'L1',
   },
   { words: 'without=oneChange members=4 changes=2 log=3 slowest=1', expected: 'R4', short: true },
@@ -113,6 +126,16 @@ export const guards: readonly Run[] = [
   { words: 'without=pendingExpire log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
   { words: 'without=pendingCheckpoint log=3 slowest=1 handOvers=0 only=L1', expected: 'L1' },
   { words: 'without=pendingRevoke log=3 slowest=1 revokes=1 checkpoints=0 clears=0', expected: 'L2' },
+  {
+    words: 'without=readIndex log=3 slowest=1 puts=1 grants=1 checkpoints=0 clears=0 handOvers=0',
+    expected: 'L2',
+    short: true,
+  },
+  {
+    words: 'without=stamp log=3 slowest=1 puts=1 grants=1 checkpoints=0 clears=0 handOvers=0 only=L8',
+    expected: 'L8',
+    short: true,
+  },
   { words: 'without=record log=3 slowest=1 handOvers=0 only=L1', expected: 'L1' },
   { words: 'without=lookAgain log=5 slowest=1 checkpoints=2 handOvers=0 only=L1', expected: 'L1' },
   { words: 'without=leadership log=3 slowest=1 lag=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
