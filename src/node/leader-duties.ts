@@ -49,6 +49,8 @@ export class LeaderDuties {
   /** Value of `raft.returned` at the last repeat of records for returned followers, and the earliest time of the next repeat. */
   #returned = 0;
   #againMs = 0;
+  /** The newest stamp before the entry that is being applied: a txn may bring the id of an older lease, which it does not make (L4). */
+  #stampBefore = 0;
   /** An entry applied since the last `decide` allows further decisions. */
   #mayDecide = false;
   #slicesLeft = false;
@@ -137,6 +139,7 @@ export class LeaderDuties {
 
   /** An entry was applied after one of `termBefore`. The first one of the term we lead puts us on duty (L3). */
   entryApplied(entry: Entry, termBefore: Term): void {
+    this.#stampBefore = this.#machine.lessor.stampsGiven;
     if (this.leading === undefined || entry.term !== this.leading || this.primary.term === this.leading) return;
     const { leaseMs, dueMs } = this.#clock;
     this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
@@ -251,7 +254,7 @@ export class LeaderDuties {
     // Its client hears of a lease only now, and has the whole TTL from here on.
     for (const id of late ? grantedBy(command) : []) {
       const slot = this.#machine.lessor.slotOf(id);
-      if (slot !== NO_SLOT) this.applyObserver.granted(slot);
+      if (slot !== NO_SLOT && this.#machine.lessor.stampAt(slot) > this.#stampBefore) this.applyObserver.granted(slot);
     }
     if (command.type === 'sweep') this.#sweepProposals.applied(command);
     if (this.primary.term === undefined) return;
