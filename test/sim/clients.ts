@@ -250,7 +250,8 @@ function callText(call: ClientCall): string {
   if (command.type === 'revoke') return `revoke ${command.id}`;
   if (command.type === 'put') return `put ${text(command.key)}=${text(command.value)} lease ${command.lease}`;
   if (command.type === 'compact') return `compact ${command.revision}`;
-  return command.type === 'txn' ? 'txn' : `delete ${text(command.key)}`;
+  if (command.type === 'deleteRange') return `delete ${text(command.key)}`;
+  return ['txn', ...(command.leases ?? []).map(({ id, ttlMs }) => `lease ${id} ${ttlMs} ms`)].join(' ');
 }
 
 function resultText(result: CallResult | undefined): string {

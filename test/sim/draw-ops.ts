@@ -33,7 +33,7 @@ function drawLeaseOp(prng: Prng, profile: Profile): ClientOp {
 }
 
 /** From a third of a second to beyond 2^31 ms. */
-function drawTtl(prng: Prng, profile: Profile): number {
+export function drawTtl(prng: Prng, profile: Profile): number {
   const dice = prng.below(100);
   if (dice < 4) return prng.pick([2_147_483_647, 2_147_483_648, 2_500_000_000, 9_000_000_000_000]);
   if (profile.ttls === 'long') return dice < 80 ? prng.between(8_000, 60_000) : prng.between(60_000, 300_000);
@@ -43,7 +43,7 @@ function drawTtl(prng: Prng, profile: Profile): number {
 }
 
 /** The healthy ask at a third of the TTL; the sick stop, fall silent, or say everything twice. */
-function drawRenewal(prng: Prng, ttlMs: number): Renewal {
+export function drawRenewal(prng: Prng, ttlMs: number): Renewal {
   const everyMs = Math.max(100, Math.min(ttlMs / 3, 20_000));
   const dice = prng.below(100);
   if (dice < 35) return { everyMs: 0, times: 0, pauseAfter: 0, pauseMs: 0, twice: false };

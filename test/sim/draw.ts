@@ -5,6 +5,7 @@
 import { appendBytesMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { drawAuthChanges, drawFaults } from './draw-faults.ts';
+import { drawLeased } from './draw-leased.ts';
 import { drawLocks } from './draw-locks.ts';
 import { drawOps } from './draw-ops.ts';
 import { type Profile, profileOf } from './profiles.ts';
@@ -24,6 +25,7 @@ export function drawSchedule(seed: bigint, profileName = 'usual'): Schedule {
   const { clients, faultsMs } = profile;
   const keyOps = drawOps(stream('ops'), profile, members, faultsMs + loadMs);
   const lockOps = drawLocks(stream('locks'), profile, members, faultsMs + loadMs - locksEndMs);
+  const leasedOps = drawLeased(stream('leased'), profile, members, faultsMs + loadMs);
   const faults = [
     ...drawFaults(stream('faults'), profile, members),
     ...drawAuthChanges(stream('users'), profile, members),
@@ -39,7 +41,7 @@ export function drawSchedule(seed: bigint, profileName = 'usual'): Schedule {
     faultsMs,
     noise: drawNoise(stream('noise'), profile),
     faults: faults.sort((a, b) => a.atMs - b.atMs),
-    ops: [...keyOps, ...lockOps].sort((a, b) => a.atMs - b.atMs),
+    ops: [...keyOps, ...lockOps, ...leasedOps].sort((a, b) => a.atMs - b.atMs),
     core: drawCore(stream('core'), members),
   };
 }

@@ -3,7 +3,17 @@
  * once, and complete them in place.
  */
 import type { ClientLeaseReply, Unavailable } from '../../src/node/answer.ts';
-import type { Compact, DeleteRange, Grant, LeaseId, Put, Range, Revoke, Txn } from '../../src/state/command.ts';
+import type {
+  Command,
+  Compact,
+  DeleteRange,
+  Grant,
+  LeaseId,
+  Put,
+  Range,
+  Revoke,
+  Txn,
+} from '../../src/state/command.ts';
 import type { EventView } from '../../src/state/events.ts';
 import type { AppliedCommand, Outcome, RangeResult, Refusal } from '../../src/state/outcome.ts';
 import type { Entry } from '../../src/store/entry.ts';
@@ -18,6 +28,12 @@ export type ClientCall =
     }
   | { readonly type: 'range'; readonly range: Range; readonly serializable: boolean }
   | { readonly type: 'keepAlive' | 'timeToLive'; readonly id: LeaseId };
+
+/** The ids of the leases that a command may make. */
+export function offeredIds(command: Command): LeaseId[] {
+  if (command.type === 'grant') return [command.id];
+  return command.type === 'txn' ? (command.leases ?? []).map(({ id }) => id) : [];
+}
 
 /** What a member answered. `revision` is that of the answer's header. */
 export type CallResult =

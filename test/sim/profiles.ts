@@ -27,6 +27,8 @@ export interface Profile {
   readonly logTails?: readonly number[];
   /** Share of operations on leases, 0 … 1; the rest is on keys. */
   readonly leaseShare: number;
+  /** Mean time between two further operations, on leases that txns make; default: there are none. */
+  readonly leasedEveryMs?: number;
   /** As in `Schedule`. */
   readonly isNew?: boolean;
 }
@@ -78,7 +80,7 @@ export const profiles: Readonly<Record<string, Profile>> = {
   usual,
   leases,
   /** As these, with an operator who freezes them. */
-  frozen: { ...leases, faultsMs: 60_000, faults: [...leaseFaults, 'freeze'], kindChance: 1 },
+  frozen: { ...leases, faultsMs: 60_000, faults: [...leaseFaults, 'freeze'], kindChance: 1, leasedEveryMs: 300 },
   partitions: { ...usual, members: [3, 5], faults: network, kindChance: 0.6, faultEveryMs: [700, 1_200] },
   disks: {
     ...usual,
@@ -209,9 +211,9 @@ export const profiles: Readonly<Record<string, Profile>> = {
     logTails: [5, 20, 10_000],
   },
   /** Users whose rights change beside everything else. */
-  users: { ...usual, authChangeEveryMs: 1_500, logTails: [5, 20, 400, 10_000] },
+  users: { ...usual, authChangeEveryMs: 1_500, leasedEveryMs: 300, logTails: [5, 20, 400, 10_000] },
   /** A new cluster, which does more than etcd. */
-  beyond: { ...usual, isNew: true, leaseShare: 0.5 },
+  beyond: { ...usual, isNew: true, leaseShare: 0.5, leasedEveryMs: 100 },
   /** One member alone. */
   alone: {
     ...usual,

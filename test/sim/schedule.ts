@@ -100,6 +100,7 @@ export type ClientOp =
   | { readonly type: 'delete'; readonly key: number; readonly keyTo: number; readonly prevKv: boolean }
   | (KeyRange & { readonly type: 'range'; readonly serializable: boolean })
   | TxnOf
+  | { readonly type: 'leasedTxn'; readonly txn: TxnOf; readonly leases: readonly TxnLease[] }
   /** Compacts so many revisions before the newest the client knows; below 0: in the future. */
   | { readonly type: 'compact'; readonly back: number }
   | {
@@ -133,6 +134,13 @@ export type ClientOp =
       readonly writes: number;
       readonly leaves: 'leaves' | 'early' | 'revokes' | 'forgets';
     };
+
+/** A lease that a txn brings, under the id that is in its slot. */
+export interface TxnLease {
+  readonly lease: number;
+  readonly ttlMs: number;
+  readonly renewal: Renewal;
+}
 
 /** How the holder of a lease keeps it alive. */
 export interface Renewal {

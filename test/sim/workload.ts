@@ -23,8 +23,14 @@ const keys = keyTexts.map((text) => Buffer.from(text));
 const afterKeys = Buffer.from('l');
 const nothing = Buffer.alloc(0);
 
+/** The number of a key that lies in no range which clients delete. */
+export function quietKey(nth: number): number {
+  return keyCount + 1 + nth;
+}
+
 /** The bytes of key `number`; one too far is behind all. */
 export function keyBytes(number: number): Uint8Array {
+  if (number > keyCount) return Buffer.from(`m${number}`);
   return keys[number] ?? afterKeys;
 }
 
@@ -73,6 +79,7 @@ export class Workload {
     const client = number % schedule.clients;
     const member = this.#listening(index % members.length);
     if (op.type === 'grant') this.#grant(client, member, op);
+    else if (op.type === 'leasedTxn') this.#leasedTxn(client, member, op);
     else if (op.type === 'lock') wantLock(this.#world, client, member, op);
     else if (op.type === 'watch') openWatch(this.#world, client, member, op);
     else this.#world.clients.call(client, member, this.#callOf(op), callTimeoutMs, (record) => this.#learn(record));
@@ -88,7 +95,7 @@ export class Workload {
     return members[index] as SimMember;
   }
 
-  #callOf(op: Exclude<ClientOp, { type: 'grant' | 'watch' | 'lock' }>): ClientCall {
+  #callOf(op: Exclude<ClientOp, { type: 'grant' | 'leasedTxn' | 'watch' | 'lock' }>): ClientCall {
     switch (op.type) {
       case 'keepAlive':
       case 'timeToLive':
@@ -179,6 +186,19 @@ export class Workload {
     });
   }
 
+  #leasedTxn(client: number, member: SimMember, op: ClientOp & { readonly type: 'leasedTxn' }): void {
+    const offered = op.leases.map((each) => ({ ...each, id: this.#slot(each.lease).id }));
+    const txn = this.#txn(op.txn, '');
+    const command = offered.length === 0 ? txn : { ...txn, leases: offered.map(({ id, ttlMs }) => ({ id, ttlMs })) };
+    this.#world.clients.call(client, member, { type: 'command', command, serverId: false }, callTimeoutMs, (record) => {
+      this.#learn(record);
+      const { result } = record;
+      if (result?.type !== 'outcome' || !result.outcome.ok) return;
+      const named = leasesPut(txn, result.outcome.result);
+      for (const { id, renewal } of offered) if (named.includes(id)) this.#hold(client, member.index, id, renewal, 0);
+    });
+  }
+
   /** Asks for the `done`-th renewal after a while, and then for the next. */
   #hold(client: number, home: number, id: LeaseId, renewal: Renewal, done: number): void {
     if (done >= renewal.times) return;
@@ -230,6 +250,13 @@ export class Workload {
     const known = this.#known[key];
     if (known === undefined || known.modRevision < kv.modRevision) this.#known[key] = kv;
   }
+}
+
+/** The leases of the puts that were done. */
+function leasesPut(op: TxnOp, result: Result | undefined): LeaseId[] {
+  if (op.type === 'put') return [op.lease];
+  if (op.type !== 'txn' || result?.type !== 'txn') return [];
+  return (result.succeeded ? op.success : op.failure).flatMap((each, i) => leasesPut(each, result.responses[i]));
 }
 
 function deletion({ key, keyTo, prevKv }: { readonly key: number; readonly keyTo: number; readonly prevKv: boolean }) {

@@ -33,6 +33,10 @@ interface ModelLease {
   readonly withKeys?: boolean;
   remaining: number;
 }
+export interface TxnLeaseChanges {
+  readonly made: { readonly id: bigint; readonly ttlMs: number }[];
+  readonly emptied: bigint[];
+}
 /** A change, and how much of the quota it takes. */
 interface ModelVersion {
   readonly key: string;
@@ -74,6 +78,8 @@ export class Model {
   sweepAt: Place | undefined;
   /** In order of place. */
   versions: ModelVersion[] = [];
+  /** Leases that the last command made as a txn, and those that it ended by taking their last key. */
+  txnLeases: TxnLeaseChanges = { made: [], emptied: [] };
   #pending: ModelEvent[] = [];
   /** Leases that lost a key in this command. */
   readonly #detached = new Set<bigint>();
@@ -101,6 +107,7 @@ export class Model {
 
   /** `caller`: in whose name, once users count. */
   apply(command: Command, term: number, caller?: Caller): unknown {
+    this.txnLeases = { made: [], emptied: [] };
     const result = this.users.denial(caller, command, (id) => this.keysOf(id)) ?? this.#do(command, term);
     this.#close();
     this.#endEmptied();
@@ -167,12 +174,7 @@ export class Model {
         if (refusal !== undefined) return refusal;
         for (const op of plan)
           if (op.type === 'put' && offered.has(op.lease) && !this.leases.has(op.lease))
-            this.leases.set(op.lease, {
-              stamp: ++this.stamps,
-              granted: offered.get(op.lease) as number,
-              remaining: 0,
-              withKeys: true,
-            });
+            this.#make(op.lease, offered.get(op.lease) as number);
         return this.#txn(command, before);
       }
       case 'expire':
@@ -280,10 +282,16 @@ export class Model {
     this.#close();
   }
 
+  #make(id: bigint, ttlMs: number): void {
+    this.leases.set(id, { stamp: ++this.stamps, granted: ttlMs, remaining: 0, withKeys: true });
+    this.txnLeases.made.push({ id, ttlMs });
+  }
+
   /** Leases that end with their last key, and lost it in this command. */
   #endEmptied(): void {
     for (const id of this.#detached)
-      if (this.leases.get(id)?.withKeys === true && this.keysOf(id).length === 0) this.leases.delete(id);
+      if (this.leases.get(id)?.withKeys === true && this.keysOf(id).length === 0) this.txnLeases.emptied.push(id);
+    for (const id of this.txnLeases.emptied) this.leases.delete(id);
     this.#detached.clear();
   }
 

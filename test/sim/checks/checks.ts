@@ -9,7 +9,7 @@ import type { EventView } from '../../../src/state/events.ts';
 import type { Machine } from '../../../src/state/machine.ts';
 import type { AppliedCommand, Outcome } from '../../../src/state/outcome.ts';
 import type { Entry, MemberId, WriteGroup } from '../../../src/store/entry.ts';
-import type { CallRecord, LockRecord, WatchRecord } from '../history.ts';
+import { type CallRecord, type LockRecord, offeredIds, type WatchRecord } from '../history.ts';
 import type { Observer, RunContext, Watched } from '../observer.ts';
 import { CallChecks } from './call-checks.ts';
 import { DutyChecks } from './duty-checks.ts';
@@ -216,9 +216,8 @@ export class Checks implements Observer {
   #bornOn(term: number, entry: Entry, commands: readonly AppliedCommand[]): void {
     const reign = this.#reigns.of(term);
     if (reign === undefined) return;
-    for (const { command } of commands) {
-      if (command.type !== 'grant') continue;
-      const life = this.lives.alive.get(command.id);
+    for (const id of commands.flatMap(({ command }) => offeredIds(command))) {
+      const life = this.lives.alive.get(id);
       if (life?.bornIndex === entry.index) this.#duty.bornOnLeader(life, reign);
     }
   }

@@ -40,7 +40,7 @@ export class LeaseChecks {
   applied({ ended, checkpointed }: LifeEvents, nowMs: number): void {
     for (const life of ended) {
       if (life.cause === 'revoke') this.revokes++;
-      else this.#expired(life);
+      else if (life.cause === 'expire') this.#expired(life);
     }
     if (!this.#options.clocksInSpec) return;
     for (const life of checkpointed) this.#keepsPromise(life, life.remainingMs, 'is recorded', nowMs);

@@ -6,7 +6,7 @@ import type { Command, Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../..
 import type { KeyValue, Outcome, RangeResult, TxnResult } from '../../../src/state/outcome.ts';
 import { isDenial } from '../../state/auth/model-users.ts';
 import { text } from '../../state/commands.ts';
-import type { ClientCall } from '../history.ts';
+import { type ClientCall, offeredIds } from '../history.ts';
 
 interface Cell {
   readonly value: string;
@@ -17,8 +17,8 @@ interface Cell {
 /** A state. Never changed once it is made. */
 export interface LinearState {
   readonly keys: ReadonlyMap<string, Cell>;
-  /** Each with the operation that granted it, which is its life. */
-  readonly leases: ReadonlyMap<LeaseId, number>;
+  /** Each with the operation that made it, which is its life, and whether it ends with its last key. */
+  readonly leases: ReadonlyMap<LeaseId, { readonly life: number; readonly withKeys: boolean }>;
 }
 
 export const emptyState: LinearState = { keys: new Map(), leases: new Map() };
@@ -47,11 +47,12 @@ export interface LinearOp {
 /** The state after the operation `number`, or undefined if its client cannot have seen what it saw. */
 export function step(state: LinearState, number: number, action: LinearAction): LinearState | undefined {
   if (action.type === 'expire')
-    return state.leases.get(action.id) === action.life ? ended(state, action.id) : undefined;
+    return state.leases.get(action.id)?.life === action.life ? ended(state, action.id) : undefined;
   const { call, answer } = action;
   if (call.type === 'command') {
     const told = answer?.type === 'outcome' ? answer.outcome : undefined;
-    return applied(state, number, call.command, told);
+    const after = applied(state, number, call.command, told);
+    return after === undefined || after === state ? after : withoutEmptied(after);
   }
   if (answer === undefined) return state;
   if (call.type === 'range')
@@ -64,7 +65,7 @@ export function hashOf({ keys, leases }: LinearState): string {
   const cells = [...keys]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, cell]) => `${key}=${cell.value}@${cell.version}~${cell.lease}`);
-  const lives = [...leases].sort(([a], [b]) => (a < b ? -1 : 1)).map(([id, life]) => `${id}:${life}`);
+  const lives = [...leases].sort(([a], [b]) => (a < b ? -1 : 1)).map(([id, { life }]) => `${id}:${life}`);
   return `${cells.join()}|${lives.join()}`;
 }
 
@@ -89,7 +90,9 @@ function applied(
     case 'grant': {
       const good = !state.leases.has(command.id);
       if (told !== undefined && told.ok !== good) return undefined;
-      return good ? { ...state, leases: new Map(state.leases).set(command.id, number) } : state;
+      return good
+        ? { ...state, leases: new Map(state.leases).set(command.id, { life: number, withKeys: false }) }
+        : state;
     }
     case 'revoke': {
       const good = state.leases.has(command.id);
@@ -107,12 +110,15 @@ function applied(
       const said = told?.ok === true && told.result.type === 'txn' ? told.result : undefined;
       const chosen = choose(state, command, said);
       if (chosen === undefined) return undefined;
-      const refused = chosen.steps.some(({ op }) => op.type === 'put' && isRefused(state, op));
+      const puts = chosen.steps.flatMap(({ op }) => (op.type === 'put' ? [op] : []));
+      const made = offeredIds(command).filter((id) => puts.some(({ lease }) => lease === id));
+      const begun = withMade(state, made, number);
+      const refused = made.some((id) => state.leases.has(id)) || puts.some((put) => isRefused(begun, put));
       // A refusal may also be about a revision, or about what another branch would have done.
       if (told !== undefined && !told.ok)
         return refused || chosen.open || chosen.steps.some(({ op }) => op.type === 'range') ? state : undefined;
       if (refused) return told === undefined ? state : undefined;
-      let after: LinearState | undefined = state;
+      let after: LinearState | undefined = begun;
       for (const step of chosen.steps) {
         after = operation(after, step.op, step.told);
         if (after === undefined) return undefined;
@@ -175,6 +181,21 @@ function operation(state: LinearState, op: Exclude<TxnOp, Txn>, told: object | u
   if (gone.length === 0) return state;
   for (const key of gone) keys.delete(key);
   return { ...state, keys };
+}
+
+function withMade(state: LinearState, ids: readonly LeaseId[], life: number): LinearState {
+  if (ids.length === 0) return state;
+  const leases = new Map(state.leases);
+  for (const id of ids) leases.set(id, { life, withKeys: true });
+  return { ...state, leases };
+}
+
+/** L18, at the end of a command. */
+function withoutEmptied(state: LinearState): LinearState {
+  const used = new Set([...state.keys.values()].map(({ lease }) => lease));
+  let after = state;
+  for (const [id, { withKeys }] of state.leases) if (withKeys && !used.has(id)) after = ended(after, id);
+  return after;
 }
 
 function ended(state: LinearState, id: LeaseId): LinearState {

@@ -1,12 +1,12 @@
 /**
- * The lives of leases: one from each grant that took effect to the end of that lease, by the log's first application anywhere. An id
+ * The lives of leases: one from each grant or txn that made one to its end, by the log's first application anywhere. An id
  * may live many times; what clients were promised is kept per life. Owns no promise itself.
  */
 import type { LeaseId } from '../../../src/state/command.ts';
 import type { Index, Term } from '../../../src/store/entry.ts';
 import type { Place } from './state-checks.ts';
 
-export type EndCause = 'expire' | 'revoke';
+export type EndCause = 'expire' | 'revoke' | 'emptied';
 
 /** One life. All times are virtual real time of the first application anywhere. */
 export interface Life {
@@ -53,6 +53,9 @@ export class Lives {
     const { entry } = place;
     for (const [among, { command, outcome }] of place.commands.entries()) {
       if (!outcome.ok) continue;
+      const { made = [], emptied = [] } = place.txnLeases[among] ?? {};
+      for (const { id, ttlMs } of made) born.push(this.#begin(id, ttlMs, place, among));
+      for (const id of emptied) this.#end(id, 'emptied', place, ended);
       if (command.type === 'grant') born.push(this.#begin(command.id, command.ttlMs, place, among));
       else if (command.type === 'revoke') this.#end(command.id, 'revoke', place, ended);
       else if (command.type === 'expire') {

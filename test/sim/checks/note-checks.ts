@@ -7,6 +7,8 @@ import type { Entry, Index } from '../../../src/store/entry.ts';
 import { fail } from './fail.ts';
 import type { Life } from './lives.ts';
 
+const causes = { expired: 'expire', revoked: 'revoke', emptied: 'emptied' } as const;
+
 export class NoteChecks {
   readonly #ended = new Map<Index, readonly Life[]>();
   /** How many ends of each start of a member are judged. */
@@ -27,12 +29,22 @@ export class NoteChecks {
     for (let number = from; number < notes.count; number++) {
       const end = notes.endAt(number);
       if (end === undefined) continue;
-      noted.push(`${end.id} ${end.cause === 'revoked' ? 'revoke' : 'expire'}`);
+      noted.push(`${end.id} ${causes[end.cause]}`);
       if (end.keyCount > 0 !== end.revision > last || end.revision > revision)
         fail('L16', `${member} notes revision ${end.revision} for the end of lease ${end.id} by entry ${index}`);
       last = Math.max(last, end.revision);
     }
-    if (noted.join() !== happened.join())
+    if (ordered(noted) !== ordered(happened))
       fail('L16', `${member} notes for entry ${index}: ${noted.join()}; it ended: ${happened.join()}`);
   }
+}
+
+/** Leases that lose their last keys together end in no promised order. */
+function ordered(ends: readonly string[]): string {
+  const runs: string[][] = [[]];
+  for (const end of ends) {
+    if (end.endsWith('emptied')) runs.at(-1)?.push(end);
+    else runs.push([end], []);
+  }
+  return runs.flatMap((run) => run.sort()).join();
 }

@@ -1,7 +1,7 @@
 /**
  * The one true log and what it makes of the state. At its first application anywhere an entry goes through an independent model
  * of the state machine (`test/state/model.ts`): every outcome, event and lease it touches must be the model's (K2, K6, L5 with its
- * order of keys, L6, L8, L9, L10, L13), and no command comes twice (K3). Every later application, on whichever member and
+ * order of keys, L6, L8, L9, L10, L13, L18), and no command comes twice (K3). Every later application, on whichever member and
  * after whatever restart or snapshot, must say and leave the same (R5, D1, D3, R11), and in the end nothing is missing (S1).
  */
 import type { Finding } from '../../../src/node/ports.ts';
@@ -12,9 +12,9 @@ import type { Machine } from '../../../src/state/machine.ts';
 import type { AppliedCommand } from '../../../src/state/outcome.ts';
 import type { Entry, Index, MemberId, Term } from '../../../src/store/entry.ts';
 import { isDenial } from '../../state/auth/model-users.ts';
-import { Model, type ModelEvent } from '../../state/model.ts';
+import { Model, type ModelEvent, type TxnLeaseChanges } from '../../state/model.ts';
 import { answerOf } from '../../state/shapes.ts';
-import type { TruthEntry } from '../history.ts';
+import { offeredIds, type TruthEntry } from '../history.ts';
 import { isEqual, show } from './equal.ts';
 import { fail } from './fail.ts';
 import { differsInEvents, differsInLease, type LeaseView, leaseView, wholeDiffers, wrongCause } from './state-view.ts';
@@ -29,6 +29,8 @@ export interface Place extends TruthEntry {
   readonly counts: Counts;
   /** The leases it touched, as they are after it. */
   readonly touched: readonly LeaseView[];
+  /** By command. */
+  readonly txnLeases: readonly TxnLeaseChanges[];
 }
 
 interface Counts {
@@ -145,6 +147,7 @@ export class StateChecks {
     const { model } = this;
     const revisionBefore = model.revision;
     const ids = new Set<LeaseId>();
+    const txnLeases: TxnLeaseChanges[] = [];
     const callers = this.#callersOf(entry, commands);
     for (const [i, applied] of commands.entries()) {
       const { origin, command, outcome } = applied;
@@ -164,6 +167,7 @@ export class StateChecks {
           `${command.type} at ${entry.index}: ${show(actual)}, must be ${show(expected)}`,
         );
       this.#touches(command, before, ids);
+      txnLeases.push(model.txnLeases);
     }
     if (machine.revision !== model.revision)
       fail('K2', `revision ${machine.revision} after ${entry.index}, must be ${model.revision}`);
@@ -177,10 +181,25 @@ export class StateChecks {
       digest: altered ? undefined : machine.digest(),
       counts: { leases: model.leases.size, keys: model.keys.size, attached: this.#attached },
       touched: [...ids].map((id) => leaseView(model, id)),
+      txnLeases,
     };
+    this.#hasTxnLeases(machine, place);
     this.#stands(machine, place, invariantOfState(commands), 'at its first application', altered);
     this.places.push(place);
     return place;
+  }
+
+  /** L18: of the leases that txns brought, and those that end with their keys, the model's live and no others. */
+  #hasTxnLeases({ lessor }: Machine, { entry, commands, touched, txnLeases }: Place): void {
+    const { leases } = this.model;
+    const ids = [
+      ...commands.flatMap(({ command }) => (command.type === 'txn' ? offeredIds(command) : [])),
+      ...txnLeases.flatMap(({ emptied }) => emptied),
+      ...touched.map(({ id }) => id).filter((id) => leases.get(id)?.withKeys),
+    ];
+    for (const id of ids)
+      if (lessor.slotOf(id) >= 0 !== leases.has(id))
+        fail('L18', `after ${entry.index} lease ${id} must ${leases.has(id) ? 'live' : 'be gone'}`);
   }
 
   /** In whose names the commands are, if that can matter. */
@@ -298,6 +317,7 @@ function invariantOf(command: Command, actual: unknown, expected: unknown): stri
     case 'sweep':
       return 'D1';
     case 'txn':
+      if (refusals.includes('leaseExists')) return 'L18';
       return refusals.includes('leaseNotFound') ? 'L9' : 'K6';
     default:
       return 'K2';

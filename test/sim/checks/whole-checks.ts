@@ -3,7 +3,7 @@
  * that its word does not stand alone.
  */
 import type { LeaseId } from '../../../src/state/command.ts';
-import type { CallRecord } from '../history.ts';
+import { type CallRecord, offeredIds } from '../history.ts';
 import type { RunContext } from '../observer.ts';
 import { Violation } from '../violation.ts';
 import { type CallKnowledge, checkLinearizable, type Expiry, linearOps } from './linearizability.ts';
@@ -46,17 +46,19 @@ function expiriesOf(
   const expiries: Expiry[] = [];
   for (const record of calls) {
     const { number, call, sentMs } = record;
-    if (call.type !== 'command' || call.command.type !== 'grant') continue;
-    const life = bornBy(record, call.command.id);
-    if (life === undefined || life.cause !== 'expire') continue;
-    const promisedMs = Math.max(life.floorMs, sentMs + life.grantedMs);
-    expiries.push({
-      hint: (life.endedIndex as number) - 1,
-      id: life.id,
-      grantedBy: number,
-      fromMs: clocksInSpec ? promisedMs : sentMs,
-      toMs: life.endedMs as number,
-    });
+    if (call.type !== 'command') continue;
+    for (const id of offeredIds(call.command)) {
+      const life = bornBy(record, id);
+      if (life === undefined || life.cause !== 'expire') continue;
+      const promisedMs = Math.max(life.floorMs, sentMs + life.grantedMs);
+      expiries.push({
+        hint: (life.endedIndex as number) - 1,
+        id: life.id,
+        grantedBy: number,
+        fromMs: clocksInSpec ? promisedMs : sentMs,
+        toMs: life.endedMs as number,
+      });
+    }
   }
   return expiries;
 }

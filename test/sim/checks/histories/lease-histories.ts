@@ -1,7 +1,7 @@
 /** Histories of leases, told by clients and the log, bad ones: L1, L2 and its mirror, L5, L6, L8 to L11, L13. */
 import type { Command } from '../../../../src/state/command.ts';
 import type { AppliedCommand } from '../../../../src/state/outcome.ts';
-import { del, put } from '../../../state/commands.ts';
+import { del, put, txn } from '../../../state/commands.ts';
 import { lying, type Row, Story } from './story.ts';
 
 const id = 7n;
@@ -67,6 +67,16 @@ export const badLeaseHistories: readonly Row[] = [
     tell: () => {
       const story = leased();
       story.done({ type: 'revoke', id }, 30);
+      story.keepAlive(id, 40, 42, 10_000);
+    },
+  },
+  {
+    name: 'zombie acknowledgement: sent after a put took the last key of the lease of a txn',
+    expected: 'L2',
+    tell: () => {
+      const story = new Story();
+      story.done({ ...txn([], [put('a', '1', { lease: id })]), leases: [{ id, ttlMs: 10_000 }] }, 0);
+      story.done(put('a', '2'), 30);
       story.keepAlive(id, 40, 42, 10_000);
     },
   },
