@@ -65,7 +65,7 @@ async function openImage(directory: string, weigh: WeighImage | undefined): Prom
   try {
     image = await LevelImage.open(directory);
     await weigh?.(image);
-    const loaded = await load(image.scan());
+    const loaded = (await loadTables(image)) ?? (await load(image.scan()));
     if (!(loaded instanceof ImageDamage)) return { type: 'good', image, ...loaded };
     await image.close();
     if (loaded instanceof UnknownImage) throw new DataDirError('format', directory, loaded.what);
@@ -89,6 +89,14 @@ async function openImage(directory: string, weigh: WeighImage | undefined): Prom
         return unreachable(kind);
     }
   }
+}
+
+/** The state, if the quick way finds a whole one. Only what LevelDB itself reads is ever called damaged. */
+async function loadTables(image: LevelImage): Promise<Pick<GoodImage, 'machine' | 'format'> | undefined> {
+  const loader = new MachineLoader(randomInt(2 ** 32));
+  if (!(await image.scanTables((record) => loader.add(record) === undefined))) return undefined;
+  const machine = loader.finish();
+  return machine instanceof ImageDamage ? undefined : { machine, format: loader.imageFormat };
 }
 
 /** The state of the records; empty for an image that was never written. */

@@ -79,13 +79,13 @@ export async function writeAhead(store: Store, names: FileHandle, ops: ImageOps,
   }
 }
 
-/** Removes what an unfinished write left behind. */
-export async function dropAhead(store: Store): Promise<void> {
+/** Removes what an unfinished write left behind. Returns whether there was any. */
+export async function dropAhead(store: Store): Promise<boolean> {
   const mark = await store.get(aheadKey);
-  if (mark === undefined) return;
+  if (mark === undefined) return false;
   const from = aheadFrom({ key: aheadKey, value: mark });
   // A damaged mark stays: the image is then judged as a whole, and not used.
-  if (from === undefined) return;
+  if (from === undefined) return true;
   // Each deletion is synced before the mark goes, which `clear` does not do.
   const range = { gte: from, lt: Uint8Array.of((from[0] as number) + 1), limit: keysPerDeletion };
   for (let keys = await store.keys(range).all(); keys.length > 0; keys = await store.keys(range).all()) {
@@ -94,6 +94,7 @@ export async function dropAhead(store: Store): Promise<void> {
     await batch.write({ sync: true });
   }
   await store.batch().del(aheadKey).write({ sync: true });
+  return true;
 }
 
 async function commit(batch: Batch, names: FileHandle): Promise<void> {

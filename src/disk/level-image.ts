@@ -11,6 +11,8 @@ import { imageScanRecordsMax } from '../base/limits.ts';
 import type { Image, ImageBatch, ImageRecord } from '../store/image.ts';
 import type { DiskDone } from '../store/wal.ts';
 import { dropAhead, type Moment, SharedMoment, type Store, writeAhead, writeWhole } from './level-batch.ts';
+import { MalformedTable } from './level-files/table.ts';
+import { mergeTables, type TakeRecord } from './level-files/table-merge.ts';
 import { levelTrouble } from './level-trouble.ts';
 
 /** Lets tests make a write fail. */
@@ -54,6 +56,8 @@ export class LevelImage implements Image {
   #failure: Error | undefined;
   /** The image before a batch that is written in parts. */
   #before: SharedMoment | undefined;
+  /** All records stand in tables: LevelDB makes one of its log when it opens a store. */
+  #isInTables = false;
 
   private constructor(store: Store, directory: string, names: FileHandle, seam: LevelImageSeam | undefined) {
     this.#store = store;
@@ -87,8 +91,10 @@ export class LevelImage implements Image {
     });
     await store.open();
     try {
-      await dropAhead(store);
-      return new LevelImage(store, directory, await openFile(directory, 'r'), seam);
+      const wasUnfinished = await dropAhead(store);
+      const image = new LevelImage(store, directory, await openFile(directory, 'r'), seam);
+      image.#isInTables = !wasUnfinished;
+      return image;
     } catch (error) {
       await store.close();
       throw error;
@@ -110,6 +116,7 @@ export class LevelImage implements Image {
 
   write(batch: ImageBatch, done: DiskDone): void {
     assert(this.#outstanding === undefined, 'image: at most one write outstanding');
+    this.#isInTables = false;
     this.#outstanding = this.#carryOut(batch).then(
       () => this.#finish(done, undefined),
       (error: unknown) => this.#finish(done, error instanceof Error ? error : new Error(String(error))),
@@ -123,6 +130,31 @@ export class LevelImage implements Image {
       yield* snapshot.chunks();
     } finally {
       await snapshot.close();
+    }
+  }
+
+  /**
+   * The same several times faster, for an image that was just opened. Returns whether all records were read and taken; if not, `scan`
+   * tells what the image holds.
+   */
+  async scanTables(take: TakeRecord): Promise<boolean> {
+    if (!this.#isInTables) return false;
+    // LevelDB removes no table that an iterator may read.
+    const iterator = this.#store.iterator({ limit: 1, fillCache: false });
+    try {
+      let first: Uint8Array | undefined;
+      const isWhole = await mergeTables(this.#directory, (record) => {
+        first ??= Buffer.from(record.value);
+        return take(record);
+      });
+      // The first record has the digest of all others, so it shows that LevelDB sees the same.
+      const its = (await iterator.next())?.[1];
+      return isWhole && first !== undefined && its !== undefined && Buffer.compare(first, its) === 0;
+    } catch (error) {
+      if (error instanceof MalformedTable || (error as NodeJS.ErrnoException).code === 'ENOENT') return false;
+      throw error;
+    } finally {
+      await iterator.close();
     }
   }
 

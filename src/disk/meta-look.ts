@@ -7,7 +7,8 @@ import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MetaRecord, UnknownRecord } from '../state/image-meta.ts';
 import { decodeRecord, Opener } from '../state/image-records.ts';
-import { VarintReader } from './table-check.ts';
+import { recordsOf } from './level-files/log-records.ts';
+import { VarintReader } from './level-files/varint-reader.ts';
 
 /** A version of the meta record, or its deletion; the highest sequence number wins. */
 interface Seen {
@@ -17,8 +18,6 @@ interface Seen {
 
 /** LevelDB's code for a deletion. */
 const deletion = 0;
-const blockBytes = 32 * 1024;
-const fragmentHeadBytes = 7;
 const batchHeadBytes = 12;
 /** Enough of a table for its first entry, if members have short names. */
 const startBytes = 64 * 1024;
@@ -68,7 +67,7 @@ async function inTable(path: string): Promise<Seen[]> {
 }
 
 function* inLog(file: Buffer): Generator<Seen> {
-  for (const batch of batchesOf(file)) {
+  for (const batch of recordsOf(file)) {
     if (batch.length < batchHeadBytes) return;
     let sequence = batch.readUIntLE(0, 6);
     const reader = new VarintReader(batch, batchHeadBytes, batch.length);
@@ -79,25 +78,5 @@ function* inLog(file: Buffer): Generator<Seen> {
       if (key === undefined || (kind !== deletion && value === undefined)) return;
       if (key.length === metaKey.length && key[0] === 0) yield { sequence, value };
     }
-  }
-}
-
-/** Complete batches. Each is one record of the log: in one piece (kind 1), or in a first, middle and last one (2, 3, 4). */
-function* batchesOf(file: Buffer): Generator<Buffer> {
-  let pieces: Buffer[] = [];
-  for (let at = 0; at + fragmentHeadBytes <= file.length; ) {
-    const leftInBlock = blockBytes - (at % blockBytes);
-    if (leftInBlock < fragmentHeadBytes) {
-      at += leftInBlock;
-      continue;
-    }
-    const length = file.readUInt16LE(at + 4);
-    const kind = file[at + 6] as number;
-    const end = at + fragmentHeadBytes + length;
-    if (kind < 1 || kind > 4 || end > file.length) return;
-    if (kind <= 2) pieces = [];
-    pieces.push(file.subarray(at + fragmentHeadBytes, end));
-    if (kind === 1 || kind === 4) yield Buffer.concat(pieces);
-    at = end;
   }
 }

@@ -6,11 +6,13 @@
  *
  * Logs and manifest need no such check: LevelDB verifies each of their records.
  */
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from './crc32c.ts';
+import { FileReader } from './level-files/file-reader.ts';
+import { blocksNamedIn, footerBytes } from './level-files/table.ts';
+import { type Block, VarintReader } from './level-files/varint-reader.ts';
 
-const footerBytes = 48;
 const magicLow = 0x8b80fb57;
 const magicHigh = 0xdb477524;
 /** Size of a block's trailer: its type (0: uncompressed, the only one we write) and the masked CRC of block and type. */
@@ -19,18 +21,15 @@ const crcMaskDelta = 0xa282ead8;
 /** Bytes to check in one step. */
 const stepBytes = 1024 * 1024;
 
-/** A block's place in the file, without its trailer. */
-interface Block {
-  readonly offset: number;
-  readonly size: number;
-}
-
 /** The first damage found in the tables of a LevelDB directory, in one line, or undefined. */
 export async function damagedTable(directory: string): Promise<string | undefined> {
-  for (const name of (await readdir(directory)).sort()) {
-    if (!/\.(ldb|sst)$/.test(name)) continue;
-    const what = tableDamage(await readFile(join(directory, name)));
+  const names = (await readdir(directory)).filter((name) => /\.(ldb|sst)$/.test(name)).sort();
+  const files = new FileReader(names.map((name) => join(directory, name)));
+  for (const name of names) {
+    const file = await files.next();
+    const what = tableDamage(file);
     if (what !== undefined) return `${name}: ${what}`;
+    files.giveBack(file);
   }
   return undefined;
 }
@@ -82,88 +81,4 @@ function blockDamage(file: Buffer, { offset, size }: Block): string | undefined 
   return masked === file.readUInt32LE(end + 1)
     ? undefined
     : `the checksum of the block at byte ${offset} does not match`;
-}
-
-/**
- * The blocks that an index block points to. Its entries are (shared length, rest length, value length, rest of the key, value). The restart
- * points follow, 4 bytes each, and then their count.
- */
-function blocksNamedIn(file: Buffer, { offset, size }: Block): Block[] | undefined {
-  if (size < 4) return undefined;
-  const end = offset + size;
-  const restarts = end - 4 - 4 * file.readUInt32LE(end - 4);
-  if (restarts < offset) return undefined;
-  const blocks: Block[] = [];
-  const reader = new VarintReader(file, offset, restarts);
-  while (!reader.finished) {
-    const shared = reader.varint();
-    const rest = reader.varint();
-    const valueLength = reader.varint();
-    if (shared === undefined || rest === undefined || valueLength === undefined) return undefined;
-    reader.skip(rest);
-    const value = reader.take(valueLength);
-    const block = value?.block();
-    if (block === undefined) return undefined;
-    blocks.push(block);
-  }
-  return blocks;
-}
-
-/** Reads LevelDB's variable-length numbers from a range of a file; undefined for an invalid one. */
-export class VarintReader {
-  readonly #file: Buffer;
-  readonly #end: number;
-  #at: number;
-
-  constructor(file: Buffer, start: number, end: number) {
-    this.#file = file;
-    this.#at = start;
-    this.#end = end;
-  }
-
-  get finished(): boolean {
-    return this.#at >= this.#end;
-  }
-
-  /** A number below 2^49, more than any file's size, in its shortest form. */
-  varint(): number | undefined {
-    let value = 0;
-    for (let unit = 1; unit < 2 ** 49; unit *= 128) {
-      const byte = this.#at < this.#end ? this.#file[this.#at++] : undefined;
-      if (byte === undefined) return undefined;
-      value += (byte & 0x7f) * unit;
-      // A trailing byte of 0 is a longer form of the same number, which LevelDB never writes: a flipped bit.
-      if (byte < 128) return byte === 0 && unit > 1 ? undefined : value;
-    }
-    return undefined;
-  }
-
-  /** Whether only padding follows. */
-  onlyZerosLeft(): boolean {
-    return this.#file.subarray(this.#at, this.#end).every((byte) => byte === 0);
-  }
-
-  block(): Block | undefined {
-    const offset = this.varint();
-    const size = this.varint();
-    return offset === undefined || size === undefined ? undefined : { offset, size };
-  }
-
-  /** The next `count` bytes. */
-  bytes(count: number | undefined): Buffer | undefined {
-    if (count === undefined || this.#at + count > this.#end) return undefined;
-    this.#at += count;
-    return this.#file.subarray(this.#at - count, this.#at);
-  }
-
-  skip(count: number): void {
-    this.#at += count;
-  }
-
-  /** A reader of the next `count` bytes. */
-  take(count: number): VarintReader | undefined {
-    const start = this.#at;
-    this.#at += count;
-    return this.#at <= this.#end ? new VarintReader(this.#file, start, this.#at) : undefined;
-  }
 }

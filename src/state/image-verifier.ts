@@ -3,7 +3,6 @@
  * and its digest matches the records. Damage is a value that describes the fault; callers then discard the image and rebuild it from the
  * log or peers.
  */
-import { compareBytes } from '../base/bytes.ts';
 import { extrasDataFormat, oldestDataFormat, usersDataFormat } from '../base/data-format.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { RecordSum } from './digest.ts';
@@ -50,7 +49,9 @@ export class ImageVerifier {
   dataFormat = oldestDataFormat;
   readonly #opener = new Opener();
   #meta: MetaRecord | undefined;
-  #lastKey: Uint8Array | undefined;
+  /** A copy of the key before, in its first bytes. */
+  #lastKey = Buffer.alloc(64);
+  #lastKeyLength = 0;
   #count = 0;
 
   /** Checks and decodes the next record. The image as a whole is good only if `finish` says so. */
@@ -58,9 +59,7 @@ export class ImageVerifier {
     this.#count += 1;
     const bytes = this.#opener.open(record);
     if (bytes === undefined) return this.#damage(record, 'checksum does not fit');
-    if (this.#lastKey !== undefined && compareBytes(this.#lastKey, record.key) >= 0)
-      return this.#damage(record, 'out of order');
-    this.#lastKey = record.key;
+    if (!this.#ascends(record.key)) return this.#damage(record, 'out of order');
     const decoded = decodeRecord(bytes);
     if (typeof decoded === 'string') return this.#damage(record, decoded);
     if (decoded.type === 'unknown') return new UnknownImage(decoded.what);
@@ -70,6 +69,18 @@ export class ImageVerifier {
     else if (decoded.type === 'lease') this.#addLeases(decoded);
     else this.sums[decoded.type].add(bytes.bytes, 0, hashedLength(bytes));
     return decoded;
+  }
+
+  /** Whether a key is above the one before. Remembers it if so. */
+  #ascends(key: Uint8Array): boolean {
+    if (key.length > this.#lastKey.length) this.#lastKey = Buffer.concat([this.#lastKey], 2 * key.length);
+    const last = this.#lastKey;
+    let at = 0;
+    while (at < key.length && at < this.#lastKeyLength && key[at] === last[at]) at++;
+    if (at === key.length || (at < this.#lastKeyLength && (key[at] as number) < (last[at] as number))) return false;
+    for (; at < key.length; at++) last[at] = key[at] as number;
+    this.#lastKeyLength = key.length;
+    return true;
   }
 
   #addLeases(page: LeasePage): void {

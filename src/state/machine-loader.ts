@@ -27,7 +27,7 @@ export class MachineLoader {
     return this.#verifier.format;
   }
 
-  /** Adds the next record, in key order. Keeps only its key, until the next one. */
+  /** Adds the next record, in key order. Keeps none of its memory. */
   add(record: ImageRecord): ImageDamage | undefined {
     const read = this.#verifier.read(record);
     if (read instanceof ImageDamage) return read;

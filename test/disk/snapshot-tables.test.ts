@@ -2,10 +2,10 @@
 import { readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { tablesInUse } from '../../src/disk/level-files/manifest.ts';
 import { LevelImage } from '../../src/disk/level-image.ts';
 import { openSnapshotFile } from '../../src/disk/snapshot-file.ts';
 import { ImageUnreadable, openSnapshot } from '../../src/disk/snapshot-read.ts';
-import { tablesInUse } from '../../src/disk/snapshot-tables.ts';
 import type { ImageBatch } from '../../src/store/image.ts';
 import { scratchDirectory } from './scratch.ts';
 import { machineAt } from './small-member.ts';
@@ -59,7 +59,7 @@ test('the list of tables is that of the files, through many merges', async () =>
   for (const name of await readdir(image.directory)) {
     if (name.endsWith('.ldb')) sizes.set(name, (await readFile(join(image.directory, name))).length);
   }
-  const listed = await tablesInUse(image.directory);
+  const listed = new Map([...(await tablesInUse(image.directory))].map(([name, table]) => [name, table.sizeBytes]));
   expect(listed.size).toBeGreaterThan(0);
   for (const [name, bytes] of listed) expect(sizes.get(name), name).toBe(bytes);
 });

@@ -1,0 +1,53 @@
+/** Reads the list of tables from LevelDB's manifest (LevelDB doc/impl.md). */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { recordsOf } from './log-records.ts';
+import { VarintReader } from './varint-reader.ts';
+
+/** LevelDB ends each key with the kind of its entry and a sequence number. */
+export const keyTagBytes = 8;
+
+export interface Table {
+  readonly sizeBytes: number;
+  /** Its first key, without the tag. */
+  readonly lowest: Buffer;
+}
+
+/** LevelDB's current tables by file name. */
+export async function tablesInUse(directory: string): Promise<Map<string, Table>> {
+  const current = await readFile(join(directory, 'CURRENT'), 'latin1');
+  const tables = new Map<string, Table>();
+  for (const edit of recordsOf(await readFile(join(directory, current.trim())))) applyEdit(edit, tables);
+  return tables;
+}
+
+/** Applies one change of the list: numbers and keys, each after a tag for its kind. */
+function applyEdit(edit: Buffer, tables: Map<string, Table>): void {
+  const reader = new VarintReader(edit, 0, edit.length);
+  while (!reader.finished) {
+    const tag = reader.varint();
+    if (tag === 1) {
+      reader.bytes(reader.varint());
+    } else if (tag === 5) {
+      reader.varint();
+      reader.bytes(reader.varint());
+    } else if (tag === 6) {
+      reader.varint();
+      tables.delete(tableName(reader.varint()));
+    } else if (tag === 7) {
+      reader.varint();
+      const name = tableName(reader.varint());
+      const sizeBytes = reader.varint();
+      const lowest = reader.bytes(reader.varint());
+      const highest = reader.bytes(reader.varint());
+      if (sizeBytes === undefined || lowest === undefined || highest === undefined) return;
+      tables.set(name, { sizeBytes, lowest: lowest.subarray(0, -keyTagBytes) });
+    } else {
+      reader.varint();
+    }
+  }
+}
+
+function tableName(number: number | undefined): string {
+  return `${String(number).padStart(6, '0')}.ldb`;
+}

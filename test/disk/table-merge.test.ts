@@ -1,0 +1,80 @@
+/** A start reads an image's tables without LevelDB, and must find what LevelDB finds. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { Prng } from '../../src/base/prng.ts';
+import { tablesInUse } from '../../src/disk/level-files/manifest.ts';
+import { MalformedTable, TableCursor } from '../../src/disk/level-files/table.ts';
+import { LevelImage } from '../../src/disk/level-image.ts';
+import type { ImageOp, ImageRecord } from '../../src/store/image.ts';
+import { scratchDirectory } from './scratch.ts';
+
+const textOf = ({ key, value }: ImageRecord): string =>
+  [key, value].map((bytes) => Buffer.from(bytes).toString('base64')).join(' ');
+
+function write(image: LevelImage, ops: readonly ImageOp[]): Promise<unknown> {
+  return new Promise((done) => image.write({ ops, appliedIndex: 1 }, done));
+}
+
+/** Each opening makes a table. */
+async function reopened(image: LevelImage): Promise<LevelImage> {
+  await image.close();
+  return LevelImage.open(image.directory);
+}
+
+/** Puts and deletions of few keys, some of which begin with others. */
+function drawOps(prng: Prng, count: number): ImageOp[] {
+  const lowest = prng.below(30);
+  return Array.from({ length: count }, () => ({
+    key: Buffer.alloc(prng.pick([1, 2, 13, 200]), 10 + lowest + prng.below(30)),
+    value: prng.chance(0.3) ? undefined : Buffer.alloc(prng.pick([0, 5, 300, 20_000]), prng.below(256)),
+  }));
+}
+
+test('tables that overlap, with replaced and deleted records, give what LevelDB gives', async () => {
+  const prng = new Prng(1n, 'tables');
+  let image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  for (let round = 1; round <= 12; round++) {
+    await write(image, drawOps(prng, 150));
+    // Before LevelDB merges by itself, at a moment of its own.
+    if (round % 4 === 0) await image.compact();
+    image = await reopened(image);
+    const [ours, its]: [string[], string[]] = [[], []];
+    expect(await image.scanTables((record) => ours.push(textOf(record)) > 0)).toBe(true);
+    for await (const chunk of image.scan()) its.push(...chunk.map(textOf));
+    expect(ours).toEqual(its);
+  }
+  await image.close();
+});
+
+test('tables do not count once the image is written to, or if a record is not taken', async () => {
+  let image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  await write(image, [{ key: Uint8Array.of(0), value: Uint8Array.of(1) }]);
+  image = await reopened(image);
+  expect([await image.scanTables(() => true), await image.scanTables(() => false)]).toEqual([true, false]);
+  await write(image, [{ key: Uint8Array.of(9), value: Uint8Array.of(2) }]);
+  expect(await image.scanTables(() => true)).toBe(false);
+  await image.close();
+});
+
+test('a table with any byte changed, or cut off anywhere, is read to an end or called malformed', async () => {
+  const image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  await write(
+    image,
+    Array.from({ length: 20 }, (_, n) => ({ key: Uint8Array.of(9, n), value: Buffer.alloc(n) })),
+  );
+  await (await reopened(image)).close();
+  const [name = ''] = (await tablesInUse(image.directory)).keys();
+  const table = await readFile(join(image.directory, name));
+  const endOf = (file: Buffer): unknown => {
+    try {
+      const cursor = new TableCursor(file);
+      for (let left = file.length; left > 0; left--) if (!cursor.next()) return 'read';
+      return 'endless';
+    } catch (error) {
+      return error instanceof MalformedTable ? 'malformed' : error;
+    }
+  };
+  const bent = [...table.keys()].flatMap((at) => [table.subarray(0, at), Buffer.from(table).fill(0xff, at, at + 1)]);
+  expect(new Set(bent.map(endOf))).toEqual(new Set(['read', 'malformed']));
+});
