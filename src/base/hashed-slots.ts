@@ -4,6 +4,7 @@
  * one by one, as growing them all would take long.
  */
 import { type ByteString, stateMemory } from './bytes.ts';
+import { Int32Column } from './columns.ts';
 import type { KeysOfSlots } from './sorted-slots.ts';
 
 /** Parts by the highest bits of the hash; the lowest ones choose the cell. */
@@ -20,7 +21,12 @@ interface Part {
 export class HashedSlots {
   readonly #keys: KeysOfSlots;
   readonly #parts: (Part | undefined)[] = [];
+  /** By slot, so that moving a cell reads no key. */
+  readonly #hashes = new Int32Column();
   readonly #seed: number;
+  /** The key that was hashed last: one command looks at the same key several times. */
+  #hashed: ByteString | undefined;
+  #hash = 0;
 
   /** `seed`: a uint32 unknown to clients; with it they could choose keys that all begin their search at one cell. */
   constructor(keys: KeysOfSlots, seed: number) {
@@ -30,7 +36,7 @@ export class HashedSlots {
 
   /** The slot of a key; -1 if it is missing. */
   find(key: ByteString): number {
-    const hash = hashKey(key, this.#seed);
+    const hash = this.#hashOf(key);
     const cells = this.#parts[hash >>> (32 - PART_BITS)]?.cells;
     if (cells === undefined) return -1;
     const mask = cells.length - 1;
@@ -45,20 +51,21 @@ export class HashedSlots {
 
   /** Adds a slot whose key is missing. */
   add(key: ByteString, slot: number): void {
-    const hash = hashKey(key, this.#seed);
+    const hash = this.#hashOf(key);
     const number = hash >>> (32 - PART_BITS);
     while (this.#parts.length <= number) this.#parts.push(undefined);
     const part = this.#parts[number] ?? { cells: new Int32Array(stateMemory(4 * cellsMin)), size: 0 };
     this.#parts[number] = part;
     part.size += 1;
     if (part.size * 4 > part.cells.length * 3) this.#grow(part);
+    this.#hashes.set(slot, hash);
     put(part.cells, hash, slot);
   }
 
   /** Removes a key that is there. Moves later cells back instead of leaving a mark, so that churn never slows a search down. */
   delete(key: ByteString): void {
     const slot = this.find(key);
-    const hash = hashKey(key, this.#seed);
+    const hash = this.#hashOf(key);
     const part = this.#parts[hash >>> (32 - PART_BITS)] as Part;
     const { cells } = part;
     const mask = cells.length - 1;
@@ -82,7 +89,13 @@ export class HashedSlots {
   }
 
   #hashAt(cell: number): number {
-    return hashKey(this.#keys.keyOf((cell & SLOT_MASK) - 1), this.#seed);
+    return this.#hashes.get((cell & SLOT_MASK) - 1);
+  }
+
+  #hashOf(key: ByteString): number {
+    if (key !== this.#hashed) this.#hash = hashKey(key, this.#seed);
+    this.#hashed = key;
+    return this.#hash;
   }
 }
 
@@ -120,7 +133,7 @@ function hashKey(key: ByteString, seed: number): number {
     c = (c << 16) | (c >>> 16);
     a ^= word;
   }
-  return (b ^ d) >>> 0;
+  return b ^ d;
 }
 
 /** Four bytes of a key; the last word has what is left, and the length. */

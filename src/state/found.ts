@@ -27,7 +27,9 @@ export function keyValueOf(version: KeyVersion, withValue = true): KeyValue {
 }
 
 export function copiesOf({ versions, withValues }: Found): KeyValue[] {
-  return Array.from(versions, (version) => keyValueOf(version, withValues));
+  const copies = new Array<KeyValue>(versions.length);
+  for (let at = 0; at < copies.length; at++) copies[at] = keyValueOf(versions.at(at) as KeyVersion, withValues);
+  return copies;
 }
 
 /** Adds the versions behind a result as a non-enumerable property, so that listings do not repeat them. */

@@ -120,6 +120,7 @@ export class History {
   /** All of them, ascending by sub, without a gap. They stay readable after a sweep. */
   changesOf(revision: number): Sequence<KeyVersion> {
     const count = this.countOf(revision);
+    if (count === 1) return [this.changeAt(revision, 0)];
     if (count <= fewChanges) return Array.from({ length: count }, (_, index) => this.changeAt(revision, index));
     const from = this.#indexOf(revision);
     return new VersionList(this.keys.blocks.all(), this.#places.slice(from, from + count));

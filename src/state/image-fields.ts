@@ -21,10 +21,18 @@ export interface Maker<T> {
   write(item: T, bytes: Buffer, at: number): void;
 }
 
+/** 32 bits, with or without a sign. Several times faster than `Buffer`'s methods, which check their arguments. */
+export function writeWord(bytes: Buffer, value: number, at: number): void {
+  bytes[at] = value >>> 24;
+  bytes[at + 1] = value >>> 16;
+  bytes[at + 2] = value >>> 8;
+  bytes[at + 3] = value;
+}
+
 /** A whole number up to 2^53 - 1 as 64 bits. */
 export function writeUint64(bytes: Buffer, value: number, at: number): void {
-  bytes.writeUInt32BE(Math.floor(value / 0x1_0000_0000), at);
-  bytes.writeUInt32BE(value >>> 0, at + 4);
+  writeWord(bytes, Math.floor(value / 0x1_0000_0000), at);
+  writeWord(bytes, value >>> 0, at + 4);
 }
 
 /** The reverse of `writeUint64`. */

@@ -16,7 +16,7 @@
  *
  * All numbers without a type are 64-bit integers.
  */
-import { crc32 } from '../base/crc.ts';
+import { crc32Between } from '../base/crc.ts';
 import { unknownFormatText } from '../base/data-format.ts';
 import { leasesMax } from '../base/limits.ts';
 import type { MemberId } from '../store/entry.ts';
@@ -24,7 +24,8 @@ import type { ImageRecord } from '../store/image.ts';
 import { decodeAlarms, encodeAlarms, type RaisedAlarm } from './alarm-record.ts';
 import { AUTH_FAMILY, type AuthRecord, decodeAuthRecord } from './auth/codec.ts';
 import { decodeAttributes, encodeAttributes } from './codec.ts';
-import { CRC_BYTES, type Maker, readUint64, type Unsealed, writeUint64 } from './image-fields.ts';
+import { NO_LEASE } from './command.ts';
+import { CRC_BYTES, type Maker, readUint64, type Unsealed, writeUint64, writeWord } from './image-fields.ts';
 import { decodeMeta, type MetaRecord, type UnknownRecord } from './image-meta.ts';
 import type { KeyVersion, VersionContent } from './key-version.ts';
 import { newList } from './version-list.ts';
@@ -102,7 +103,7 @@ export function sealed({ bytes, keyLength }: Unsealed): ImageRecord {
 /** Writes the checksum of the record in `bytes[start, end)` into its last bytes. */
 export function writeChecksum(bytes: Buffer, start: number, end: number): void {
   const at = end - CRC_BYTES;
-  bytes.writeUInt32BE(crc32(bytes.subarray(start, at)), at);
+  bytes.writeUInt32BE(crc32Between(bytes, start, at, 0), at);
 }
 
 /** Number of a record's hashed bytes: all but the checksum. */
@@ -135,8 +136,8 @@ export function writeLease(
   grantedMs: number,
   remainingMs: number,
 ): void {
-  bytes.writeInt32BE(hi, at);
-  bytes.writeInt32BE(lo, at + 4);
+  writeWord(bytes, hi, at);
+  writeWord(bytes, lo, at + 4);
   writeUint64(bytes, stamp, at + 8);
   writeUint64(bytes, grantedMs, at + 16);
   writeUint64(bytes, remainingMs, at + 24);
@@ -166,13 +167,12 @@ export function versionRecordBytes({ keyLength, valueLength }: KeyVersion): numb
 export function writeVersionRecord(bytes: Buffer, at: number, version: KeyVersion): void {
   bytes[at] = FAMILY.version;
   writeUint64(bytes, version.modRevision, at + 1);
-  bytes.writeUInt32BE(version.sub, at + 9);
+  writeWord(bytes, version.sub, at + 9);
   writeUint64(bytes, version.createRevision || version.cause, at + 13);
   writeUint64(bytes, version.version, at + 21);
-  const { leaseHigh, leaseLow } = version;
-  bytes.writeInt32BE(leaseHigh, at + 29);
-  bytes.writeInt32BE(leaseLow, at + 33);
-  bytes.writeUInt32BE(version.keyLength, at + 37);
+  writeWord(bytes, version.leaseHigh, at + 29);
+  writeWord(bytes, version.leaseLow, at + 33);
+  writeWord(bytes, version.keyLength, at + 37);
   version.copyValue(bytes, version.copyKey(bytes, at + VERSION_HEAD_BYTES));
 }
 
@@ -222,7 +222,7 @@ export class Opener {
     bytes.set(key, 0);
     bytes.set(value, key.length);
     const end = length - CRC_BYTES;
-    return crc32(bytes.subarray(0, end)) === bytes.readUInt32BE(end) ? { bytes, keyLength: key.length } : undefined;
+    return crc32Between(bytes, 0, end, 0) === bytes.readUInt32BE(end) ? { bytes, keyLength: key.length } : undefined;
   }
 }
 
@@ -238,7 +238,7 @@ export function readVersion({ bytes, keyLength }: Unsealed): VersionRecord | und
     sub: bytes.readUInt32BE(9),
     createRevision: readUint64(bytes, 13),
     version: readUint64(bytes, 21),
-    lease: bytes.readBigInt64BE(29),
+    lease: readUint64(bytes, 29) === 0 ? NO_LEASE : bytes.readBigInt64BE(29),
     key: bytes.subarray(VERSION_HEAD_BYTES, keyEnd),
     value: bytes.subarray(keyEnd, end),
   };

@@ -238,7 +238,7 @@ export function writeVersion(block: Block, slot: KeySlot, content: VersionConten
   if ((flags & FLAG.apart) !== 0) {
     words[next++] = block.apart.length;
     const copy = Buffer.from(roomFor(value.length), 0, value.length);
-    copy.set(value);
+    copyBytes(value, 0, value.length, copy, 0);
     block.apart.push(copy);
   }
   const keyEnd = copyBytes(key, 0, key.length, bytes, next * 4);
