@@ -12,6 +12,7 @@ export const roads = [
   'keep-alive-cost',
   'soak',
   'tls',
+  'put-ttl',
 ] as const;
 export type Road = (typeof roads)[number];
 
@@ -67,6 +68,7 @@ Starts members as processes on free loopback ports, each road on fresh ones, and
   keep-alive-cost  what a renewal costs the members with 1,000, 10,000, 100,000 and 1,000,000 leases
   soak             grants, renewals, and members that stand still for less than an election timeout: that nobody is elected
   tls              what it costs the members that clients speak TLS: calls, renewals and connections, plain and with it in turn
+  put-ttl          what a put with a TTL of its own costs the members, beside a put with a lease
   absolute         all that something is wanted of but the soak: the four before it, mass-expiry and hold
                                                                     (default: mass-expiry)
 
@@ -81,7 +83,7 @@ Starts members as processes on free loopback ports, each road on fresh ones, and
   --renew=HOW   of client-hold: batch, etcd (one lease a message) or both, one after the other   (default both)
   --api=A       of client-hold: lease or keepAlive                (default lease)
   --target=T    of client-hold: leasehold, or etcd, a real one    (default leasehold)
-  --seconds=S   of each row of renewals and keep-alive-cost, and of each measurement of tls   (default 5)
+  --seconds=S   of each row of renewals and keep-alive-cost, and of each measurement of tls and put-ttl   (default 5)
   -w HOW        simple, json: one object a row, or markdown: a table of what is wanted (default simple)
   --help
 

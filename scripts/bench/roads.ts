@@ -7,6 +7,7 @@ import { failover } from './failover.ts';
 import { hold } from './hold.ts';
 import { keepAliveCost } from './keep-alive-cost.ts';
 import { massExpiry } from './mass-expiry.ts';
+import { putTtl } from './put-ttl.ts';
 import { renewals } from './renewals.ts';
 import type { RoadOptions } from './road-arguments.ts';
 import { type Check, markdownOf, print, printChecks, progress, type Row } from './row.ts';
@@ -47,6 +48,7 @@ export async function measureRoads(options: RoadOptions): Promise<boolean> {
         await tlsConnections(cluster, true, found);
         await tlsCost(cluster, seconds, found);
       } else if (road === 'soak') found(await soak(cluster, options.minutes));
+      else if (road === 'put-ttl') found(await putTtl(cluster, seconds));
       else if (road === 'hold') found(await hold(cluster, leases ?? 1_000_000));
       else found(await massExpiry(cluster, { leases: leases ?? 100_000, ttlSeconds }));
     });

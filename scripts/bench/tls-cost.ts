@@ -1,20 +1,18 @@
 /** What TLS costs the members: the same load from plain clients and from those with TLS and certificates, in turn. */
 import { setTimeout as pause } from 'node:timers/promises';
+import type { ClientCertificate } from '../../cluster/certificates.ts';
 import type { ProcessCluster } from '../../cluster/cluster.ts';
 import type { MemberProcess, PemFiles } from '../../cluster/member-process.ts';
-import { spread } from './compare/figures.ts';
 import { mustAsk } from './load/ask.ts';
 import { Connection } from './load/connection.ts';
-import { LoadProcess } from './load/load.ts';
 import { paths, requests } from './load/messages.ts';
-import type { Measured } from './load/meter.ts';
-import type { Part } from './load/part.ts';
 import { anonymousMib, cpuSeconds } from './process-stats.ts';
 import { type Check, progress, type Row } from './row.ts';
+import { figuresOf, type Shape, sideBySide } from './side-by-side.ts';
 
 interface Load {
   readonly name: string;
-  readonly shape: Pick<Part, 'kind' | 'connections' | 'clients' | 'window'>;
+  readonly shape: Shape;
   /** How many times the CPU time of plain clients it may take. */
   readonly timesMax?: number;
 }
@@ -37,8 +35,6 @@ const loads: readonly Load[] = [
   },
 ];
 const timesPlain = 'times the CPU of plain clients';
-const rounds = 3;
-const warmSeconds = 1.5;
 const connectionCount = 1_000;
 /** Of clients without a certificate; to check one is what it costs to check one. */
 const connectionTimesMax = 3;
@@ -67,50 +63,12 @@ export async function tlsConnections(
 
 /** A row for each load. */
 export async function tlsCost(cluster: ProcessCluster, seconds: number, found: (row: Row) => void): Promise<void> {
-  const sides = [['plain', undefined] as const, ['tls', cluster.certificate?.pem] as const];
-  const load = new LoadProcess();
-  try {
-    for (const { name, shape, timesMax } of loads) {
-      const seen = { plain: [] as Measured[], tls: [] as Measured[] };
-      // The first round warms up members and load.
-      for (let round = 0; round <= rounds; round++) {
-        for (const [side, tls] of sides) {
-          progress(`${name}: ${side}, round ${round} of ${rounds}`, false);
-          const measured = await load.measure({
-            ...shape,
-            ...(tls === undefined ? {} : { tls }),
-            endpoints: [(await cluster.leader()).endpoint],
-            pids: cluster.members.map((member) => member.pid),
-            warmSeconds,
-            seconds,
-          });
-          if (measured.errors > 0) throw new Error(`${measured.errors} calls failed: ${measured.firstError}`);
-          if (round > 0) seen[side].push(measured);
-        }
-      }
-      const medians = { plain: mediansOf(seen.plain), tls: mediansOf(seen.tls) };
-      const times = medians.tls.cpuMicros / medians.plain.cpuMicros;
-      const checks = atMost(timesMax, timesPlain, times);
-      found({ road: `tls: ${name}`, figures: figuresOf(medians), checks });
-    }
-  } finally {
-    load.end();
+  const { pem } = cluster.certificate as ClientCertificate;
+  for (const { name, shape, timesMax } of loads) {
+    const { medians, cpuTimes } = await sideBySide(cluster, [shape, { ...shape, tls: pem }], seconds);
+    const [plain, tls] = medians;
+    found({ road: `tls: ${name}`, figures: figuresOf({ plain, tls }), checks: atMost(timesMax, timesPlain, cpuTimes) });
   }
-}
-
-/** By side and name: `tlsCpuMs`. */
-function figuresOf(sides: Readonly<Record<string, object>>): Readonly<Record<string, number>> {
-  const named = Object.entries(sides).flatMap(([side, figures]) =>
-    Object.entries(figures).map(([name, value]) => [`${side}${name[0]?.toUpperCase()}${name.slice(1)}`, value]),
-  );
-  return Object.fromEntries(named);
-}
-
-function mediansOf(measured: readonly Measured[]): { readonly perSecond: number; readonly cpuMicros: number } {
-  return {
-    perSecond: spread(measured.map(({ operations, seconds }) => operations / seconds)).median,
-    cpuMicros: spread(measured.map(({ memberCpuSeconds, operations }) => (memberCpuSeconds * 1e6) / operations)).median,
-  };
 }
 
 function atMost(limit: number | undefined, what: string, seen: number): readonly Check[] {

@@ -10,6 +10,8 @@ export const paths = {
   keepAlive: '/etcdserverpb.Lease/LeaseKeepAlive',
   keepAliveBatch: '/leasehold.v1.Lease/KeepAlive',
   leases: '/etcdserverpb.Lease/LeaseLeases',
+  leasePage: '/leasehold.v1.Lease/List',
+  leasedTxn: '/leasehold.v1.KV/Txn',
   put: '/etcdserverpb.KV/Put',
   range: '/etcdserverpb.KV/Range',
   txn: '/etcdserverpb.KV/Txn',
@@ -55,6 +57,13 @@ export const requests = {
   keepAliveBatch: (ids: readonly number[]): Buffer => framed(bytes(1, Buffer.concat(ids.map(varint)))),
   put: (key: Buffer, value: Buffer, lease?: Buffer): Buffer => framed(put(key, value, lease)),
   putAs: (key: Buffer, value: Buffer, id: number): Buffer => framed(put(key, value, varint(id))),
+  /** A put that makes its lease. */
+  putFor: (key: Buffer, value: Buffer, lease: Buffer, ttlMs: number): Buffer =>
+    framed(
+      bytes(1, bytes(2, bytes(2, put(key, value, lease)))),
+      bytes(2, Buffer.concat([int64(1, lease), int(2, ttlMs)])),
+    ),
+  leasePage: (after: number, limit: number): Buffer => framed(int(3, after), int(4, limit)),
   range: (key: Buffer, serializable: boolean): Buffer =>
     framed(bytes(1, key), serializable ? int(7, 1) : Buffer.alloc(0)),
   /** A lock as etcd's clients take it: puts the key under the lease if it does not exist, else reads it. */
@@ -179,6 +188,18 @@ export function renewedInBatch(message: Buffer, from: number, to: number): numbe
   let ids = 0;
   for (let at = walk.from; at < walk.to; at++) if ((message[at] as number) < 0x80) ids++;
   return ids;
+}
+
+/** The ids in an answer to `leasePage`, which their callers chose, and where the next page begins; 0 after the last. */
+export function leasePageOf(message: Buffer): { readonly ids: readonly number[]; readonly next: number } {
+  const ids: number[] = [];
+  let next = 0;
+  walk.over(message, 0, message.length);
+  while (walk.next()) {
+    if (walk.number === 2 && inner.over(message, walk.from, walk.to).find(1)) ids.push(inner.varint());
+    if (walk.number === 3) next = walk.varint();
+  }
+  return { ids, next };
 }
 
 /** Whether the lease of an answer to `keepAlive` or `timeToLive` has time left. */

@@ -12,6 +12,7 @@ export interface Part {
   readonly kind:
     | 'grant'
     | 'putLease'
+    | 'putTtl'
     | 'lock'
     | 'revoke'
     | 'timeToLive'

@@ -1,4 +1,5 @@
 /** Prepares a load: leases, keys, and its requests as bytes. */
+import { randomBytes } from 'node:crypto';
 import type { Connection } from './connection.ts';
 import type { Asked } from './loop.ts';
 import { grantedId, hasKey, hasTimeLeft, paths, requests, succeeded } from './messages.ts';
@@ -51,6 +52,8 @@ export async function prepared(part: Part, connections: readonly Connection[], p
       const puts = each(Math.max(keys, leases.length), (n) => requests.put(key(n), value, leases[n % leases.length]));
       return always(cycle(paths.put, puts, anything));
     }
+    case 'putTtl':
+      return always(putsWithTtl(each(keys, key), value));
     case 'lock':
       return always(locks(prefix, value, leases));
     case 'revoke':
@@ -93,6 +96,23 @@ function locks(prefix: string, value: Buffer, leases: readonly Buffer[]): Asked 
     return bytes;
   };
   return { path: paths.txn, next, check: succeeded };
+}
+
+/** Each put makes a new lease, and ends that of the put before it. */
+function putsWithTtl(keys: readonly Buffer[], value: Buffer): Asked {
+  // Nine bytes of a varint, of which the first four count up.
+  const id = Buffer.from([...randomBytes(8).map((byte) => byte | 0x80), 1]);
+  const made = keys.map((key) => {
+    const bytes = requests.putFor(key, value, id, ttlSeconds * 1_000);
+    return { bytes, places: [bytes.indexOf(id), bytes.lastIndexOf(id)] };
+  });
+  let n = 0;
+  const next = (): Buffer => {
+    const { bytes, places } = made[n++ % made.length] as (typeof made)[number];
+    for (const at of places) for (let i = 0; i < 4; i++) bytes[at + i] = (n >>> (7 * i)) | 0x80;
+    return bytes;
+  };
+  return { path: paths.leasedTxn, next, check: succeeded };
 }
 
 function revokes(leases: readonly Buffer[]): Prepared {

@@ -2,6 +2,7 @@
 import { largePaths, largeRequests } from '../load/large-messages.ts';
 import { framed, paths } from '../load/messages.ts';
 import { handshakes, handshakesAtOnce, logins, loginsAtOnce } from './crowds.ts';
+import { leasePages, renewalsPerSecond } from './lease-pages.ts';
 import { queue } from './queue.ts';
 import type { Stage } from './stage.ts';
 import { watchedDelete } from './watches.ts';
@@ -97,6 +98,12 @@ export const jobs: readonly Job[] = [
     title: 'compact their history, physically',
     on: 'history',
     run: (stage) => stage.compact(),
+  },
+  {
+    name: 'leases',
+    title: `list as many leases as there are keys, in pages, beside ${renewalsPerSecond.toLocaleString('en')} renewals a second`,
+    on: 'anything',
+    run: leasePages,
   },
   {
     name: 'handshakes',

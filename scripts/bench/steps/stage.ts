@@ -14,6 +14,7 @@ import { tokenOf, userPaths, userRequests } from '../load/user-messages.ts';
 import { progress } from '../row.ts';
 import { callerNames } from './crowds.ts';
 import type { Job } from './jobs.ts';
+import { firstListedLease } from './lease-pages.ts';
 
 export const valueBytes = 1_000;
 const prefix = 'steps/keys/';
@@ -52,15 +53,8 @@ export class Stage {
     if (this.#holds === 'history' && on === 'keys') await this.compact();
     if (this.#holds === 'nothing' && (on === 'keys' || on === 'history')) await this.#fill();
     if (on === 'history' && this.#holds === 'keys') await this.delete(false);
-    if (name === 'lock')
-      await this.#onLeader((connections) =>
-        callAll(
-          connections,
-          paths.grant,
-          (n) => requests.grantAs(ttlSeconds, this.callerLeases[n] as number),
-          this.callerLeases.length,
-        ),
-      );
+    if (name === 'lock') await this.#grant(this.callerLeases[0] as number, this.callerLeases.length);
+    if (name === 'leases') await this.#grant(firstListedLease, this.keys);
     if (on === 'users') await this.#onLeader(async ([connection]) => this.#addUsers(connection as Connection));
     this.#leader = await this.#cluster.leader();
     await pause(settleMs);
@@ -140,6 +134,11 @@ export class Stage {
       await fill(connections, { ...filling, keys: Math.ceil(this.keys / 10), text: 'w' });
     });
     this.#holds = 'keys';
+  }
+
+  #grant(first: number, count: number): Promise<void> {
+    const grant = (n: number): Buffer => requests.grantAs(ttlSeconds, first + n);
+    return this.#onLeader((connections) => callAll(connections, paths.grant, grant, count));
   }
 
   async #addUsers(connection: Connection): Promise<void> {
