@@ -3,7 +3,7 @@
  * imports and packages, as loading hundreds of modules takes three times as long. Packages run on first use, and `proto/` is read at build
  * time, so that no start pays for what it does not need. Also bundles the console's page.
  */
-import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -52,7 +52,11 @@ await Promise.all([
     loader: { '.html': 'copy', '.svg': 'copy' },
     logLevel: 'warning',
   }),
-  build({ ...common, entryPoints: [...names, 'compiled'].map((name) => `src/bin/${name}.ts`), outdir: 'dist/bin' }),
+  build({
+    ...common,
+    entryPoints: [...names, 'compiled', 'v8-flags'].map((name) => `src/bin/${name}.ts`),
+    outdir: 'dist/bin',
+  }),
   build({
     ...common,
     entryPoints: programs,
@@ -61,7 +65,8 @@ await Promise.all([
     sourcemap: 'external',
     sourcesContent: false,
     define: { 'import.meta.url': 'programUrl' },
-    banner: { js: ownUrl },
+    // Before esbuild's own `use strict`, which then does not count.
+    banner: { js: `'use strict'; ${ownUrl}` },
     external: apart,
     // Programs run as scripts, which can require modules but not import them.
     supported: { 'dynamic-import': false },
@@ -70,11 +75,25 @@ await Promise.all([
 ]);
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
 const { compileAhead } = require('../dist/bin/compiled.js');
-for (const name of names) {
+// The member comes last, as its flags stay.
+for (const name of [...names.filter((each) => each !== 'leasehold'), 'leasehold']) {
+  if (name === 'leasehold') require('../dist/bin/v8-flags.js').setMemberFlags();
   const file = join(dist, 'programs', `${name}.cjs`);
   // Not named .map: the published package has no .map files, as those of its modules would name missing sources.
   renameSync(`${file}.map`, `${file}.sources`);
+  writeFileSync(file, withConstants(readFileSync(file, 'latin1')), 'latin1');
   compileAhead(file);
+}
+
+/**
+ * esbuild declares the constants and classes of all modules with `var`, which V8 reads and checks at each use. It compiles in those of `let`
+ * that are never assigned. The word has the same length, so the source map holds.
+ */
+function withConstants(text) {
+  const modules = text.split(/^(?=\/\/ \S+$)/m);
+  return modules
+    .map((each) => (each.startsWith('// src/') ? each.replace(/^var (?=\S+ = )/gm, 'let ') : each))
+    .join('');
 }
 
 /** Replaces the module that reads `proto/` by its three texts, each parsed on first use. */

@@ -54,6 +54,14 @@ test('without any, and with other flags for V8, the first start leaves some for 
   expect(codes()).toHaveLength(2);
 });
 
+test('the code that the build leaves of a member fits the flags that a member gives V8', () => {
+  const script = "require('./dist/bin/v8-flags.js').setMemberFlags(); v8.cachedDataVersionTag().toString(16)";
+  const tag = spawnSync(process.execPath, ['-p', script], { cwd: root, encoding: 'utf8' }).stdout.trim();
+  const madeMs = (file: string): number => statSync(join(root, 'dist', file)).mtimeMs;
+  // A member that finds none writes its own, after the build's stamp.
+  expect(madeMs(`programs/leasehold.cjs.${tag}.code`)).toBeLessThanOrEqual(madeMs('.stamp'));
+});
+
 test('damaged code is not run, and is replaced', () => {
   const file = codeFile();
   const whole = readFileSync(file);

@@ -1,0 +1,12 @@
+/**
+ * V8's flags for a member. The build sets them too, as compiled code fits one set of flags. Its other memory flags keep their defaults:
+ * smaller semi-spaces and `--no-parallel-scavenge` shorten no pause.
+ */
+import { setFlagsFromString } from 'node:v8';
+
+export function setMemberFlags(): void {
+  // V8 sizes its heap by what lives there, which is little: with its default growth it would mark all of it every second under load.
+  setFlagsFromString('--heap-growing-percent=150');
+  // Code that has not run for a while, such as an election's, would be compiled again when it is needed.
+  setFlagsFromString('--no-flush-bytecode');
+}
