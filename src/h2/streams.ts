@@ -2,6 +2,7 @@
  * The open streams of a connection: their start, input and end (RFC 9113 §5.1, §8.1), and the two windows that they share (§5.2). Owns
  * them, and the record of used ids.
  */
+import { AscendingMap } from '../base/ascending-map.ts';
 import { connectionWindowBytes, streamWindowBytes } from '../base/limits.ts';
 import type { ControlFrames } from './control-frames.ts';
 import type { Floods } from './floods.ts';
@@ -29,7 +30,7 @@ export class Streams implements StreamHome {
   readonly #room: StreamShare;
   readonly #control: ControlFrames;
   readonly #floods: Floods;
-  readonly #open = new Map<number, Stream>();
+  readonly #open = new AscendingMap<Stream>();
   readonly queue = new SendQueue();
   #lingering: Stream[] = [];
   /** Highest id used, and highest id served. */
@@ -159,7 +160,7 @@ export class Streams implements StreamHome {
   /** Closes streams at the end of the connection, at most so many. Returns whether some are left. */
   end(streamsMax: number): boolean {
     let left = streamsMax;
-    for (const stream of [...this.#open.values()]) {
+    for (const stream of this.#open.values()) {
       if (--left < 0) return true;
       this.#forget(stream, true);
     }
@@ -213,7 +214,7 @@ export class Streams implements StreamHome {
     else {
       const stream = new Stream(id, this, head, streamWindowBytes, this.#firstWindow);
       stream.bodyLeft = head.contentLength;
-      this.#open.set(id, stream);
+      this.#open.add(id, stream);
       this.#host.called(stream, head);
       if (ends) this.#remoteEnds(stream);
     }

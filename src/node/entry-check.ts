@@ -15,7 +15,8 @@ import type { ForwardCommands } from './peer-message.ts';
 
 interface Decoded {
   readonly payload: Uint8Array;
-  readonly commands: readonly OriginatedCommand[];
+  /** Cleared when the entry is forgotten, as a `Map` keeps deleted values from the young generation's collections. */
+  commands: readonly OriginatedCommand[] | undefined;
 }
 
 /** Forwarded txns from this size on are measured in steps before the leader decides whether there is room. */
@@ -76,8 +77,9 @@ export class EntryCheck {
   take({ index, payload }: Entry): readonly OriginatedCommand[] | undefined {
     const decoded = this.#decoded.get(index);
     if (decoded === undefined) return undefined;
+    const { commands } = decoded;
     this.#forget(index, decoded);
-    return decoded.payload === payload ? decoded.commands : undefined;
+    return decoded.payload === payload ? commands : undefined;
   }
 
   *#checking(message: Append | ForwardCommands): Steps<Checked | undefined> {
@@ -110,8 +112,9 @@ export class EntryCheck {
     return true;
   }
 
-  #forget(index: Index, { payload }: Decoded): void {
+  #forget(index: Index, decoded: Decoded): void {
+    decoded.commands = undefined;
     this.#decoded.delete(index);
-    this.#bytes -= payload.length;
+    this.#bytes -= decoded.payload.length;
   }
 }

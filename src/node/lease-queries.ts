@@ -2,6 +2,7 @@
  * Lease queries of this member's clients, until the primary answers them. They change no replicated state, so retries are always safe: a
  * query whose leader or term is gone is sent again, dated by its new arrival. `primary/primary.ts` has the rule for a reply. Keeps V3.
  */
+import { AscendingMap } from '../base/ascending-map.ts';
 import { unreachable } from '../base/assert.ts';
 import { waitingRequestsMax } from '../base/limits.ts';
 import type { LeaseId } from '../state/command.ts';
@@ -12,7 +13,7 @@ import type { PeerQuery, PeerReply } from './peer-message.ts';
 
 export class LeaseQueries {
   readonly #holdMs: number;
-  readonly #open = new Map<number, ClientLeaseQuery>();
+  readonly #open = new AscendingMap<ClientLeaseQuery>();
   #held: ClientLeaseQuery[] = [];
   /**
    * Refused by a member that does not lead; retried at the next tick or with the next leader. Immediate retries could bounce between two
@@ -64,7 +65,7 @@ export class LeaseQueries {
     query.seq = ++this.#seq;
     query.deadlineMs = deadlineMs;
     query.sinceMs = nowMs;
-    this.#open.set(query.seq, query);
+    this.#open.add(query.seq, query);
     this.#held.push(query);
   }
 
@@ -147,7 +148,7 @@ export class LeaseQueries {
   }
 
   end(why: Refusing): void {
-    for (const query of [...this.#open.values()]) this.#fail(query, why);
+    for (const query of this.#open.values()) this.#fail(query, why);
     this.#held = [];
     this.#refused = [];
   }

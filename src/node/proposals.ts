@@ -6,6 +6,7 @@
  * entry of a newer term, unanswered commands aimed at an older one did not happen: no entry of the older term can follow. They are held
  * again and may be proposed anew. Keeps K3 (0 or 1 times), V3 (every call ends).
  */
+import { AscendingMap } from '../base/ascending-map.ts';
 import { assert } from '../base/assert.ts';
 import { waitingBytesMax, waitingRequestsMax } from '../base/limits.ts';
 import type { Caller } from '../state/auth/caller.ts';
@@ -36,7 +37,7 @@ export class Proposals {
   readonly #member: MemberId;
   readonly #boot: number;
   readonly #holdMs: number;
-  readonly #waiting = new Map<number, Waiter>();
+  readonly #waiting = new AscendingMap<Waiter>();
   #held: Waiter[] = [];
   #waitingBytes = 0;
   #seq = 0;
@@ -83,7 +84,7 @@ export class Proposals {
       aimedAt: HELD,
       heldSinceMs: nowMs,
     };
-    this.#waiting.set(seq, waiter);
+    this.#waiting.add(seq, waiter);
     this.#waitingBytes += waiter.bytes;
     this.#held.push(waiter);
   }
@@ -137,7 +138,7 @@ export class Proposals {
 
   /** An installed snapshot skipped entries that may include them: the outcome of all aimed commands is unknown. */
   skipped(): void {
-    for (const waiter of [...this.#waiting.values()]) if (waiter.aimedAt !== HELD) this.#fail(waiter, 'unknown');
+    for (const waiter of this.#waiting.values()) if (waiter.aimedAt !== HELD) this.#fail(waiter, 'unknown');
   }
 
   /** Ends commands that waited too long. `led`: a leader is known. */
@@ -153,7 +154,7 @@ export class Proposals {
 
   /** Ends all commands, at shutdown or when the state is wrong: outcomes of those already sent are then unknown. */
   end(why: Refusing): void {
-    for (const waiter of [...this.#waiting.values()])
+    for (const waiter of this.#waiting.values())
       this.#fail(waiter, why !== 'stopped' && waiter.aimedAt !== HELD ? 'unknown' : why);
     this.#held = [];
   }

@@ -24,7 +24,9 @@ export function guardClients(table: ServiceTable, member: Member): ServiceTable 
     if (member.isLearner && !name.startsWith('/grpc.') && !learnersAnswer(name, request))
       return notForLearners(version);
     // Metadata has one character a byte.
-    return ascii.test(version) || isUtf8(Buffer.from(version, 'latin1')) ? undefined : rpcError('invalidClientVersion');
+    return version === '' || ascii.test(version) || isUtf8(Buffer.from(version, 'latin1'))
+      ? undefined
+      : rpcError('invalidClientVersion');
   };
   return Object.fromEntries(
     Object.entries(table).map(([name, method]) => [

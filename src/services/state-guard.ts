@@ -7,45 +7,34 @@
  * them again where they were, and are judged anew.
  */
 
-import { onceOver } from '../wire/call-end.ts';
 import { rpcError } from '../wire/errors.ts';
-import type { CallContext, Outgoing, ServiceTable } from '../wire/transport.ts';
+import type { ServiceTable } from '../wire/transport.ts';
 import { type Guard, guarded } from './guarded.ts';
-import type { HostTimer } from './host-clock.ts';
 import type { Member } from './member.ts';
+import { OpenStreams } from './open-streams.ts';
 
 /** How often a change of users is looked for. Reads and writes are judged by themselves, so streams need no haste. */
 const lookEveryMs = 1_000;
 
 /** The table with the guard in front of every method. */
 export function guardState(table: ServiceTable, member: Member): ServiceTable {
-  const streams = new Map<Outgoing, CallContext>();
-  let timer: HostTimer | undefined;
+  const streams = new OpenStreams(() => member.clock.every(lookEveryMs, look));
   let { settings } = member.state.users;
   const look = (): void => {
     const { users, permits } = member.state;
     if (users.settings === settings) return;
     settings = users.settings;
-    for (const [outgoing, { caller }] of [...streams])
-      if (permits.callerDenial(caller) !== undefined) outgoing.fail(rpcError('usersChanged'));
+    for (const { outgoing, ctx } of streams.all())
+      if (permits.callerDenial(ctx.caller) !== undefined) outgoing.fail(rpcError('usersChanged'));
   };
   member.onWithheld(() =>
     queueMicrotask(() => {
-      for (const outgoing of [...streams.keys()]) outgoing.fail(rpcError(member.withheld ?? 'corrupt'));
+      for (const { outgoing } of streams.all()) outgoing.fail(rpcError(member.withheld ?? 'corrupt'));
     }),
   );
   const guard: Guard = {
     refusal: () => (member.withheld === undefined ? undefined : rpcError(member.withheld)),
-    admitted: (outgoing, ctx) => {
-      streams.set(outgoing, ctx);
-      timer ??= member.clock.every(lookEveryMs, look);
-      onceOver(ctx, () => {
-        streams.delete(outgoing);
-        if (streams.size > 0) return;
-        timer?.cancel();
-        timer = undefined;
-      });
-    },
+    admitted: (outgoing, ctx) => streams.add(outgoing, ctx),
   };
   return Object.fromEntries(Object.entries(table).map(([name, method]) => [name, guarded(method, guard)]));
 }
