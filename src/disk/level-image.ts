@@ -88,6 +88,8 @@ export class LevelImage implements Image {
       // Off, so that `table-check.ts` can read the tables. Measured on a million leases: writes a quarter cheaper, scans the same, 96 MB on
       // disk instead of 45. `writeBufferSize` stays at its default: 16 or 32 MiB gained little for 12 to 28 MiB of memory.
       compression: false,
+      // LevelDB writes each block with a system call of its own, and nobody looks single records up.
+      blockSize: 64 * 1024,
     });
     await store.open();
     try {

@@ -7,6 +7,7 @@ import type { Stream, StreamUser } from '../h2/stream.ts';
 import { callEnded, codes, RpcError, rpcError, toRpcError } from '../wire/errors.ts';
 import { lengthOf } from '../wire/framed-messages.ts';
 import type { Answer, CallContext, Incoming, Method, Outgoing, Unary } from '../wire/transport.ts';
+import { afterNextPoll } from './after-next-poll.ts';
 import { isPackedAtOnce, isPlain, packedAtOnce } from './compression.ts';
 import type { Deadlined } from './deadlines.ts';
 import { MessageReader, type MessageSink, timeoutMs } from './grpc-frames.ts';
@@ -34,7 +35,7 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
   #abort: AbortController | undefined;
   /** Answered, failed, cancelled or late. Later input is ignored. */
   #over = false;
-  #listeners: ((why: unknown) => void)[] | undefined;
+  readonly #listeners: ((why: unknown) => void)[] = [];
   /** A message is only partly written. */
   torn = false;
   #method: Method | undefined;
@@ -120,7 +121,7 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
   }
 
   whenOver(listener: (why: unknown) => void): void {
-    this.#listeners = [...(this.#listeners ?? []), listener];
+    this.#listeners.push(listener);
   }
 
   // ── Outgoing, Incoming ──────────────────────────────────────────────────────────────────────────────────────────────────
@@ -199,7 +200,7 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
     if (this.#paused || !this.#held.empty) return;
     if (this.#sink === undefined) this.#end();
     // Node's HTTP/2, and so grpc-js, half-closes a stream just before it resets it. This waits for both.
-    else setImmediate(() => setImmediate(() => this.#end()));
+    else afterNextPoll(() => this.#end());
   }
 
   gone(): void {
@@ -207,7 +208,7 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
   }
 
   drained(): void {
-    for (const wake of this.#waiters.splice(0)) wake();
+    if (this.#waiters.length > 0) for (const wake of this.#waiters.splice(0)) wake();
   }
 
   late(): void {
@@ -275,9 +276,8 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
 
   /** An error in `step` ends the call, not the process. */
   #guarded(step: () => void): void {
-    if (this.#over) return;
     try {
-      step();
+      if (!this.#over) step();
     } catch (error) {
       this.fail(toRpcError(error, this.connection.options.onBug));
     }
@@ -289,7 +289,7 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
     if (this.#deadline !== noSlot) this.connection.deadlines.remove(this.#deadline);
     this.#deadline = noSlot;
     this.#abort?.abort(why ?? callEnded);
-    for (const listener of this.#listeners ?? []) listener(why ?? callEnded);
+    for (const listener of this.#listeners) listener(why ?? callEnded);
     this.#held.clear();
     this.#reader = undefined;
     this.connection.keepsPart(-this.#partBytes);

@@ -18,7 +18,7 @@ import type { CallOptions, Peer } from './grpc-peer.ts';
 import type { AcceptedConnection } from './protocol-server.ts';
 
 /** Frames read before other work gets the event loop; the begin and end of a call count as several. */
-const frameWorkMax = 1_024;
+const frameWorkMax = 384;
 /** Calls of a closed connection that end before other work gets the event loop. */
 const endedPerTurnMax = 128;
 /** Smaller pieces are copied: that is cheap, and lent memory is far larger than they are. */
@@ -31,6 +31,8 @@ export interface GrpcHost {
   readonly room: StreamRoom;
   /** Calls `send` at the end of this turn. Asked once until then. */
   sendable(connection: GrpcConnection): void;
+  /** A socket has brought bytes. */
+  reading(): void;
   called(connection: GrpcConnection, stream: Stream, head: RequestHead): void;
 }
 
@@ -70,7 +72,10 @@ export class GrpcConnection implements ConnectionHost, Peer {
 
   /** Starts reading. */
   listen(): void {
-    this.#socket.on('data', (chunk: Buffer) => this.#read(chunk));
+    this.#socket.on('data', (chunk: Buffer) => {
+      this.#host.reading();
+      this.#read(chunk);
+    });
     this.#socket.on('drain', () => this.sendable());
     this.#socket.resume();
   }

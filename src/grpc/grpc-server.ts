@@ -52,6 +52,8 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   readonly #writer = new FrameWriter(writerBytes);
   /** Connections with pending output, written together at the end of this turn. */
   #sendable: GrpcConnection[] = [];
+  /** Sockets are being read. Output waits until all are: reads in a row, then writes in a row, keep TLS's code in the caches. */
+  #reads = false;
   readonly #sweeper: NodeJS.Timeout;
 
   constructor(table: ServiceTable, options: GrpcServerOptions) {
@@ -96,7 +98,16 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   // ── GrpcHost ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   sendable(connection: GrpcConnection): void {
-    if (this.#sendable.push(connection) === 1) process.nextTick(() => this.#send());
+    if (this.#sendable.push(connection) === 1 && !this.#reads) process.nextTick(() => this.#send());
+  }
+
+  reading(): void {
+    if (this.#reads) return;
+    this.#reads = true;
+    setImmediate(() => {
+      this.#reads = false;
+      this.#send();
+    });
   }
 
   called(connection: GrpcConnection, stream: Stream, head: RequestHead): void {

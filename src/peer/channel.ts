@@ -141,7 +141,8 @@ export class Channel {
     if (this.#why !== undefined) return;
     const socket = this.#socket;
     let partBytes = 0;
-    socket.cork();
+    // A single piece takes a shorter way through Node.
+    if (frames.length > 1 || frames[0]?.pieces.length !== 1 || frames[0].isPart === true) socket.cork();
     for (const frame of frames) {
       this.bytes.sent += frame.bytes;
       if (frame.isPart === true) partBytes += frame.bytes;
