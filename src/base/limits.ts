@@ -34,7 +34,7 @@ export const gatherTurnsMax = 100;
 export const gatherCommandsMax = 64;
 export const gatherFreshMsMax = 4;
 /** Work handled in one turn: a renewal is one, a command several. */
-export const inputsPerTurnMax = 6_000;
+export const inputsPerTurnMax = 2_000;
 /** Entries kept behind the image's applied index, so that a slightly lagging member needs no snapshot. */
 export const logTrailingEntriesMax = 10_000;
 /** Their payload bytes: all members keep them in memory, and read them at startup. */

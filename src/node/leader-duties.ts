@@ -114,7 +114,11 @@ export class LeaderDuties {
 
   /** Work is left over from this turn: the next one should follow at once. */
   get pressed(): boolean {
-    return this.#slicesLeft || this.primary.pressed;
+    return (
+      this.#slicesLeft ||
+      this.primary.pressed ||
+      (this.primary.hasAnswers && this.#machine.appliedIndex > (this.#toldAt ?? 0))
+    );
   }
 
   /** Ends a turn: the next one comes with the tick, or earlier if a lease falls due. */

@@ -12,20 +12,11 @@ import { timeToLiveMs } from './deadlines.ts';
 import { Revokes } from './decisions.ts';
 import type { LeaseTable } from './lease-table.ts';
 import { type DutyLimits, dutyLimits } from './limits.ts';
+import type { PrimaryOptions } from './options.ts';
 import { type LeaseQuery, QueryQueue } from './query-queue.ts';
 import { type PrimaryCommand, Reign } from './reign.ts';
 import type { PrimaryStats } from './stats.ts';
 import { type LeaseLeft, type LogEnd, TimeLeft } from './time-left.ts';
-
-/** The member's options that affect its duties. */
-export interface PrimaryOptions {
-  /** Time in which a new leader ends no lease, so that clients can find it. A courtesy, on which no promise depends. */
-  readonly graceMs: number;
-  /** Receives, for each expired lease, the milliseconds from its deadline until this member applied its end. */
-  readonly observeLag?: (lagMs: number) => void;
-  /** Receives, for each renewal request, the lease's remaining time, at least 0, and its granted TTL, in milliseconds. */
-  readonly observeMargin?: (remainingMs: number, grantedMs: number) => void;
-}
 
 /**
  * Reply to a query. For a renewal, `remainingMs` is the granted TTL; otherwise it is negative for a lease that is due but not yet ended.
@@ -236,6 +227,11 @@ export class Primary<Key> {
     if (this.#table.remainingMsAt(slot) === 0) return true;
     reign.clears.want(slot);
     return false;
+  }
+
+  /** `takeAnswers` has left some for the next turn. */
+  get hasAnswers(): boolean {
+    return this.#queries.hasReady(this.#applied);
   }
 
   /** Work is left over from this turn: the next one should follow at once. */

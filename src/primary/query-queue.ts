@@ -4,6 +4,7 @@
  * Keeps: replies of one round leave in arrival order; a waiting question delays no other lease's; per lease, order is kept.
  */
 import { assert } from '../base/assert.ts';
+import { inputsPerTurnMax } from '../base/limits.ts';
 import type { LeaseId } from '../state/command.ts';
 import type { Index } from '../store/entry.ts';
 
@@ -58,23 +59,30 @@ export class QueryQueue<Key> {
     this.#rounds.push({ end, index });
   }
 
-  /** Takes the questions to examine now: first the released ones, then, in arrival order, those covered by rounds and applies. */
+  /** Takes the questions to examine now: the released ones, then, in arrival order, those covered by rounds and applies, a turn's share. */
   takeReady(applied: Index): LeaseQuery<Key>[] {
     let end = this.#start;
     let rounds = 0;
     for (const round of this.#rounds) {
       if (round.index > applied) break;
-      end = round.end;
+      end = Math.min(round.end, this.#start + inputsPerTurnMax);
+      if (end < round.end) break;
       rounds++;
     }
     const released = this.#released;
-    if (released.length === 0 && rounds === 0) return [];
+    if (released.length === 0 && end === this.#start && rounds === 0) return [];
     this.#released = [];
     const ready = released.concat(this.#line.slice(this.#start, end));
     this.#rounds.splice(0, rounds);
     this.#start = end;
     this.#compact();
     return ready;
+  }
+
+  /** Whether `takeReady` has left some for the next turn. */
+  hasReady(applied: Index): boolean {
+    const [round] = this.#rounds;
+    return round !== undefined && round.index <= applied;
   }
 
   /** Whether questions about the lease in this slot are set aside: later ones must queue behind them. */

@@ -20,6 +20,9 @@ import { type LeaseCaller, leaseCallerOf } from './lease-callers.ts';
 import type { LeaseObserver } from './lease-wire.ts';
 import type { Member } from './member.ts';
 
+/** Leases of one stream after which other work gets the event loop. */
+const askedPerTurnMax = 1_000;
+
 /** One lease to renew, and its answer. */
 export class Renewal extends ClientLeaseQuery {
   /** The id as int32 halves. */
@@ -91,6 +94,7 @@ class KeepAliveStream implements QuerySource {
   #halfClosed = false;
   #over = false;
   #blocked = false;
+  #rests = false;
   #paused = false;
 
   constructor(
@@ -129,7 +133,18 @@ class KeepAliveStream implements QuerySource {
     this.#judges = this.#member.state.permits.enabled;
     this.#receivedMs = this.#caller.line?.heardMs ?? this.#member.clock.nowMs();
     this.#messages.read(bytes, this.#ask);
+    if (this.#query?.taken === false && this.#query.count >= askedPerTurnMax) this.#rest();
     this.#adjustReading();
+  }
+
+  /** Reads on in the next turn of the event loop, into a new batch. */
+  #rest(): void {
+    this.#query = undefined;
+    this.#rests = true;
+    setImmediate(() => {
+      this.#rests = false;
+      this.#adjustReading();
+    });
   }
 
   readonly #ask = (hi: number, lo: number): void => {
@@ -169,7 +184,8 @@ class KeepAliveStream implements QuerySource {
     }
     if (this.#flushing) return;
     this.#flushing = true;
-    queueMicrotask(this.#flush);
+    // `queueMicrotask` makes an async resource each time.
+    void Promise.resolve().then(this.#flush);
   }
 
   readonly #flush = (): void => {
@@ -227,7 +243,7 @@ class KeepAliveStream implements QuerySource {
   /** Pauses reading while the caller does not take its answers, or is owed too many. */
   #adjustReading(): void {
     if (this.#over) return;
-    const pause = this.#blocked || this.#asked.length >= this.#unansweredMax;
+    const pause = this.#blocked || this.#rests || this.#asked.length >= this.#unansweredMax;
     if (pause === this.#paused) return;
     this.#paused = pause;
     if (pause) this.#incoming.pause();

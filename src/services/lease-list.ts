@@ -3,7 +3,6 @@
  * their keys, and asks the leader for the times, of many leases at once.
  */
 import { byteString } from '../base/bytes.ts';
-import { leasesPerKeepAliveMax } from '../base/limits.ts';
 import { keysPerStep, Pauses, type Steps } from '../base/steps.ts';
 import type { ClientLeaseReply } from '../node/answer.ts';
 import { ClientLeaseQuery, type QuerySource } from '../node/lease-query.ts';
@@ -93,8 +92,8 @@ async function timesOf(
   ctx: CallContext,
 ): Promise<readonly ListedLease[]> {
   const listed: ListedLease[] = [];
-  for (let from = 0; from < leases.length; from += leasesPerKeepAliveMax) {
-    const some = leases.slice(from, from + leasesPerKeepAliveMax);
+  for (let from = 0; from < leases.length; from += keysPerStep) {
+    const some = leases.slice(from, from + keysPerStep);
     const answers = await timesToLive(member, some, ctx);
     for (const [index, { id, keyCount, keys, withItsKeys }] of some.entries()) {
       const answer = answers[index];

@@ -37,6 +37,8 @@ export interface FoundLeases {
 
 /** Takes a tenth of a millisecond. */
 const slotsPerStep = 8_192;
+/** To take an id is as much work as to pass so many slots. */
+const takingWork = 16;
 /** A page ends with the lease whose keys reach this. */
 const keyBytesMax = 1024 * 1024;
 
@@ -44,6 +46,7 @@ export function* findingLeases(lessor: Lessor, index: KeyIndex, search: LeaseSea
   const { keys, withoutKeys, keysMax } = search;
   const first = new FirstIds(search.after, search.countMax);
   yield* keys === undefined ? passingLeases(lessor, withoutKeys, first) : passingKeys(index, keys, first);
+  yield* first.shortening();
   const { ids, next } = first.end();
   const listed = keys === undefined ? undefined : yield* listingKeys(index, keys, ids, keysMax);
   const pauses = new Pauses(keysPerStep);
@@ -71,13 +74,19 @@ function* passingLeases(lessor: Lessor, withoutKeys: boolean, first: FirstIds): 
   for (let slot = 0; slot < lessor.slotCount; slot++) {
     if (pauses.due()) yield true;
     if (!lessor.isLive(slot) || (withoutKeys && lessor.keyCountAt(slot) > 0)) continue;
-    if (first.mayTake(lessor.idStartAt(slot))) first.add(lessor.idAt(slot));
+    if (!first.mayTake(lessor.idStartAt(slot))) continue;
+    first.add(lessor.idAt(slot));
+    if (first.isFull) yield* first.shortening();
+    if (pauses.due(takingWork)) yield true;
   }
 }
 
 function* passingKeys(index: KeyIndex, keys: Interval, first: FirstIds): Steps<void> {
   for (const { versions } of pagesOf(index, keys)) {
-    for (const version of versions) if (version.hasLease) first.add(version.lease);
+    for (const version of versions) {
+      if (version.hasLease) first.add(version.lease);
+      if (first.isFull) yield* first.shortening();
+    }
     yield true;
   }
 }
@@ -136,26 +145,33 @@ class FirstIds {
     return idStart >= this.#afterStart && idStart <= this.#lastStart;
   }
 
+  /** It must be shortened before the next id. */
+  get isFull(): boolean {
+    return this.#length === this.#found.length;
+  }
+
   /** The same id may come again. */
   add(id: LeaseId): void {
     const place = BigInt.asUintN(64, id);
     if (place <= this.#after || place > this.#last) return;
-    if (this.#length === this.#found.length) this.#shorten();
     this.#found[this.#length++] = place;
   }
 
-  /** No more are added. */
+  /** Once it is shortened, and no more are added. */
   end(): { readonly ids: BigInt64Array; readonly next: LeaseId } {
-    this.#shorten();
     const ids = new BigInt64Array(this.#found.buffer, 0, this.#length);
     return { ids, next: this.#more ? (ids.at(-1) ?? 0n) : 0n };
   }
 
   /** Sorts what was found, and keeps the first ones. */
-  #shorten(): void {
+  *shortening(): Steps<void> {
     const found = this.#found.subarray(0, this.#length).sort();
     let length = 0;
-    for (const id of found) if (length === 0 || id !== found[length - 1]) found[length++] = id;
+    const pauses = new Pauses(slotsPerStep / 4);
+    for (const id of found) {
+      if (length === 0 || id !== found[length - 1]) found[length++] = id;
+      if (pauses.due()) yield true;
+    }
     this.#length = Math.min(length, this.#countMax);
     if (length <= this.#countMax) return;
     this.#more = true;

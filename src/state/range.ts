@@ -40,7 +40,7 @@ export function rangeOf(key: Uint8Array, rangeEnd: Uint8Array = emptyBytes): Ran
 }
 
 /** Queues up to this length are looked through for each question. */
-const shortQueueKeys = 64;
+const shortQueueKeys = 16;
 /** Versions that a list puts in another place between two pauses. */
 const versionsMovedPerStep = 4_096;
 /** To compare so many bytes of values takes as long as anything else. */

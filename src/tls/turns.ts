@@ -6,7 +6,7 @@ import type { Socket } from 'node:net';
 
 /** In a turn of the event loop no more handshakes begin than this, and none after this time. */
 const perTurnMax = 8;
-const perTurnMsMax = 5;
+const perTurnMsMax = 2;
 /** Handshakes of one address at a time. Their clients' answers may arrive together, and take as long again. */
 const perAddressMax = 32;
 

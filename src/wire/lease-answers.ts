@@ -15,7 +15,7 @@ import {
 } from './proto-fields.ts';
 
 /** Items encoded between two pauses. */
-const itemsPerStep = 2_048;
+const itemsPerStep = 512;
 
 /** LeaseLeasesResponse. `header` is a whole field. */
 export function* leasesAnswer(header: Uint8Array, ids: Sequence<bigint>): Steps<Uint8Array> {

@@ -10,6 +10,7 @@ export const firstListedLease = 2_000_000;
 export const renewalsPerSecond = 100_000;
 const perMessage = 500;
 const perPage = 10_000;
+const beforeMs = 3_000;
 const renewalMsMax = 500;
 
 export async function leasePages(stage: Stage): Promise<void> {
@@ -29,6 +30,15 @@ export async function leasePages(stage: Stage): Promise<void> {
     listing.close();
     renewing.close();
   }
+}
+
+/** The client has been renewing for a while when the list begins. */
+export async function renewBefore(stage: Stage): Promise<void> {
+  const connection = await stage.connect();
+  const renewals = new Renewals(connection, stage.keys);
+  await pause(beforeMs);
+  renewals.stop();
+  connection.close();
 }
 
 /** Renewals on schedule, whether earlier ones are answered or not. Their time counts from the schedule. */

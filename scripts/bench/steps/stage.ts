@@ -14,7 +14,7 @@ import { tokenOf, userPaths, userRequests } from '../load/user-messages.ts';
 import { progress } from '../row.ts';
 import { callerNames } from './crowds.ts';
 import type { Job } from './jobs.ts';
-import { firstListedLease } from './lease-pages.ts';
+import { firstListedLease, renewBefore } from './lease-pages.ts';
 
 export const valueBytes = 1_000;
 const prefix = 'steps/keys/';
@@ -54,7 +54,7 @@ export class Stage {
     if (this.#holds === 'nothing' && (on === 'keys' || on === 'history')) await this.#fill();
     if (on === 'history' && this.#holds === 'keys') await this.delete(false);
     if (name === 'lock') await this.#grant(this.callerLeases[0] as number, this.callerLeases.length);
-    if (name === 'leases') await this.#grant(firstListedLease, this.keys);
+    if (name === 'leases') await this.#grant(firstListedLease, this.keys).then(() => renewBefore(this));
     if (on === 'users') await this.#onLeader(async ([connection]) => this.#addUsers(connection as Connection));
     this.#leader = await this.#cluster.leader();
     await pause(settleMs);

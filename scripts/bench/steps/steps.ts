@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { ProcessCluster } from '../../../cluster/cluster.ts';
 import type { MemberProcess } from '../../../cluster/member-process.ts';
 import { mustAsk } from '../load/ask.ts';
@@ -19,10 +20,11 @@ import { clockMs, longest, type Turn, turnsOf } from './turns.ts';
 import { headOf, holds, type Noticed, simpleOf } from './write.ts';
 
 const meter = new URL('turn-meter.mjs', import.meta.url).href;
+const meteredMember = fileURLToPath(new URL('metered-member.mjs', import.meta.url));
 /** A member with all keys, and as many deletions. */
 const quotaBytesPerKey = 2 * valueBytes;
 const quotaBytesMin = 2 ** 29;
-/** Members that are measured load their modules one by one. */
+/** Members that are profiled load their modules one by one. */
 const startMsMax = 60_000;
 /** Followers apply after the answer. */
 const afterMs = 700;
@@ -34,16 +36,18 @@ const mebibyte = 2 ** 20;
 export async function steps(options: StepsOptions): Promise<boolean> {
   const quotaBytes = quotaBytesMin + quotaBytesPerKey * options.keys;
   const folder = mkdtempSync(join(tmpdir(), 'leasehold-steps-'));
+  process.env['BENCH_TURNS'] = folder;
+  // Node reads the meter with libuv's threads, before the member can set their number.
+  process.env['UV_THREADPOOL_SIZE'] ||= '8';
   const cluster = await ProcessCluster.start({
     members: 3,
     proxied: false,
     tls: true,
     flags: [`--quota-backend-bytes=${quotaBytes}`],
-    strange: {
-      BENCH_TURNS: folder,
-      ...(options.profile ? { BENCH_PROFILE: '1' } : {}),
-      NODE_OPTIONS: `--import=${meter}`,
-    },
+    // A profile names the modules, whose functions are compiled in the step that first calls them.
+    ...(options.profile
+      ? { strange: { BENCH_PROFILE: '1', NODE_OPTIONS: `--import=${meter}` } }
+      : { program: meteredMember }),
   });
   const stop = async (): Promise<void> => {
     await cluster.stop();

@@ -1,5 +1,5 @@
 /**
- * Notes the long turns of a member's event loop. Loaded into the member with `--import`; BENCH_TURNS names the folder for its files. The
+ * Notes the long turns of a member's event loop. Loaded before the member's program; BENCH_TURNS names the folder for its files. The
  * first SIGUSR2 begins, the second one writes a file in which each line is one turn: start and length in ms of the machine's monotonic clock,
  * CPU time of the loop's thread, and the part of it that collected garbage. With BENCH_PROFILE it writes a CPU profile beside that file.
  */
