@@ -1,26 +1,31 @@
 /**
  * Finds the slot of a key at once, whatever their number: open addressing over typed arrays, four bytes a cell. `sorted-slots.ts` has their
  * order. A cell holds a slot and four bits of its key's hash, so a look-up usually compares one key. The cells are cut into parts that grow
- * one by one, as growing them all would take long.
+ * and split one by one (extendible hashing), as growing them all would take long.
  */
 import { type ByteString, stateMemory } from './bytes.ts';
 import { Int32Column } from './columns.ts';
 import type { KeysOfSlots } from './sorted-slots.ts';
 
-/** Parts by the highest bits of the hash; the lowest ones choose the cell. */
-const PART_BITS = 12;
+/** The upper half of a hash chooses the part, its lowest bits the cell. */
+const PART_SHIFT = 16;
+const partsMax = 2 ** (32 - PART_SHIFT);
 const cellsMin = 8;
+/** A part of so many splits instead of growing. */
+const cellsMax = 2_048;
 /** The bits of a cell that hold the slot, counted from 1; the others are of the hash. 0 is an empty cell. */
 const SLOT_MASK = 0x0fff_ffff;
 
 interface Part {
-  cells: Int32Array;
+  readonly cells: Int32Array;
   size: number;
+  /** It stands at every so many places of the directory. */
+  readonly stride: number;
 }
 
 export class HashedSlots {
   readonly #keys: KeysOfSlots;
-  readonly #parts: (Part | undefined)[] = [];
+  #directory = [newPart(cellsMin, 1)];
   /** By slot, so that moving a cell reads no key. */
   readonly #hashes = new Int32Column();
   readonly #seed: number;
@@ -37,8 +42,7 @@ export class HashedSlots {
   /** The slot of a key; -1 if it is missing. */
   find(key: ByteString): number {
     const hash = this.#hashOf(key);
-    const cells = this.#parts[hash >>> (32 - PART_BITS)]?.cells;
-    if (cells === undefined) return -1;
+    const { cells } = this.#partOf(hash);
     const mask = cells.length - 1;
     const tag = tagOf(hash);
     for (let at = hash & mask; ; at = (at + 1) & mask) {
@@ -52,21 +56,17 @@ export class HashedSlots {
   /** Adds a slot whose key is missing. */
   add(key: ByteString, slot: number): void {
     const hash = this.#hashOf(key);
-    const number = hash >>> (32 - PART_BITS);
-    while (this.#parts.length <= number) this.#parts.push(undefined);
-    const part = this.#parts[number] ?? { cells: new Int32Array(stateMemory(4 * cellsMin)), size: 0 };
-    this.#parts[number] = part;
-    part.size += 1;
-    if (part.size * 4 > part.cells.length * 3) this.#grow(part);
+    const part = this.#partOf(hash);
     this.#hashes.set(slot, hash);
-    put(part.cells, hash, slot);
+    put(part, hash, slot);
+    if (part.size * 4 > part.cells.length * 3) this.#replace(part, (hash >>> PART_SHIFT) % part.stride);
   }
 
   /** Removes a key that is there. Moves later cells back instead of leaving a mark, so that churn never slows a search down. */
   delete(key: ByteString): void {
     const slot = this.find(key);
     const hash = this.#hashOf(key);
-    const part = this.#parts[hash >>> (32 - PART_BITS)] as Part;
+    const part = this.#partOf(hash);
     const { cells } = part;
     const mask = cells.length - 1;
     let hole = hash & mask;
@@ -82,10 +82,26 @@ export class HashedSlots {
     part.size -= 1;
   }
 
-  #grow(part: Part): void {
-    const { cells } = part;
-    part.cells = new Int32Array(stateMemory(8 * cells.length));
-    for (const cell of cells) if (cell !== 0) put(part.cells, this.#hashAt(cell), (cell & SLOT_MASK) - 1);
+  #partOf(hash: number): Part {
+    return this.#directory[(hash >>> PART_SHIFT) & (this.#directory.length - 1)] as Part;
+  }
+
+  /** Replaces a full part by a larger one, or by two. `first`: its first place in the directory. */
+  #replace({ cells, stride }: Part, first: number): void {
+    if (cells.length < cellsMax || stride === partsMax) this.#enter(newPart(2 * cells.length, stride), first);
+    else {
+      if (stride === this.#directory.length) this.#directory = this.#directory.concat(this.#directory);
+      for (const at of [first, first + stride]) this.#enter(newPart(cellsMax, 2 * stride), at);
+    }
+    for (const cell of cells) {
+      if (cell === 0) continue;
+      const hash = this.#hashAt(cell);
+      put(this.#partOf(hash), hash, (cell & SLOT_MASK) - 1);
+    }
+  }
+
+  #enter(part: Part, first: number): void {
+    for (let at = first; at < this.#directory.length; at += part.stride) this.#directory[at] = part;
   }
 
   #hashAt(cell: number): number {
@@ -100,10 +116,16 @@ export class HashedSlots {
 }
 
 function tagOf(hash: number): number {
-  return (hash << 12) & ~SLOT_MASK;
+  return (hash << 16) & ~SLOT_MASK;
 }
 
-function put(cells: Int32Array, hash: number, slot: number): void {
+function newPart(cellCount: number, stride: number): Part {
+  return { cells: new Int32Array(stateMemory(4 * cellCount)), size: 0, stride };
+}
+
+function put(part: Part, hash: number, slot: number): void {
+  const { cells } = part;
+  part.size += 1;
   const mask = cells.length - 1;
   let at = hash & mask;
   while (cells[at] !== 0) at = (at + 1) & mask;

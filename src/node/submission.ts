@@ -84,13 +84,13 @@ export class Submission {
     while (proposals.held().length > 0) {
       const batch = this.#nextBatch(proposals.held(), 0, entryPayloadBytesMax);
       const commands = batch.map((waiter) => waiter.encoded);
-      this.#peers.send(to, { ...envelope, type: 'forwardCommands', batch: ++this.#batch, commands });
+      this.#peers.send(to, { type: 'forwardCommands', ...envelope, batch: ++this.#batch, commands });
       proposals.aim(batch.length, envelope.term);
       this.changes.forwarded(batch[0] as Waiter, to, proposals);
     }
     if (questions.heldCount === 0) return;
     const aimed = questions.aim(envelope.term, nowMs);
-    if (aimed.length > 0) this.#peers.send(to, { ...envelope, type: 'forwardQueries', questions: aimed });
+    if (aimed.length > 0) this.#peers.send(to, { type: 'forwardQueries', ...envelope, questions: aimed });
   }
 
   /** Packs commands into entries of at most `bytesMax` and proposes them. Returns how many, from the front, the core accepted. */

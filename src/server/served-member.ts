@@ -94,7 +94,8 @@ export class ServedMember implements Member {
 
   get isLearner(): boolean {
     const { raft, machine } = this.#node;
-    if (!raft.configuration.learners.includes(raft.id)) return false;
+    const { learners } = raft.configuration;
+    if (learners.length === 0 || !learners.includes(raft.id)) return false;
     const membership = raft.describe().membership ?? decodeMembership(machine.configuration);
     return membership?.change?.rising.includes(raft.id) !== true;
   }
@@ -147,11 +148,12 @@ export class ServedMember implements Member {
     });
   }
 
-  async barrier(patience: Patience): Promise<void> {
-    const answer = await new Promise<BarrierAnswer>((reply) => {
+  barrier(patience: Patience): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const reply = (answer: BarrierAnswer): void =>
+        answer.type === 'unavailable' ? reject(new UnavailableError(answer.why)) : resolve();
       this.#node.enqueue({ type: 'barrier', timeoutMs: this.#timeoutMs(patience), reply });
     });
-    if (answer.type === 'unavailable') throw new UnavailableError(answer.why);
   }
 
   get frozenLeftMs(): number {

@@ -7,7 +7,7 @@ import { unreachable } from '../base/assert.ts';
 import { extrasDataFormat } from '../base/data-format.ts';
 import type { Steps } from '../base/steps.ts';
 import { encodingAhead } from '../state/codec.ts';
-import type { Command, NewLease, Range, Txn } from '../state/command.ts';
+import { type Command, type NewLease, type Range, type Txn, withLeases } from '../state/command.ts';
 import { measuringGrowth } from '../state/growth.ts';
 import type { Outcome, Result, TxnResult } from '../state/outcome.ts';
 import { isReadOnly } from '../state/txn.ts';
@@ -20,7 +20,7 @@ import { longAnswer } from '../wire/long-kv-answers.ts';
 import { type TxnRequest, wire } from '../wire/messages.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { Answer, CallContext } from '../wire/transport.ts';
-import { type FlatTxnRequest, flatTxnRequest, unfolding } from '../wire/txn-steps.ts';
+import { type FlatTxnRequest, flatTxnRequest, isUnfolded, unfolding } from '../wire/txn-steps.ts';
 import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
 import { leaseCallerOf } from './lease-callers.ts';
@@ -67,8 +67,9 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
       if (result.type === 'refused') throw refusalError(result.refusal);
       return txnBytes(result, revision);
     }
-    const ready = requestBytes < largeTxnBytes ? txn : await readTurns.work(preparing(txn, member.state), ctx.peer);
-    const command = leases.length === 0 ? ready : { ...ready, leases };
+    const whole = leases.length === 0 ? txn : withLeases(txn, leases);
+    const command =
+      requestBytes < largeTxnBytes ? whole : await readTurns.work(preparing(whole, member.state), ctx.peer);
     const { result, revision } = await write(member, command, 'txn', ctx, requestBytes);
     return txnBytes(result, revision);
   };
@@ -144,9 +145,10 @@ function* readingTxn(
   flat: FlatTxnRequest,
   opsMax: number,
 ): Steps<{ readonly txn: Txn; readonly serializable: boolean }> {
-  const message = yield* unfolding(flat);
+  const message = isUnfolded(flat) ? flat : yield* unfolding(flat);
   yield* checkingTxn(message, opsMax);
-  return { txn: yield* convertingTxn(message), serializable: isSerializable(message) };
+  const txn = yield* convertingTxn(message);
+  return { txn, serializable: isReadOnly(txn) && isSerializable(message) };
 }
 
 /** Does ahead, in steps, what the node would do with a large txn in one go. */

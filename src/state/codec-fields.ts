@@ -120,7 +120,7 @@ export class Fields {
     else if (first === 0xc6) length = view.getUint32(cursor.take(4));
     else throw new MalformedCommand('bytes are expected');
     const start = cursor.take(length);
-    return cursor.bytes.subarray(start, start + length);
+    return length === 0 ? noBytes : cursor.bytes.subarray(start, start + length);
   }
 
   text(): string {
@@ -178,6 +178,7 @@ export class Fields {
   }
 }
 
+const noBytes = Buffer.alloc(0);
 const INT64_MAX = 2n ** 63n - 1n;
 
 function lengthOfTuple(cursor: Cursor): number {

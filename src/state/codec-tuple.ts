@@ -16,6 +16,7 @@ import type {
   Compare,
   CompareTarget,
   DeleteRange,
+  NewLease,
   OriginatedCommand,
   Put,
   Range,
@@ -23,6 +24,7 @@ import type {
   Txn,
   TxnOp,
 } from './command.ts';
+import { withLeases } from './command.ts';
 
 /** Indexes are numbers on disk and wire: only ever add at the end. */
 const targets: readonly CompareTarget[] = ['version', 'create', 'mod', 'value', 'lease'];
@@ -166,7 +168,7 @@ export function* readingCommand(cursor: Cursor, pauses: Pauses): Steps<Originate
   if (kind === KIND.txn) command = yield* readingTxn(fields, 1, pauses);
   else if (kind === KIND.txnWithLeases) {
     const txn = yield* readingTxn(fields, 1, pauses);
-    command = { ...txn, leases: fields.inner().rest((lease) => ({ id: lease.int64(), ttlMs: lease.whole() })) };
+    command = withLeases(txn, fields.inner().rest(readNewLease));
   } else command = readFields(fields, kind);
   fields.end();
   cursor.finish();
@@ -187,7 +189,9 @@ function readFields(fields: Fields, kind: number): Command {
       return { type: 'expire', term: fields.count(), leases: fields.inner().rest(readStamped) };
     case KIND.checkpoint: {
       const term = fields.count();
-      const leases = fields.inner().rest((lease) => ({ ...readStamped(lease), remainingMs: lease.whole() }));
+      const leases = fields
+        .inner()
+        .rest((lease) => ({ id: lease.int64(), stamp: lease.count(), remainingMs: lease.whole() }));
       return { type: 'checkpoint', term, leases };
     }
     case KIND.clear:
@@ -220,7 +224,8 @@ function* readingTxn(fields: Fields, depth: number, pauses: Pauses): Steps<Txn> 
   if (depth > txnDepthMax) throw new MalformedCommand('a txn too deep');
   const compares = fields.list(readCompare);
   const success = yield* readingOps(fields.inner(), depth, pauses);
-  const failure = yield* readingOps(fields.inner(), depth, pauses);
+  const otherwise = fields.inner();
+  const failure = otherwise.done ? [] : yield* readingOps(otherwise, depth, pauses);
   return { type: 'txn', compares, success, failure };
 }
 
@@ -245,9 +250,12 @@ function readOp(fields: Fields, kind: number): Put | DeleteRange | Range {
 }
 
 function readPut(fields: Fields): Put {
-  const [key, value, lease, flags] = [fields.bytes(), fields.bytes(), fields.int64(), fields.flags(3)];
-  const [prevKv, ignoreValue, ignoreLease] = [(flags & 1) !== 0, (flags & 2) !== 0, (flags & 4) !== 0];
-  return { type: 'put', key, value, lease, prevKv, ignoreValue, ignoreLease };
+  const key = fields.bytes();
+  const value = fields.bytes();
+  const lease = fields.int64();
+  const flags = fields.flags(3);
+  const prevKv = (flags & 1) !== 0;
+  return { type: 'put', key, value, lease, prevKv, ignoreValue: (flags & 2) !== 0, ignoreLease: (flags & 4) !== 0 };
 }
 
 function readDeleteRange(fields: Fields): DeleteRange {
@@ -278,6 +286,10 @@ function readCompare(fields: Fields): Compare {
   const [target, result] = [fields.choice(targets), fields.choice(results)];
   const [key, rangeEnd] = [fields.bytes(), fields.bytes()];
   return { target, result, key, rangeEnd, operand: fields.scalar() };
+}
+
+function readNewLease(fields: Fields): NewLease {
+  return { id: fields.int64(), ttlMs: fields.whole() };
 }
 
 function readStamped(fields: Fields): StampedLease {

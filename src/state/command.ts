@@ -98,6 +98,12 @@ export interface Txn {
   /** What it may add to the state, if that is measured already. */
   readonly growth?: Growth;
 }
+
+/** Without a spread: V8 gives each object that begins with one and has further fields a shape of its own, which slows all that reads it. */
+export function withLeases({ compares, success, failure }: Txn, leases: readonly NewLease[]): Txn {
+  return { type: 'txn', compares, success, failure, leases };
+}
+
 /** Quota bytes of new versions, and bytes of existing values that are written again. */
 export interface Growth {
   readonly newBytes: number;

@@ -12,22 +12,29 @@ import type { Refusal } from './outcome.ts';
 export class TxnLeases {
   readonly #lessor: Lessor;
   readonly #observer: LeaseObserver | undefined;
-  readonly #offered = new Map<LeaseId, NewLease>();
+  readonly #offered: readonly NewLease[];
+  /** Not for a single one, as nearly all txns bring. */
+  readonly #byId: ReadonlyMap<LeaseId, NewLease> | undefined;
   readonly #named = new Set<NewLease>();
 
   constructor(lessor: Lessor, leases: readonly NewLease[], observer: LeaseObserver | undefined) {
     this.#lessor = lessor;
     this.#observer = observer;
-    for (const lease of leases) this.#offered.set(lease.id, lease);
+    this.#offered = leases;
+    this.#byId = leases.length === 1 ? undefined : new Map(leases.map((lease) => [lease.id, lease]));
   }
 
   has(id: LeaseId): boolean {
-    return this.#offered.has(id);
+    return this.#find(id) !== undefined;
+  }
+
+  #find(id: LeaseId): NewLease | undefined {
+    return this.#byId === undefined ? this.#offered.find((lease) => lease.id === id) : this.#byId.get(id);
   }
 
   /** A put of the chosen branch names it. Returns why it cannot be made. */
   name(id: LeaseId): Refusal | undefined {
-    const lease = this.#offered.get(id);
+    const lease = this.#find(id);
     assert(lease !== undefined, 'L18: a txn makes the leases that came with it');
     this.#named.add(lease);
     return grantRefusal(this.#lessor, lease, this.#named.size);

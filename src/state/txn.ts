@@ -24,9 +24,10 @@ interface Chosen {
 type Leaf = Put | DeleteRange | Range;
 type ChosenOp = Leaf | Chosen;
 
-/** Executes the whole transaction or nothing, in steps. `leases`: those that it makes. The caller closes the revision. */
-export function* applyingTxn(kv: Kv, txn: Txn, leases?: TxnLeases): Steps<TxnResult | Refused> {
-  return yield* new Execution(kv, 0, leases).run(txn);
+/** Executes the whole transaction or nothing, in steps if need be. `leases`: those that it makes. The caller closes the revision. */
+export function applyingTxn(kv: Kv, txn: Txn, leases?: TxnLeases): TxnResult | Refused | Steps<TxnResult | Refused> {
+  const execution = new Execution(kv, 0, leases);
+  return execution.putAtOnce(txn) ?? execution.run(txn);
 }
 
 /** Executes a transaction that only reads, on the state at the end of the current revision. */
@@ -50,7 +51,7 @@ function isRange(op: TxnOp): boolean {
 }
 
 /** To look for the first key of a queue takes as long as so many changes, at worst. */
-const rangeWork = 24;
+const rangeWork = 48;
 
 /** A transaction under way. */
 class Execution {
@@ -67,11 +68,23 @@ class Execution {
     this.#pauses = new Pauses(kv.changesPerStep);
   }
 
+  /** Most txns look at one key at most, and put one. Undefined, with nothing done, for all others. */
+  putAtOnce({ compares, success }: Txn): TxnResult | Refused | undefined {
+    if (success.length !== 1 || compares.length > 1) return undefined;
+    const put = success[0] as TxnOp;
+    if (put.type !== 'put' || !compares.every((each) => each.rangeEnd.length === 0 && this.#holds(each)))
+      return undefined;
+    const refusal = leafRefusal(this.#kv, put, [], this.#leases);
+    if (refusal !== undefined) return refused(refusal);
+    this.#leases?.make();
+    return { type: 'txn', succeeded: true, responses: [this.#kv.put(put)] };
+  }
+
   *run(txn: Txn): Steps<TxnResult | Refused> {
     const chosen = yield* this.#choosing(txn);
     const telling: (Range | DeleteRange)[] = [];
-    const refusal =
-      (yield* this.#refusing(chosen, [], telling)) ?? (yield* refusingAnswer(this.#kv, telling, this.#present));
+    let refusal = yield* this.#refusing(chosen, [], telling);
+    if (telling.length > 0) refusal ??= yield* refusingAnswer(this.#kv, telling, this.#present);
     if (refusal !== undefined) return refused(refusal);
     this.#leases?.make();
     return yield* this.#applying(chosen);
@@ -79,8 +92,10 @@ class Execution {
 
   *#choosing(txn: Txn): Steps<Chosen> {
     let succeeded = true;
-    for (let i = 0; succeeded && i < txn.compares.length; i++)
-      succeeded = yield* this.#holding(txn.compares[i] as Compare);
+    for (let i = 0; succeeded && i < txn.compares.length; i++) {
+      const compare = txn.compares[i] as Compare;
+      succeeded = compare.rangeEnd.length === 0 ? this.#holds(compare) : yield* this.#holding(compare);
+    }
     const branch = succeeded ? txn.success : txn.failure;
     // Of exact length: an array that grows reserves room for 17.
     const ops = new Array<ChosenOp>(branch.length);
@@ -100,8 +115,6 @@ class Execution {
     const { index, keysPerStep } = this.#kv;
     const key = byteString(compare.key);
     const present = this.#present;
-    if (compare.rangeEnd.length === 0)
-      return satisfies(compare, present === 0 ? index.live(key) : index.valueAt(key, present));
     let any = false;
     let rest: Interval | undefined = intervalOf(key, byteString(compare.rangeEnd));
     while (rest !== undefined) {
@@ -112,6 +125,13 @@ class Execution {
       if (rest !== undefined) yield true;
     }
     return any || satisfies(compare, undefined);
+  }
+
+  /** The same for a single key. */
+  #holds(compare: Compare): boolean {
+    const { index } = this.#kv;
+    const key = byteString(compare.key);
+    return satisfies(compare, this.#present === 0 ? index.live(key) : index.valueAt(key, this.#present));
   }
 
   /**
@@ -150,7 +170,7 @@ class Execution {
       case 'deleteRange':
         return this.#kv.deletingRange(op);
       case 'range':
-        this.#kv.index.work += rangeWork;
+        this.#kv.index.work += op.rangeEnd.length === 0 ? 1 : rangeWork;
         return readChecked(this.#kv, op, this.#present);
       default:
         return unreachable(op);

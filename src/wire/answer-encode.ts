@@ -23,7 +23,7 @@ interface Sized {
 }
 
 export function putAnswer(header: Uint8Array, result: PutResult): Uint8Array {
-  return written(sizedPut(header, result));
+  return result.found === undefined && result.prevKv === undefined ? header : written(sizedPut(header, result));
 }
 
 export function rangeAnswer(header: Uint8Array, result: RangeResult): Uint8Array {
@@ -44,12 +44,13 @@ export function txnAnswer(header: Uint8Array, result: TxnResult, revision: numbe
   const writes = result.responses.some(
     (each) => each.type === 'put' || (each.type === 'deleteRange' && each.deleted > 0),
   );
-  let at = revisionHeader(writes ? revision - 1 : revision);
+  let at: Uint8Array | undefined;
   for (const response of result.responses) {
     let answer: Sized;
     if (response.type === 'txn') return undefined;
     if (response.type === 'put' || (response.type === 'deleteRange' && response.deleted > 0))
       at = revisionHeader(revision);
+    at ??= revisionHeader(writes ? revision - 1 : revision);
     if (response.type === 'range') answer = sizedRange(at, response);
     else if (response.type === 'put') answer = sizedPut(at, response);
     else answer = sizedDeleteRange(at, response);

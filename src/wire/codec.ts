@@ -43,6 +43,8 @@ function root(): protobuf.Root {
   known = protobuf.Root.fromJSON(declared('types'));
   defineFlatTxn(known);
   known.resolveAll();
+  rememberChoice(known.lookupType('etcdserverpb.FlatRequestOp'), 'request');
+  rememberChoice(known.lookupType('etcdserverpb.FlatCompare'), 'targetUnion');
   return known;
 }
 
@@ -52,14 +54,12 @@ function defineFlatTxn(types: protobuf.Root): void {
   const flatOp = { ...op, fields: { ...fields, requestTxn: { type: 'bytes', id: 4 } } };
   const { fields: lists } = types.lookupType('etcdserverpb.TxnRequest').toJSON();
   const flatLists = Object.fromEntries(
-    Object.entries(lists).map(([name, field]) => [
-      name,
-      field.type === 'RequestOp' ? { ...field, type: 'FlatRequestOp' } : field,
-    ]),
+    Object.entries(lists).map(([name, field]) => [name, { ...field, type: `Flat${field.type}` }]),
   );
   const space = types.lookup('etcdserverpb');
   if (!(space instanceof protobuf.Namespace)) throw new Error('proto/ declares etcdserverpb');
   space.addJSON({
+    FlatCompare: types.lookupType('etcdserverpb.Compare').toJSON(),
     FlatRequestOp: flatOp,
     FlatTxnRequest: { fields: flatLists },
     FlatLeasedTxnRequest: {
@@ -70,6 +70,21 @@ function defineFlatTxn(types: protobuf.Root): void {
       },
     },
   });
+}
+
+/** Lets decoded messages remember which field of a oneof is set. protobufjs searches all their keys each time it is asked. */
+function rememberChoice(type: protobuf.Type, oneof: string): void {
+  type Choosing = Record<string, unknown> & { chosen?: string };
+  const choice = {
+    get(this: Choosing): string | undefined {
+      return this.chosen;
+    },
+    set(this: Choosing, field: string): void {
+      if (this.chosen !== undefined && this.chosen !== field) delete this[this.chosen];
+      this.chosen = field;
+    },
+  };
+  Object.assign(type.ctor, { prototype: Object.create(type.ctor.prototype, { [oneof]: choice }) });
 }
 
 /** Makes the code of all messages, a type at each step: otherwise each one's first use takes some milliseconds. */

@@ -81,7 +81,7 @@ export function deleteRangeOf(message: DeleteRangeRequest): DeleteRange {
 export function* convertingTxn(message: TxnRequest, pauses = new Pauses(txnOpsPerStep)): Steps<Txn> {
   const compares = message.compare.map(compareOf);
   const success = yield* convertingOps(message.success, pauses);
-  const failure = yield* convertingOps(message.failure, pauses);
+  const failure = message.failure.length === 0 ? [] : yield* convertingOps(message.failure, pauses);
   return { type: 'txn', compares, success, failure };
 }
 

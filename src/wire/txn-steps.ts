@@ -20,7 +20,10 @@ export const flatTxnRequest = wireType<FlatTxnRequest>('etcdserverpb.FlatTxnRequ
 /** Operations decoded or checked between two pauses. */
 export const txnOpsPerStep = 64;
 
-const noRequest = { requestRange: null, requestPut: null, requestDeleteRange: null };
+/** Whether there is no txn in it. */
+export function isUnfolded(flat: FlatTxnRequest): flat is FlatTxnRequest & TxnRequest {
+  return flat.success.every(isWhole) && flat.failure.every(isWhole);
+}
 
 export function unfolding(flat: FlatTxnRequest): Steps<TxnRequest> {
   return unfoldingAt(flat, 1, new Pauses(txnOpsPerStep));
@@ -42,7 +45,7 @@ function* unfoldingOps(flat: readonly FlatRequestOp[], depth: number, pauses: Pa
     else {
       const inner = flatTxnRequest.decode(op.requestTxn ?? new Uint8Array(0));
       const requestTxn = yield* unfoldingAt(inner, depth + 1, pauses);
-      ops[at] = { ...noRequest, request: 'requestTxn', requestTxn };
+      ops[at] = { requestRange: null, requestPut: null, requestDeleteRange: null, request: 'requestTxn', requestTxn };
     }
     if (pauses.due()) yield false;
   }
