@@ -5,7 +5,7 @@
  */
 import { type ByteString, stateMemory } from './bytes.ts';
 import { Int32Column } from './columns.ts';
-import type { KeysOfSlots } from './sorted-slots.ts';
+import type { KeysOfSlots } from './slot-leaf.ts';
 
 /** The upper half of a hash chooses the part, its lowest bits the cell. */
 const PART_SHIFT = 16;

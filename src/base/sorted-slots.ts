@@ -4,51 +4,17 @@
  * owns the slots has their keys.
  */
 import { assert } from './assert.ts';
-import { type ByteString, stateMemory } from './bytes.ts';
+import type { ByteString } from './bytes.ts';
+import { copyOf, type KeysOfSlots, LEAF_MAX, Leaf, lowerBound, placeOf, splitLeaf } from './slot-leaf.ts';
 
-/** Most slots of a leaf, and children of a branch. */
-const LEAF_MAX = 256;
+/** Most children of a branch. */
 const BRANCH_MAX = 64;
-/** Room of a new leaf. */
-const LEAF_FIRST = 16;
 /** A narrower node is joined with a neighbour if both fit into one. */
 const LEAF_MIN = 64;
 const BRANCH_MIN = 16;
 
-/** The keys of slots. */
-export interface KeysOfSlots {
-  /**
-   * 0 if the slot's key is `key`. Else n, or -n if the slot's key is the smaller one, where the first n - 1 bytes are the same. `same`: so
-   * many are known to be.
-   */
-  compare(slot: number, key: ByteString, same: number): number;
-  keyOf(slot: number): ByteString;
-}
-
 /** Called for each slot of a scan; `false` ends it. Must not change the set. */
 export type VisitSlot = (slot: number) => boolean;
-
-class Leaf {
-  slots = new Int32Array(stateMemory(4 * LEAF_FIRST));
-  size = 0;
-
-  get width(): number {
-    return this.size;
-  }
-
-  insert(at: number, slot: number): void {
-    if (this.size === this.slots.length) this.slots = copyOf(this.slots, 0, this.size, this.size * 2);
-    // In shared memory `copyWithin` is slow.
-    for (let i = this.size; i > at; i--) this.slots[i] = this.slots[i - 1] as number;
-    this.slots[at] = slot;
-    this.size++;
-  }
-
-  remove(at: number): void {
-    this.size--;
-    for (let i = at; i < this.size; i++) this.slots[i] = this.slots[i + 1] as number;
-  }
-}
 
 /** `separators[i]` is above every key of `children[i]` and at most the smallest key of `children[i + 1]`. */
 class Branch {
@@ -92,9 +58,9 @@ export class SortedSlots {
     this.#root = root;
   }
 
-  /** Returns true if the key existed. */
-  delete(key: ByteString): boolean {
-    const found = this.#remove(this.#root, key);
+  /** Removes a slot, whose key this is. Returns whether it was there. */
+  delete(key: ByteString, slot: number): boolean {
+    const found = this.#remove(this.#root, key, slot);
     while (this.#root instanceof Branch && this.#root.children.length === 1)
       this.#root = this.#root.children[0] as Tree;
     return found;
@@ -118,7 +84,7 @@ export class SortedSlots {
 
   #insert(node: Tree, key: ByteString, slot: number): Split | undefined {
     if (node instanceof Leaf) {
-      const at = ~placeOf(this.#keys, node, key);
+      const at = node.isFollowedBy(this.#keys, key) ? node.size : ~placeOf(this.#keys, node, key);
       assert(at >= 0, 'sorted-slots: a key has one slot');
       if (node.size < LEAF_MAX) {
         node.insert(at, slot);
@@ -141,16 +107,11 @@ export class SortedSlots {
     return node.children.length > BRANCH_MAX ? splitBranch(node) : undefined;
   }
 
-  #remove(node: Tree, key: ByteString): boolean {
-    if (node instanceof Leaf) {
-      const at = placeOf(this.#keys, node, key);
-      if (at < 0) return false;
-      node.remove(at);
-      return true;
-    }
+  #remove(node: Tree, key: ByteString, slot: number): boolean {
+    if (node instanceof Leaf) return node.remove(slot);
     const at = childIndex(node.separators, key);
     const child = node.children[at] as Tree;
-    if (!this.#remove(child, key)) return false;
+    if (!this.#remove(child, key, slot)) return false;
     node.size -= 1;
     if (child.width < (child instanceof Leaf ? LEAF_MIN : BRANCH_MIN)) {
       if (at > 0 && join(node, at - 1)) return true;
@@ -199,36 +160,6 @@ export class SortedSlots {
   }
 }
 
-/** Index of a key; if it is missing, `~` the index of the first greater one. */
-function placeOf(keys: KeysOfSlots, { slots, size }: Leaf, key: ByteString): number {
-  let low = 0;
-  let high = size;
-  // What the keys left and right of the rest share with this one, all between them do.
-  let sameLow = 0;
-  let sameHigh = 0;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const order = keys.compare(slots[middle] as number, key, Math.min(sameLow, sameHigh));
-    if (order === 0) return middle;
-    if (order < 0) {
-      low = middle + 1;
-      sameLow = -order - 1;
-    } else {
-      high = middle;
-      sameHigh = order - 1;
-    }
-  }
-  return ~low;
-}
-
-/** Index of the first key >= `key`. */
-function lowerBound(keys: KeysOfSlots, leaf: Leaf, key: ByteString): number {
-  // Most scans begin or end at the edge of a leaf.
-  if (key === '') return 0;
-  const at = placeOf(keys, leaf, key);
-  return at < 0 ? ~at : at;
-}
-
 /** Index of the child whose keys include `key`: the number of separators <= `key`. */
 function childIndex(separators: readonly ByteString[], key: ByteString): number {
   let low = 0;
@@ -239,21 +170,6 @@ function childIndex(separators: readonly ByteString[], key: ByteString): number 
     else high = middle;
   }
   return low;
-}
-
-function copyOf(slots: Int32Array, from: number, to: number, room: number): Int32Array<SharedArrayBuffer> {
-  const copy = new Int32Array(stateMemory(4 * room));
-  copy.set(slots.subarray(from, to));
-  return copy;
-}
-
-/** Moves the slots from `cut` on into a new leaf. */
-function splitLeaf(leaf: Leaf, cut: number): Leaf {
-  const right = new Leaf();
-  right.size = leaf.size - cut;
-  if (right.size > 0) right.slots = copyOf(leaf.slots, cut, leaf.size, LEAF_MAX);
-  leaf.size = cut;
-  return right;
 }
 
 function splitBranch(branch: Branch): Split {

@@ -6,13 +6,15 @@ import { inputsPerTurnMax } from '../base/limits.ts';
 import type { Input } from './input.ts';
 import { isDigestMessage, isForward } from './peer-message.ts';
 
-/** A command is checked and encoded, which takes as long as so many renewals, and so is each operation of a txn. */
+/** A command or a read takes as long as so many renewals, and so does each operation of a txn. */
 const commandWork = 8;
 const operationWork = 16;
 
 export class InputQueue {
   readonly #perTurnMax: number;
   #inputs: Input[] = [];
+  /** So many of the first are known to concern the state: a long command takes thousands of turns. */
+  #passed = 0;
 
   constructor(perTurnMax = inputsPerTurnMax) {
     this.#perTurnMax = perTurnMax;
@@ -29,6 +31,7 @@ export class InputQueue {
   /** Takes the turn's inputs: at least one, up to the limit of work; each query in a batch counts. */
   take(): readonly Input[] {
     const inputs = this.#inputs;
+    this.#passed = 0;
     let end = 0;
     for (let left = this.#perTurnMax; end < inputs.length && left > 0; end++) {
       const input = inputs[end] as Input;
@@ -40,14 +43,16 @@ export class InputQueue {
 
   /** Takes all inputs that do not concern the state. */
   takeStateless(): readonly Input[] {
-    const taken = this.#inputs.filter(isStateless);
-    if (taken.length > 0) this.#inputs = this.#inputs.filter((input) => !isStateless(input));
+    const taken: Input[] = [];
+    for (const input of this.#inputs.splice(this.#passed)) (isStateless(input) ? taken : this.#inputs).push(input);
+    this.#passed = this.#inputs.length;
     return taken;
   }
 }
 
 function workOf(input: Input): number {
   if (input.type === 'leaseQueries') return input.count;
+  if (input.type === 'barrier') return commandWork;
   if (input.type !== 'propose') return 1;
   const { command } = input;
   return command.type === 'txn'

@@ -86,7 +86,7 @@ export class KeyIndex {
     const place = this.keys.add(slot, content);
     if (before !== undefined && wasLive === isLive) return place;
     if (before === undefined) this.#all.add(key, slot);
-    else (wasLive ? this.#live : this.#dead).delete(key);
+    else (wasLive ? this.#live : this.#dead).delete(key, slot);
     (isLive ? this.#live : this.#dead).add(key, slot);
     if (isLive) this.queues.born(key, slot, content.createRevision);
     else if (wasLive) this.queues.ended(key, before.createRevision);
@@ -100,7 +100,7 @@ export class KeyIndex {
     assert(!isGone || newest.version === 0, 'K6: a live key keeps its newest version');
     if (isGone) {
       const { key } = newest;
-      this.#dead.delete(key);
+      this.#dead.delete(key, slot);
       this.#all.delete(key);
     }
     this.keys.forget(slot, count);

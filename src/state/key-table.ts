@@ -6,7 +6,7 @@ import { assert } from '../base/assert.ts';
 import type { ByteString } from '../base/bytes.ts';
 import { Int32Column } from '../base/columns.ts';
 import { NumberLists } from '../base/number-lists.ts';
-import type { KeysOfSlots } from '../base/sorted-slots.ts';
+import type { KeysOfSlots } from '../base/slot-leaf.ts';
 import { compareKeyAt } from './block.ts';
 import { Blocks, type Place, wordOf } from './blocks.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';

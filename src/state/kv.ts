@@ -40,6 +40,8 @@ export function refused(refusal: Refusal): Refused {
 
 /** To move a version takes this part of the time of a change. */
 const movesPerChange = 8;
+/** A deleted key leaves one tree and its lease, and enters another tree. */
+const changesPerDeletion = 2;
 
 export class Kv {
   readonly revisions: Revisions;
@@ -143,7 +145,7 @@ export class Kv {
     let deleted = 0;
     let rest: Interval | undefined = intervalOf(byteString(request.key), byteString(request.rangeEnd));
     while (rest !== undefined) {
-      const page: Page = this.index.livePage(rest, this.changesPerStep);
+      const page: Page = this.index.livePage(rest, Math.ceil(this.changesPerStep / changesPerDeletion));
       for (const version of page.versions) {
         if (request.prevKv) before = appended(before, version, newList);
         this.delete(version);

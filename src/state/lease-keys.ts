@@ -54,7 +54,9 @@ export class LeaseKeys {
     if (previous === 0) this.#first.set(leaseSlot, next);
     else this.#next.set(previous - 1, next);
     if (next !== 0) this.#previous.set(next - 1, previous);
-    for (const column of [this.#lease, this.#next, this.#previous]) column.set(key, 0);
+    this.#lease.set(key, 0);
+    this.#next.set(key, 0);
+    this.#previous.set(key, 0);
     this.#counts.set(leaseSlot, this.countAt(leaseSlot) - 1);
     this.count -= 1;
   }

@@ -38,7 +38,7 @@ export interface FoundLeases {
 /** Takes a tenth of a millisecond. */
 const slotsPerStep = 8_192;
 /** To take an id is as much work as to pass so many slots. */
-const takingWork = 16;
+const takingWork = 32;
 /** A page ends with the lease whose keys reach this. */
 const keyBytesMax = 1024 * 1024;
 
@@ -167,7 +167,7 @@ class FirstIds {
   *shortening(): Steps<void> {
     const found = this.#found.subarray(0, this.#length).sort();
     let length = 0;
-    const pauses = new Pauses(slotsPerStep / 4);
+    const pauses = new Pauses(slotsPerStep / 8);
     for (const id of found) {
       if (length === 0 || id !== found[length - 1]) found[length++] = id;
       if (pauses.due()) yield true;

@@ -2,11 +2,13 @@ import fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
 import { HashedSlots } from '../../src/base/hashed-slots.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { type KeysOfSlots, SortedSlots } from '../../src/base/sorted-slots.ts';
+import type { KeysOfSlots } from '../../src/base/slot-leaf.ts';
+import { SortedSlots } from '../../src/base/sorted-slots.ts';
 
 /** Slots whose keys stand in an array. */
 class Slots {
   readonly keys: string[] = [];
+  readonly #slots = new Map<string, number>();
   readonly #owner: KeysOfSlots = {
     keyOf: (slot) => this.keys[slot] as string,
     compare: (slot, key, same) => {
@@ -22,7 +24,12 @@ class Slots {
   readonly hashed = new HashedSlots(this.#owner, 7);
 
   add(key: string): void {
+    this.#slots.set(key, this.keys.length);
     this.sorted.add(key, this.keys.push(key) - 1);
+  }
+
+  delete(key: string): boolean {
+    return this.sorted.delete(key, this.#slots.get(key) ?? -1);
   }
 
   between(from: string, to: string | undefined, max = Number.POSITIVE_INFINITY): string[] {
@@ -43,7 +50,7 @@ describe('SortedSlots', () => {
         const slots = new Slots();
         const model = new Set<string>();
         for (const [adds, each] of steps) {
-          if (!adds) expect(slots.sorted.delete(each)).toBe(model.delete(each));
+          if (!adds) expect(slots.delete(each)).toBe(model.delete(each));
           else if (!model.has(each)) slots.add(each);
           if (adds) model.add(each);
         }
@@ -73,13 +80,13 @@ describe('SortedSlots', () => {
       expect(slots.sorted.count(all[a] as string, all[b] as string)).toBe(Math.max(0, b - a));
     }
     for (let i = 0; i < count; i++) {
-      expect(slots.sorted.delete(keys[(i * 7919) % count] as string)).toBe(true);
+      expect(slots.delete(keys[(i * 7919) % count] as string)).toBe(true);
       if (i % 2500 !== 0) continue;
       slots.sorted.check();
       expect(slots.sorted.size).toBe(count - i - 1);
     }
     expect(slots.between('', undefined)).toEqual([]);
-    expect(slots.sorted.delete('00000')).toBe(false);
+    expect(slots.delete('00000')).toBe(false);
   });
 
   it('ends a scan when told to', () => {

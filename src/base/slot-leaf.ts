@@ -1,0 +1,98 @@
+/** A leaf of `sorted-slots.ts`: some slots in the byte order of their keys, and the search among them. */
+import { type ByteString, stateMemory } from './bytes.ts';
+
+/** Most slots of a leaf, and the room of a new one. */
+export const LEAF_MAX = 256;
+const LEAF_FIRST = 16;
+
+/** The keys of slots. */
+export interface KeysOfSlots {
+  /**
+   * 0 if the slot's key is `key`. Else n, or -n if the slot's key is the smaller one, where the first n - 1 bytes are the same. `same`: so
+   * many are known to be.
+   */
+  compare(slot: number, key: ByteString, same: number): number;
+  keyOf(slot: number): ByteString;
+}
+
+export class Leaf {
+  slots = new Int32Array(stateMemory(4 * LEAF_FIRST));
+  size = 0;
+  /** The last key came behind all others. */
+  #ascends = false;
+
+  get width(): number {
+    return this.size;
+  }
+
+  /** Whether keys come in order here, and so does this one. Each key that a search reads is a miss of the processor's cache. */
+  isFollowedBy(keys: KeysOfSlots, key: ByteString): boolean {
+    return this.#ascends && this.size > 0 && keys.compare(this.slots[this.size - 1] as number, key, 0) < 0;
+  }
+
+  insert(at: number, slot: number): void {
+    if (this.size === this.slots.length) this.slots = copyOf(this.slots, 0, this.size, this.size * 2);
+    const { slots, size } = this;
+    // In shared memory `copyWithin` is slow.
+    for (let i = size; i > at; i--) slots[i] = slots[i - 1] as number;
+    slots[at] = slot;
+    this.#ascends = at === size;
+    this.size++;
+  }
+
+  /** Returns whether it was there. Reads no key. */
+  remove(slot: number): boolean {
+    const { slots, size } = this;
+    let at = 0;
+    while (at < size && slots[at] !== slot) at++;
+    if (at === size) return false;
+    for (at++; at < size; at++) slots[at - 1] = slots[at] as number;
+    this.size--;
+    return true;
+  }
+}
+
+/** Index of a key; if it is missing, `~` the index of the first greater one. */
+export function placeOf(keys: KeysOfSlots, { slots, size }: Leaf, key: ByteString): number {
+  let low = 0;
+  let high = size;
+  // What the keys left and right of the rest share with this one, all between them do.
+  let sameLow = 0;
+  let sameHigh = 0;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const order = keys.compare(slots[middle] as number, key, Math.min(sameLow, sameHigh));
+    if (order === 0) return middle;
+    if (order < 0) {
+      low = middle + 1;
+      sameLow = -order - 1;
+    } else {
+      high = middle;
+      sameHigh = order - 1;
+    }
+  }
+  return ~low;
+}
+
+/** Index of the first key >= `key`. */
+export function lowerBound(keys: KeysOfSlots, leaf: Leaf, key: ByteString): number {
+  // Most scans begin or end at the edge of a leaf.
+  if (key === '') return 0;
+  const at = placeOf(keys, leaf, key);
+  return at < 0 ? ~at : at;
+}
+
+export function copyOf(slots: Int32Array, from: number, to: number, room: number): Int32Array<SharedArrayBuffer> {
+  const copy = new Int32Array(stateMemory(4 * room));
+  copy.set(slots.subarray(from, to));
+  return copy;
+}
+
+/** Moves the slots from `cut` on into a new leaf. */
+export function splitLeaf(leaf: Leaf, cut: number): Leaf {
+  const right = new Leaf();
+  right.size = leaf.size - cut;
+  if (right.size > 0) right.slots = copyOf(leaf.slots, cut, leaf.size, LEAF_MAX);
+  leaf.size = cut;
+  return right;
+}
