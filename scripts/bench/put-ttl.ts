@@ -7,8 +7,8 @@ const timesMax = 1.3;
 const withLease = { kind: 'putLease', connections: 20, clients: 100 } as const;
 
 export async function putTtl(cluster: ProcessCluster, seconds: number): Promise<Row> {
-  const { medians, cpuTimes } = await sideBySide(cluster, [withLease, { ...withLease, kind: 'putTtl' }], seconds);
-  const [lease, ttl] = medians;
+  const { means, cpuTimes } = await sideBySide(cluster, [withLease, { ...withLease, kind: 'putTtl' }], seconds);
+  const [lease, ttl] = means;
   const name = `a put with a TTL takes at most ${timesMax} times the CPU of one with a lease`;
   return {
     road: 'put-ttl: 256 B, 100 clients',

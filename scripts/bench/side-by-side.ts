@@ -1,6 +1,5 @@
 /** Two loads on the same members, in turn: how many times the CPU time of the one the other takes. */
 import type { ProcessCluster } from '../../cluster/cluster.ts';
-import { spread } from './compare/figures.ts';
 import { LoadProcess } from './load/load.ts';
 import type { Measured } from './load/meter.ts';
 import type { Part } from './load/part.ts';
@@ -8,19 +7,20 @@ import { progress } from './row.ts';
 
 export type Shape = Pick<Part, 'kind' | 'connections' | 'clients' | 'window' | 'tls'>;
 
-interface Medians {
+interface Means {
   readonly perSecond: number;
   readonly cpuMicros: number;
 }
 
 export interface SideBySide {
-  readonly medians: readonly [Medians, Medians];
-  /** Of the second load. The median of the rounds' ratios, as a machine's speed changes from round to round. */
+  /** Of all rounds together, as members merge their tables in some rounds only. */
+  readonly means: readonly [Means, Means];
+  /** Of the second load. */
   readonly cpuTimes: number;
 }
 
-const rounds = 5;
-const warmSeconds = 1;
+const rounds = 8;
+const warmSeconds = 0.5;
 
 export async function sideBySide(
   cluster: ProcessCluster,
@@ -36,30 +36,28 @@ export async function sideBySide(
     return measured;
   };
   try {
-    const pairs: (readonly [Measured, Measured])[] = [];
-    // The first round warms up members and load.
-    for (let round = 0; round <= rounds; round++) {
-      progress(`round ${round} of ${rounds}`, false);
-      const pair = [await measure(shapes[0]), await measure(shapes[1])] as const;
-      if (round > 0) pairs.push(pair);
+    const seen: readonly [Measured[], Measured[]] = [[], []];
+    // Two rounds warm up members and load. Each side is first in every other round.
+    for (let round = -1; round <= rounds; round++) {
+      progress(`round ${Math.max(0, round)} of ${rounds}`, false);
+      for (const side of round % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const)) {
+        const measured = await measure(shapes[side]);
+        if (round > 0) seen[side].push(measured);
+      }
     }
-    return {
-      medians: [mediansOf(pairs.map(([first]) => first)), mediansOf(pairs.map(([, second]) => second))],
-      cpuTimes: spread(pairs.map(([first, second]) => cpuMicrosOf(second) / cpuMicrosOf(first))).median,
-    };
+    const means = [meansOf(seen[0]), meansOf(seen[1])] as const;
+    return { means, cpuTimes: means[1].cpuMicros / means[0].cpuMicros };
   } finally {
     load.end();
   }
 }
 
-function cpuMicrosOf({ memberCpuSeconds, operations }: Measured): number {
-  return (memberCpuSeconds * 1e6) / operations;
-}
-
-function mediansOf(measured: readonly Measured[]): Medians {
+function meansOf(measured: readonly Measured[]): Means {
+  const sum = (figure: 'operations' | 'seconds' | 'memberCpuSeconds'): number =>
+    measured.reduce((all, each) => all + each[figure], 0);
   return {
-    perSecond: spread(measured.map(({ operations, seconds }) => operations / seconds)).median,
-    cpuMicros: spread(measured.map(cpuMicrosOf)).median,
+    perSecond: sum('operations') / sum('seconds'),
+    cpuMicros: (sum('memberCpuSeconds') * 1e6) / sum('operations'),
   };
 }
 

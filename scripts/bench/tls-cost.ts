@@ -38,6 +38,8 @@ const timesPlain = 'times the CPU of plain clients';
 const connectionCount = 1_000;
 /** Of clients without a certificate; to check one is what it costs to check one. */
 const connectionTimesMax = 3;
+/** With fewer, a quarter of the time is that of V8's compilers. They stay open, so that the next ones take new memory. */
+const warmConnections = 3_000;
 const settleMs = 3_000;
 
 /** A row for new connections. `shows`: clients show a certificate, and members check it. */
@@ -65,8 +67,8 @@ export async function tlsConnections(
 export async function tlsCost(cluster: ProcessCluster, seconds: number, found: (row: Row) => void): Promise<void> {
   const { pem } = cluster.certificate as ClientCertificate;
   for (const { name, shape, timesMax } of loads) {
-    const { medians, cpuTimes } = await sideBySide(cluster, [shape, { ...shape, tls: pem }], seconds);
-    const [plain, tls] = medians;
+    const { means, cpuTimes } = await sideBySide(cluster, [shape, { ...shape, tls: pem }], seconds);
+    const [plain, tls] = means;
     found({ road: `tls: ${name}`, figures: figuresOf({ plain, tls }), checks: atMost(timesMax, timesPlain, cpuTimes) });
   }
 }
@@ -95,7 +97,7 @@ async function connectionCost(
   };
   try {
     // Compilers and pools of the member.
-    for (let n = 0; n < connectionCount / 10; n++) await open();
+    for (let n = 0; n < warmConnections; n++) await open();
     await pause(settleMs);
     const [cpuBefore, mibBefore] = [cpuSeconds([member]), anonymousMib(member.pid)];
     for (let n = 0; n < connectionCount; n++) await open();

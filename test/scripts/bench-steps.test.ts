@@ -86,6 +86,7 @@ list             1.3      9.5         2.0 3.0      120      1.0     0.5    1,235
   it('holds if no step is too long, nobody is elected and nothing fails', () => {
     expect(holds(row, 10)).toBe(true);
     expect(holds(row, 9)).toBe(false);
+    expect([50, 51].map((heldMs) => holds({ ...row, heldMs }, 9))).toEqual([true, false]);
     for (const broken of [{ elections: 1 }, { problem: '14 gone' }, { smallErrors: 1 }])
       expect(holds({ ...row, ...broken }, 10), JSON.stringify(broken)).toBe(false);
   });

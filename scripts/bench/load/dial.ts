@@ -1,6 +1,6 @@
 /** Opens the sockets of the load, with TLS or without. */
 import { connect, type OnReadOpts, type Socket } from 'node:net';
-import { connect as connectSecure } from 'node:tls';
+import { connect as connectSecure, createSecureContext, type SecureContext } from 'node:tls';
 import type { PemFiles } from '../../../cluster/member-process.ts';
 
 export interface DialOptions {
@@ -13,6 +13,15 @@ export interface DialOptions {
 /** The curve that clients in Go and browsers offer, whatever this machine prefers: it decides half of a handshake's cost. */
 export const ecdhCurve = 'X25519';
 
+/** To make one takes longer than a handshake. */
+const contexts = new WeakMap<object, SecureContext>();
+
+function contextOf(tls: Partial<PemFiles>): SecureContext {
+  const context = contexts.get(tls) ?? createSecureContext({ ...tls, ecdhCurve });
+  contexts.set(tls, context);
+  return context;
+}
+
 /** `onread` takes what comes, without a copy. */
 export function dial(endpoint: string, { tls, localAddress }: DialOptions, onread?: OnReadOpts): Socket {
   const [host = '', port = ''] = endpoint.split(':');
@@ -23,6 +32,8 @@ export function dial(endpoint: string, { tls, localAddress }: DialOptions, onrea
     ...(onread === undefined ? {} : { onread }),
   };
   return (
-    tls === undefined ? connect(place) : connectSecure({ ...place, ...tls, ecdhCurve, ALPNProtocols: ['h2'] })
+    tls === undefined
+      ? connect(place)
+      : connectSecure({ ...place, secureContext: contextOf(tls), ALPNProtocols: ['h2'] })
   ).setNoDelay();
 }

@@ -27,7 +27,7 @@ wait, elections, and how much the largest member grew meanwhile.
   --callers=N   of one lock                                        (default 10000)
   --step-ms=N   the longest step wanted                            (default 10)
   --profile     also names the functions that took the longest step; the profile makes steps longer
-  --check       exit with 1 if a step is longer, a member is elected, or a request fails
+  --check       exit with 1 if a step is longer, a crowd delays heartbeats by 50 ms, a member is elected, or a request fails
   -w HOW        simple, or json: one object a row                  (default simple)
   --help
 `;

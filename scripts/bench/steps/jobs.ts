@@ -12,6 +12,8 @@ export interface Job {
   readonly title: string;
   /** What the members hold before: all keys, or only their history. Users stay. */
   readonly on: 'keys' | 'history' | 'anything' | 'users';
+  /** Many clients at once instead of a large request: judged by how long heartbeats wait. */
+  readonly isCrowd?: true;
   readonly run: (stage: Stage) => Promise<void>;
 }
 
@@ -109,12 +111,14 @@ export const jobs: readonly Job[] = [
     name: 'handshakes',
     title: `${handshakesAtOnce} TLS handshakes at once`,
     on: 'anything',
+    isCrowd: true,
     run: handshakes,
   },
   {
     name: 'logins',
     title: `${loginsAtOnce} users log in at once`,
     on: 'users',
+    isCrowd: true,
     run: logins,
   },
 ];

@@ -110,6 +110,7 @@ async function noticed(job: Job, stage: Stage, cluster: ProcessCluster, notes: N
     seconds,
     problem,
     stepMs: worst.map((turn) => turn?.stepMs ?? 0),
+    heldMs: job.isCrowd && Math.max(0, ...turns.flat().map((turn) => turn.untilMs - Math.max(turn.fromMs, fromMs))),
     garbageMs: Math.max(0, ...turns.flat().map(({ garbageMs }) => garbageMs)),
     putMsMedian: small.putMsMedian,
     getMsMedian: small.getMsMedian,

@@ -9,6 +9,8 @@ export interface Noticed {
   readonly problem: string;
   /** The longest step of each member's loop, the leader's first, in CPU time without garbage collection. */
   readonly stepMs: readonly number[];
+  /** For crowds: the longest turn of any member by the clock, and so the longest delay of a heartbeat or a write of the log. */
+  readonly heldMs?: number | undefined;
   /** The most garbage collection within one turn of any member, in CPU time. */
   readonly garbageMs: number;
   readonly putMsMedian: number;
@@ -24,6 +26,7 @@ export interface Noticed {
   readonly functions: readonly string[];
 }
 
+const heldMsMax = 50;
 const nameWidth = 13;
 const widths = [7, 9, 16, 9, 9, 8, 9, 9, 8];
 const heads = [
@@ -52,6 +55,7 @@ export function simpleOf(row: Noticed): string {
   const notes = [
     ...(row.problem === '' ? [] : [`failed: ${row.problem}`]),
     ...(row.smallErrors === 0 ? [] : [`${row.smallErrors} small calls failed: ${row.smallError}`]),
+    ...(row.heldMs === undefined ? [] : [`heartbeats and the log waited ${short(row.heldMs)} ms at most`]),
     ...row.functions,
   ];
   return `${line(row.name, cells)}${notes.map((note) => `  ${note}\n`).join('')}`;
@@ -59,7 +63,8 @@ export function simpleOf(row: Noticed): string {
 
 /** Whether it harms nobody. */
 export function holds(row: Noticed, stepMsMax: number): boolean {
-  return row.problem === '' && row.smallErrors === 0 && row.elections === 0 && Math.max(...row.stepMs) <= stepMsMax;
+  const isPrompt = row.heldMs === undefined ? Math.max(...row.stepMs) <= stepMsMax : row.heldMs <= heldMsMax;
+  return row.problem === '' && row.smallErrors === 0 && row.elections === 0 && isPrompt;
 }
 
 function short(value: number): string {
