@@ -7,8 +7,8 @@ import type { Input } from './input.ts';
 import { isDigestMessage, isForward } from './peer-message.ts';
 
 /** A command or a read takes as long as so many renewals, and so does each operation of a txn. */
-const commandWork = 8;
-const operationWork = 16;
+const commandWork = 6;
+const operationWork = 6;
 
 export class InputQueue {
   readonly #perTurnMax: number;

@@ -1,0 +1,17 @@
+import { expect, test } from 'vitest';
+import { inputsPerTurnMax } from '../../src/base/limits.ts';
+import { QueryQueue } from '../../src/primary/query-queue.ts';
+
+test('a round of very many questions is answered over several turns, in order, and the next one waits for its entry', () => {
+  const queue = new QueryQueue<number>();
+  const count = 2 * inputsPerTurnMax + 7;
+  for (let key = 0; key <= count; key++)
+    queue.ask({ key, kind: 'keepAlive', id: 1n, ticket: key < count ? 1 : 2, receiptMs: 0 });
+  queue.roundAnswered(1, 5);
+  queue.roundAnswered(2, 6);
+  expect([queue.hasReady(4), queue.takeReady(4)]).toEqual([false, []]);
+  const turns = [5, 5, 5, 6].map((applied) => ({ taken: queue.takeReady(applied), more: queue.hasReady(applied) }));
+  expect(turns.map(({ taken }) => taken.length)).toEqual([inputsPerTurnMax, inputsPerTurnMax, 7, 1]);
+  expect(turns.map(({ more }) => more)).toEqual([true, true, false, false]);
+  expect(turns.flatMap(({ taken }) => taken).every(({ key }, at) => key === at)).toBe(true);
+});
