@@ -77,6 +77,8 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
       this.#connections.delete(connection);
       connection.lost();
     });
+    // TLS may bring the last bytes and the end in one read. Output that waits goes before the accept layer ends our side.
+    accepted.socket.prependOnceListener('end', () => connection.send(this.#writer, clientSocketBytesMax));
     connection.listen();
   }
 

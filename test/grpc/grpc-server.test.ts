@@ -4,7 +4,8 @@
  */
 import { once } from 'node:events';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2';
-import { connect as connectSocket } from 'node:net';
+import { connect as connectSocket, type Socket } from 'node:net';
+import { Duplex } from 'node:stream';
 import { afterEach, expect, test } from 'vitest';
 import {
   clientSocketBytesMax,
@@ -20,7 +21,7 @@ import { GrpcServer, type GrpcServerOptions } from '../../src/grpc/grpc-server.t
 import { RpcError } from '../../src/wire/errors.ts';
 import type { ServiceTable } from '../../src/wire/transport.ts';
 import { http2Opening } from '../cluster/wire.ts';
-import { data, headers, literals, requestFields, reset } from '../h2/peer.ts';
+import { data, headers, literals, ping, requestFields, reset } from '../h2/peer.ts';
 import { bytes, framed, text, until } from '../services/wire-client.ts';
 
 /** What reached the services. */
@@ -456,4 +457,26 @@ test('on closing, calls under way end, calls on their way are served, and then t
   const fromMs = performance.now();
   await closing;
   expect(performance.now() - fromMs).toBeLessThan(1_000);
+});
+
+test('a client whose last bytes and end come in one read, as over TLS, gets what was ready for it', async () => {
+  const limits = { receiveBytesMax: 1_000, streamBufferBytesMax: 1_000, streamsPerConnectionMax: 1 };
+  const server = new GrpcServer(table, { ...limits, onBug: (error) => void bugs.push(error) });
+  open.push(server);
+  let written = '';
+  const socket = new Duplex({
+    read() {},
+    write(chunk: Buffer, _encoding, done) {
+      written += chunk.toString('latin1');
+      done();
+    },
+  }) as Socket;
+  // As the accept layer does.
+  socket.once('end', () => socket.end());
+  server.serve({ socket, keepsBy() {}, allow() {}, whenLate() {}, full: false, mayKeep: () => true });
+  await new Promise((resolve) => setImmediate(resolve));
+  socket.push(Buffer.concat([http2Opening, ping('lastword')]));
+  socket.push(null);
+  await once(socket, 'close');
+  expect(written).toContain('lastword');
 });
