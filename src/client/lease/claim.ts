@@ -19,7 +19,9 @@ export async function claimKey(
   value: ValueLike,
   { ttl, label, ...settings }: ClaimOptions,
 ): Promise<Lease | undefined> {
-  const wire = wireKey(key, parts.core.namespace);
+  // The caller may use his bytes again before the watch begins.
+  const ownKey = Uint8Array.from(bytesOf(key));
+  const wire = wireKey(ownKey, parts.core.namespace);
   const bytes = bytesOf(value);
   const txnWith = (lease: bigint) => ({
     compare: [{ key: wire, result: compareEqual, target: compareCreate, createRevision: 0n }],
@@ -29,7 +31,7 @@ export async function claimKey(
   if (!answer.succeeded) return undefined;
   const lease = new Lease(parts, granted, label);
   if (!lease.held()) throw lease.signal.reason;
-  void endWithKey(lease, parts.lanes, key, headerOf(answer).revision);
+  void endWithKey(lease, parts.lanes, ownKey, headerOf(answer).revision);
   return lease;
 }
 

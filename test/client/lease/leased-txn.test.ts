@@ -33,6 +33,17 @@ async function check(cluster: TestCluster, client: Client): Promise<void> {
   await expect(client.put('k', '', { ttl: '5s', lease })).rejects.toMatchObject({ code: 'invalid_argument' });
 }
 
+test('claims whose keys came in one reused buffer are all kept', async () => {
+  await using cluster = await TestCluster.start({ members: 1 });
+  const client = cluster.client();
+  await cluster.until(async () => {
+    const key = Buffer.alloc(1);
+    const jobs = await Promise.all([1, 2].map((byte) => client.claim(key.fill(byte), '', { ttl: '5s' })));
+    await cluster.advance('1s');
+    expect(jobs.map((job) => job?.held())).toEqual([true, true]);
+  });
+});
+
 test('a put with a TTL and a claim are one call each, and leave no lease behind', async () => {
   await using cluster = await TestCluster.start({ members: 3 });
   const client = cluster.client();
