@@ -36,8 +36,7 @@ const loads: readonly Load[] = [
 ];
 const timesPlain = 'times the CPU of plain clients';
 const connectionCount = 1_000;
-/** Of clients without a certificate; to check one is what it costs to check one. */
-const connectionTimesMax = 3;
+const connectionMsMax = 2.1;
 /** With fewer, a quarter of the time is that of V8's compilers. They stay open, so that the next ones take new memory. */
 const warmConnections = 3_000;
 const settleMs = 3_000;
@@ -59,7 +58,7 @@ export async function tlsConnections(
   found({
     road: `tls: a connection with one call, ${shows ? 'with' : 'without'} a client's certificate`,
     figures: figuresOf(costs),
-    checks: atMost(shows ? undefined : connectionTimesMax, timesPlain, costs.tls.cpuMs / costs.plain.cpuMs),
+    checks: atMost(connectionMsMax, 'ms of CPU for a connection', costs.tls.cpuMs),
   });
 }
 

@@ -111,7 +111,7 @@ describe('compare', () => {
   });
 
   it('has rows for every wanted ratio, each road’s side by side', () => {
-    expect(rows.filter(({ wanted }) => wanted !== undefined).map(({ name }) => name).length).toBe(14);
+    expect(rows.filter(({ wanted }) => wanted !== undefined).map(({ name }) => name).length).toBe(16);
     expect(roads.flatMap((road) => rows.filter((row) => row.road === road))).toEqual(rows);
   });
 

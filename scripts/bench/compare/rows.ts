@@ -1,4 +1,4 @@
-/** The loads that run on both clusters, and the targets for leasehold. */
+/** The loads that run on both clusters, and the targets for leasehold beside etcd 3.7. */
 import type { Part } from '../load/part.ts';
 
 /** The load of a row; endpoints, duration and processes come from the cluster. */
@@ -39,32 +39,33 @@ const row = (road: string, name: string, shape: Shape, wanted?: readonly [rate: 
 
 /** Rows with a single client come last, when the members' compilers have finished. */
 export const rows: readonly RowSpec[] = [
-  row('grant', 'grant, 100 clients', { kind: 'grant', ...hundred }, [2, 2.5]),
-  row('grant', 'grant, 1,000 clients', { kind: 'grant', ...thousand }, [2, 2.5]),
-  row('grant', 'grant, 1 client', { kind: 'grant', ...one }, [1.1, 1.3]),
-  row('put-lease', 'put 256 B with a lease, 100 clients', { kind: 'putLease', ...hundred }, [1.3, 1.6]),
-  row('put-lease', 'put 256 B with a lease, 1,000 clients', { kind: 'putLease', ...thousand }, [1, 1]),
-  row('put-lease', 'put 256 B with a lease, 1 client', { kind: 'putLease', ...one }, [1.1, 1.3]),
-  row('lock', 'lock txn, 100 clients', { kind: 'lock', ...hundred }, [2, 2]),
+  row('grant', 'grant, 100 clients', { kind: 'grant', ...hundred }, [6, 8]),
+  row('grant', 'grant, 1,000 clients', { kind: 'grant', ...thousand }, [6, 8]),
+  row('grant', 'grant, 1 client', { kind: 'grant', ...one }, [1.5, 2]),
+  row('put-lease', 'put 256 B with a lease, 100 clients', { kind: 'putLease', ...hundred }, [3, 4]),
+  row('put-lease', 'put 256 B with a lease, 1,000 clients', { kind: 'putLease', ...thousand }, [3, 4]),
+  row('put-lease', 'put 256 B with a lease, 1 client', { kind: 'putLease', ...one }, [1.5, 2]),
+  row('lock', 'lock txn, 100 clients', { kind: 'lock', ...hundred }, [4, 6]),
   {
     ...row('revoke', 'revoke, 100 clients', { kind: 'revoke', leases: revokedMax, ...hundred }, [2, 2]),
     warmSecondsMax: 0.3,
   },
-  row('time-to-live', 'time to live with keys, 100 clients', { kind: 'timeToLive', ...hundred }, [2, 2]),
-  row('range', 'range, linearizable, 100 clients', { kind: 'range', ...hundred }, [2, 2]),
+  row('time-to-live', 'time to live with keys, 100 clients', { kind: 'timeToLive', ...hundred }, [2, 4]),
+  row('range', 'range, linearizable, 100 clients', { kind: 'range', ...hundred }, [4, 6]),
   row('range-serializable', 'range, serializable, 100 clients', { kind: 'rangeSerializable', ...hundred }),
+  row('list', 'list of 10,000 keys, 4 clients', { kind: 'list', connections: 4, clients: 4 }, [2, 2]),
   row(
     'keep-alive',
     'keep-alive, 16 streams × 64',
     { kind: 'keepAlive', connections: 16, clients: 16, window: 64 },
-    [5, 8],
+    [4, 5],
   ),
   {
     ...row(
       'keep-alive-followers',
       'keep-alive through followers, 16 × 64',
       { kind: 'keepAlive', connections: 16, clients: 16, window: 64 },
-      [8, 8],
+      [25, 30],
     ),
     on: 'followers',
   },
@@ -72,10 +73,10 @@ export const rows: readonly RowSpec[] = [
     'keep-alive-streams',
     'keep-alive, 1,000 streams × 1',
     { kind: 'keepAlive', connections: 100, clients: 1_000, window: 1 },
-    [2, 3],
+    [4, 5],
   ),
-  row('keep-alive-once', 'keep-alive, a stream each, 100 clients', { kind: 'keepAliveOnce', ...hundred }),
-  row('watch', 'watch events, 100 watchers', { kind: 'watch', connections: 20, clients: 10, watchers: 100 }, [2, 3]),
+  row('keep-alive-once', 'keep-alive, a stream each, 100 clients', { kind: 'keepAliveOnce', ...hundred }, [1.5, 2]),
+  row('watch', 'watch events, 100 watchers', { kind: 'watch', connections: 20, clients: 10, watchers: 100 }, [4, 4]),
   {
     ...row('grant-rate', 'grant at 2,000 a second', { kind: 'grant', connections: 20, clients: 100, perSecond: 2_000 }),
     msP99Max: 20,

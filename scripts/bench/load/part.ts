@@ -1,6 +1,7 @@
 /** One measurement: the kind of call, the members, the shape of the load, and the code that runs it. */
 import type { PemFiles } from '../../../cluster/member-process.ts';
 import { Connection } from './connection.ts';
+import { listLoad } from './list-loop.ts';
 import type { Load } from './loop.ts';
 import { type Measured, Meter, type Told } from './meter.ts';
 import { type Prepared, prepared } from './prepared.ts';
@@ -18,6 +19,7 @@ export interface Part {
     | 'timeToLive'
     | 'range'
     | 'rangeSerializable'
+    | 'list'
     | 'keepAlive'
     | 'keepAliveOnce'
     | 'watch';
@@ -59,7 +61,7 @@ export async function measure(part: Part): Promise<Measured> {
     const meter = new Meter(part.pids.map((pid) => ({ pid })));
     const prefix = `bench/${process.pid.toString(36)}.${Math.round(performance.now()).toString(36)}/`;
     const asked = await prepared(part, connections, prefix);
-    if (part.kind !== 'keepAlive' && part.kind !== 'watch' && part.clients < warmClientsMin) {
+    if (!['keepAlive', 'watch', 'list'].includes(part.kind) && part.clients < warmClientsMin) {
       const warm = loadOf({ ...part, kind: part.kind, clients: warmClientsMin }, meter, connections, asked);
       warm.start();
       await waitMs(part.warmSeconds * 1_000);
@@ -72,7 +74,7 @@ export async function measure(part: Part): Promise<Measured> {
             streams: Math.min(watchStreams, part.watchers ?? 1),
             clients: part.clients,
           })
-        : loadOf(part, meter, connections, asked);
+        : part.kind === 'list' ? await listLoad(meter, connections, prefix) : loadOf(part, meter, connections, asked);
     load.start();
     await waitMs(part.warmSeconds * 1_000);
     meter.begin();

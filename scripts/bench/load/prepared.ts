@@ -24,7 +24,7 @@ const prefillLanes = 128;
 export async function prepared(part: Part, connections: readonly Connection[], prefix: string): Promise<Prepared> {
   const value = Buffer.alloc(valueBytes, 'v');
   const key = (n: number): Buffer => Buffer.from(`${prefix}${String(n).padStart(8, '0')}`, 'latin1');
-  const leases = part.kind === 'grant' || part.kind === 'watch' ? [] : await granted(part, connections);
+  const leases = ['grant', 'watch', 'list'].includes(part.kind) ? [] : await granted(part, connections);
   const withKeys = part.kind === 'timeToLive' || part.kind === 'revoke';
   if (withKeys) await callAll(connections, paths.put, (n) => requests.put(key(n), value, leases[n]), leases.length);
   if (part.kind.startsWith('range')) await callAll(connections, paths.put, (n) => requests.put(key(n), value), keys);
@@ -71,6 +71,8 @@ export async function prepared(part: Part, connections: readonly Connection[], p
       const of = (n: number): Asked => cycle(paths.keepAlive, made, hasTimeLeft, n % made.length, part.clients);
       return { ...always(cycle(paths.keepAlive, made, hasTimeLeft)), ofStream: of };
     }
+    // These make their own requests.
+    case 'list':
     case 'watch':
       return always({ path: paths.watch, next: () => undefined, check: anything });
   }
