@@ -4,7 +4,8 @@
  * R11, S2.
  *
  * `boot` alone cannot tell a copy that is exactly one start behind, as both raise it to the same number. So each start also draws a random
- * token, and peers remember the pair.
+ * token, and peers remember the pair. A copy that is started several times before it meets a peer passes that number, so a member also
+ * shows the tokens of its earlier starts.
  */
 import { randomBytes } from 'node:crypto';
 import { newestDataFormat, release, unknownFormatText } from '../base/data-format.ts';
@@ -30,10 +31,16 @@ export interface Identity extends MemberKey {
   readonly boot: number;
   /** Random for each start; 0 before the first. */
   readonly bootToken: bigint;
+  /** Those of the starts before, the latest first, without a gap. None in data format 1: 0.1.0 refuses a further line. */
+  readonly earlierTokens?: readonly bigint[] | undefined;
 }
+
+/** As many as a hello has room for. */
+const earlierTokensMax = 32;
 
 /** The text of the file. Data format 1 must match release 0.1.0 exactly, which also reads it. */
 export function identityText(identity: Identity): string {
+  const earlier = identity.earlierTokens ?? [];
   return seal('identity', identity.dataFormat, [
     ['cluster', idText(identity.clusterId)],
     ['member', idText(identity.memberId)],
@@ -41,6 +48,7 @@ export function identityText(identity: Identity): string {
     ['boot', String(identity.boot)],
     ['token', idText(identity.bootToken)],
     ...(identity.dataFormat === 1 ? [] : [['release', release] as const]),
+    ...(earlier.length === 0 ? [] : [['earlier', earlier.map(idText).join(' ')] as const]),
   ]);
 }
 
@@ -69,7 +77,12 @@ export function parseIdentity(path: string, bytes: Buffer): Identity {
   ) {
     throw damaged(path, 'a line is missing or wrong');
   }
-  return { dataFormat: opened.format, clusterId, memberId, generation, boot, bootToken };
+  // 0 is a token that is not known.
+  const earlierTokens = values
+    .get('earlier')
+    ?.split(' ')
+    .map((text) => idOfText(text) ?? 0n);
+  return { dataFormat: opened.format, clusterId, memberId, generation, boot, bootToken, earlierTokens };
 }
 
 /** Reads the file. Throws a refusal that names it if it is missing or damaged. */
@@ -92,7 +105,10 @@ export async function writeIdentity(path: string, identity: Identity, seam?: Ste
 
 /** The identity for the next start. It takes effect once written. */
 export function nextBoot(identity: Identity): Identity {
-  return { ...identity, boot: identity.boot + 1, bootToken: randomBytes(8).readBigUInt64BE() };
+  const { boot, bootToken, earlierTokens: before = [] } = identity;
+  const earlierTokens =
+    boot === 0 || identity.dataFormat === 1 ? undefined : [bootToken, ...before].slice(0, earlierTokensMax);
+  return { ...identity, boot: boot + 1, bootToken: randomBytes(8).readBigUInt64BE(), earlierTokens };
 }
 
 function damaged(path: string, why: string): DataDirError {

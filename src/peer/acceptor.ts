@@ -189,9 +189,9 @@ export class Acceptor {
   }
 
   #greet(channel: Channel, hello: Hello): void {
-    const { clusterId, self, boot, token, facts } = this.#own.checks;
+    const { clusterId, self, boot, token, earlierTokens, facts } = this.#own.checks;
     const { protocol, purpose, member } = hello;
-    const ids = { clusterId, member: self, target: member, boot, token };
+    const ids = { clusterId, member: self, target: member, boot, token, earlierTokens };
     const answer: Hello = { protocol, ...ids, purpose, ...facts, proof: proofFor(hello, this.#own), reports: true };
     channel.write('hello', (writer) => writeHello(writer, answer));
   }

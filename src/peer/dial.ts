@@ -112,13 +112,13 @@ interface Greeting {
 
 async function greet(dialer: Dialer, place: Place, greeting: Greeting, signal: AbortSignal): Promise<Dialed> {
   const { channel, purpose, protocol } = greeting;
-  const { clusterId, self, boot, token, facts } = dialer.checks;
+  const { clusterId, self, boot, token, earlierTokens, facts } = dialer.checks;
   const timer = setTimeout(() => channel.end('handshake timed out'), dialer.timings.handshakeMs);
   const stop = (): void => channel.end('stopped');
   signal.addEventListener('abort', stop, { once: true });
   if (signal.aborted) stop();
   try {
-    const ids = { clusterId, member: self, target: place.member, boot, token };
+    const ids = { clusterId, member: self, target: place.member, boot, token, earlierTokens };
     const hello: Hello = { protocol, ...ids, purpose, ...facts, challenge: challengeOf(dialer, greeting) };
     channel.write('hello', (writer) => writeHello(writer, hello));
     const dialed = await shake(dialer, greeting, hello);

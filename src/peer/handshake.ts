@@ -23,6 +23,8 @@ export interface HelloChecks {
   readonly boot: number;
   /** This start's token. */
   readonly token: bigint;
+  /** Those of the starts before, as in a hello. */
+  readonly earlierTokens?: Hello['earlierTokens'];
   /** Highest format in our data directory; it can rise at runtime. */
   readonly dataFormat: number;
   /** Our current facts for a hello. */
@@ -105,12 +107,18 @@ export function checkFormat(hello: SpeakerFacts & Pick<Hello, 'member'>, own: He
 /** The last resort if a member's data cannot be restored. */
 export const orWithout = 'or remove this member and add a new one (docs/OPERATING.md#changing-members)';
 
-/** Refuses a boot below the highest seen, or the same number with another token: the member last ran from another directory (S6). */
+/**
+ * Refuses a boot below the highest seen, the same number with another token, and a later start that follows such a one: the member last ran
+ * from another directory (S6).
+ */
 function checkBoot(hello: Hello, own: HelloChecks): Refusal | undefined {
   const { member, boot, token } = hello;
-  if (boot > 0 && own.check(member, boot, token) !== 'older') return checkPresent(hello, own);
   const seen = own.seen(member);
-  const comes = boot === seen ? 'another start of that number' : `start ${boot}`;
+  const tokenThen = hello.earlierTokens?.[boot - seen - 1];
+  const hasForked = tokenThen !== undefined && own.check(member, seen, tokenThen) === 'older';
+  if (boot > 0 && !hasForked && own.check(member, boot, token) !== 'older') return checkPresent(hello, own);
+  const another = 'another start of that number';
+  const comes = boot === seen ? another : `start ${boot}${hasForked ? `, after ${another}` : ''}`;
   const known = `member ${hex(member)} was seen at start ${seen} and comes with ${comes}`;
   if (boot <= 1) {
     return refusal('emptyReturn', `${known}: its data directory is new; restore the old one, ${orWithout}`);

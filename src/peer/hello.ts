@@ -7,7 +7,8 @@
  *                  · longest frame joined from parts (varint; 0 where it is missing)
  *                  · number of the member list (varint; 1 where it is missing)
  *                  · challenge of a dialer with marks (u64) · proof of an acceptor's mark (text); both as `marks.ts` says
- *                  · whether it answers a `look` (bool; false where it is missing) · later fields
+ *                  · whether it answers a `look` (bool; false where it is missing)
+ *                  · tokens of the starts before (count varint, each u64; none where it is missing) · later fields
  *
  * Readers of protocol 2 skip unknown fields at the end, so that new ones need no protocol 3.
  */
@@ -72,6 +73,8 @@ export interface Hello extends SpeakerFacts {
   readonly boot: number;
   /** Random for each start, to tell apart two starts with the same number; 0n if not sent. */
   readonly token: bigint;
+  /** Those of some starts before it, the latest first. */
+  readonly earlierTokens?: readonly bigint[] | undefined;
   readonly purpose: Purpose;
   /** Random, from a dialer that has marks. */
   readonly challenge?: bigint | undefined;
@@ -115,6 +118,9 @@ export function writeHello(writer: ByteWriter, hello: Hello): void {
   writer.u64(hello.challenge ?? 0n);
   writer.text(hello.proof ?? '');
   writer.bool(hello.reports === true);
+  const { earlierTokens = [] } = hello;
+  writer.varint(earlierTokens.length);
+  for (const token of earlierTokens) writer.u64(token);
 }
 
 /** Checks magic and version first, as other versions may have another layout after them. */
@@ -137,9 +143,24 @@ export function readHello(body: Buffer): Hello | Refusal {
   const challenge = (reader.left > 0 && protocol > 1 && reader.u64()) || undefined;
   const proof = (reader.left > 0 && protocol > 1 && readText(reader, proofBytesMax)) || undefined;
   const reports = (reader.left > 0 && protocol > 1 && reader.bool()) || undefined;
+  const earlier = reader.left > 0 && protocol > 1 ? reader.list(8, () => reader.u64()) : [];
+  const earlierTokens = earlier.length > 0 ? earlier : undefined;
   const whole = protocol === 1 ? reader.finished : reader.ok;
   if (!whole || purpose === undefined || member === 0n) return refusal('malformed', 'malformed hello');
-  return { protocol, clusterId, member, target, boot, token, purpose, ...facts, challenge, proof, reports };
+  return {
+    protocol,
+    clusterId,
+    member,
+    target,
+    boot,
+    token,
+    earlierTokens,
+    purpose,
+    ...facts,
+    challenge,
+    proof,
+    reports,
+  };
 }
 
 function readFacts(reader: ByteReader): SpeakerFacts {

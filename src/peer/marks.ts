@@ -31,7 +31,9 @@ const markBytes = 16;
 /** The code by which the dialed member proves its mark: over the dialer's hello, and the reason if it refuses. */
 export function proofOf(mark: string, asked: Hello, reason: RefusalReason | '' = ''): string {
   const { clusterId, member, target, boot, token, purpose, challenge } = asked;
-  const said = [clusterId, member, target, boot, token, purpose, challenge, reason].join(' ');
+  // Only this refusal rests on them. Whoever changed them on the way could otherwise have it proven.
+  const earlier = reason === 'staleBoot' ? (asked.earlierTokens ?? []) : [];
+  const said = [clusterId, member, target, boot, token, purpose, challenge, reason, ...earlier].join(' ');
   return createHmac('sha256', mark)
     .update(said)
     .digest('hex')

@@ -99,8 +99,7 @@ export class Peers implements PeersPort {
   #listed: readonly PeerAddress[] = [];
   /** Members that only a newer list than ours has, with its number. They are answered where they say, or we could never catch up. */
   readonly #guests = new Map<MemberId, { readonly address: PeerAddress; readonly listNumber: number }>();
-  #boot = 0;
-  #token = 0n;
+  readonly #checks: HelloChecks;
 
   constructor(options: PeersOptions) {
     this.#options = options;
@@ -114,16 +113,12 @@ export class Peers implements PeersPort {
         if (this.#news.isNew(`look-up ${host}`)) events.onNameTrouble?.(peer, text);
       },
     };
-    const own = (): { boot: number; token: bigint } => ({ boot: this.#boot, token: this.#token });
     const checks: HelloChecks = {
       clusterId,
       self: member,
-      get boot() {
-        return own().boot;
-      },
-      get token() {
-        return own().token;
-      },
+      // Until `start`.
+      boot: 0,
+      token: 0n,
       get dataFormat() {
         return options.dataFormat?.() ?? 1;
       },
@@ -139,6 +134,7 @@ export class Peers implements PeersPort {
       },
       present: (peer) => this.#acceptor.present(peer),
     };
+    this.#checks = checks;
     this.#dialer = { checks, knownBoots, marks: () => options.marks?.(), timings, door: options.door };
     const intake = new SnapshotIntake(member, snapshots, timings.closeMs);
     this.#acceptor = new Acceptor(this.#dialer, options.fresh, intake, {
@@ -171,15 +167,14 @@ export class Peers implements PeersPort {
 
   /** Whether a member with an empty directory may start. `undefined` if `close` came first. Never `wait`. */
   ask(onWaiting: (text: string, wrong: boolean) => void): Promise<StartDecision | undefined> {
-    assert(this.#boot === 0, 'S6: a member asks before its first start');
+    assert(this.#checks.boot === 0, 'S6: a member asks before its first start');
     return askUntilDecided(this.#dialer, [...this.#places.values()], this.#stop.signal, onWaiting);
   }
 
   /** Starts sending and receiving messages. `boot` and `token` of this start are already on disk. */
-  start(boot: number, token = 0n): void {
-    assert(boot > 0 && this.#boot === 0, 'S6: a member starts once, with a boot of its own');
-    this.#boot = boot;
-    this.#token = token;
+  start(boot: number, token = 0n, earlierTokens?: readonly bigint[]): void {
+    assert(boot > 0 && this.#checks.boot === 0, 'S6: a member starts once, with a boot of its own');
+    Object.assign(this.#checks, { boot, token, earlierTokens });
     this.#openLinks();
   }
 
@@ -251,7 +246,7 @@ export class Peers implements PeersPort {
   }
 
   #openLinks(): void {
-    if (this.#boot === 0 || this.#stop.signal.aborted) return;
+    if (this.#checks.boot === 0 || this.#stop.signal.aborted) return;
     for (const [member, place] of this.#places) {
       if (!this.#links.has(member)) this.#links.set(member, this.#link(place));
     }
@@ -260,7 +255,7 @@ export class Peers implements PeersPort {
   #link(place: Place): Link {
     return new Link(place, this.#dialer, {
       onRefused: (member, { url, by, isProven, refusal }) => {
-        const isFinal = by === 'peer' && isFatal(refusal.reason, this.#boot);
+        const isFinal = by === 'peer' && isFatal(refusal.reason, this.#checks.boot);
         const text = isFinal && !isProven ? refusal.text + notProven(member) : refusal.text;
         const who = by === 'peer' ? 'us' : 'them';
         this.#tell({ ...refusal, text, who, member, address: url, fatal: isFinal && isProven });

@@ -133,7 +133,7 @@ export async function openPeers(
       told = membership;
       marks = booted.marks;
       peers.setPeers(peersOf(config, { memberId: identity.memberId, membership }, names));
-      peers.start(identity.boot, identity.bootToken);
+      peers.start(identity.boot, identity.bootToken, identity.earlierTokens);
     },
   };
 }

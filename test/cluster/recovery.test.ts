@@ -22,6 +22,7 @@ import { clientOf, PutStream } from '../../cluster/chaos/workload.ts';
 import { ProcessCluster } from '../../cluster/cluster.ts';
 import type { MemberProcess } from '../../cluster/member-process.ts';
 import { Prng } from '../../src/base/prng.ts';
+import { nextBoot, readIdentity, writeIdentity } from '../../src/disk/identity.ts';
 import { Caller, disksOf, insist, type Line, lineTo, settledDigests } from './wire.ts';
 
 const missed = Number(process.env['MISSED'] ?? 3_000);
@@ -232,6 +233,8 @@ test('a member that comes back as an older copy stays out, however often it is s
     copied.start();
     await cluster.ready(60_000);
   };
+  const identity = `${copied.dataDir}/member/IDENTITY`;
+  await expect.poll(async () => (await readIdentity(identity)).dataFormat, { timeout: 20_000 }).toBeGreaterThan(1);
   await copied.stop('SIGTERM');
   cpSync(copied.dataDir, older, { recursive: true });
   copied.start();
@@ -241,7 +244,8 @@ test('a member that comes back as an older copy stays out, however often it is s
   rmSync(copied.dataDir, { recursive: true });
   renameSync(older, copied.dataDir);
   const before = copied.exits.length;
-  // More starts than the copy is behind: its boot would have passed the last one that was seen.
+  // Starts that met nobody, more than the copy is behind: its boot has passed the last one that was seen.
+  for (let start = 0; start < 30; start++) await writeIdentity(identity, nextBoot(await readIdentity(identity)));
   for (let start = 0; start < 5; start++) {
     const length = logLength(copied);
     copied.start();

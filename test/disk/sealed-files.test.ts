@@ -86,6 +86,10 @@ describe('IDENTITY', () => {
     expect(nextBoot(identity).bootToken).not.toBe(next.bootToken);
     await writeIdentity(path, next);
     expect(await readIdentity(path)).toEqual(next);
+    const starts = [{ ...next, dataFormat: 2 }];
+    while (starts.length < 40) starts.unshift(nextBoot(starts[0] as Identity));
+    await writeIdentity(path, starts[0] as Identity);
+    expect((await readIdentity(path)).earlierTokens).toEqual(starts.slice(1, 33).map(({ bootToken }) => bootToken));
   });
 
   test('a crash at any step of a rewrite leaves the old one or the new one', async () => {

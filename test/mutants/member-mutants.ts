@@ -74,8 +74,8 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/peer/handshake.ts',
-        "if (boot > 0 && own.check(member, boot, token) !== 'older')",
-        "if (boot === 1 || (boot > 0 && own.check(member, boot, token) !== 'older'))",
+        "if (boot > 0 && !hasForked && own.check(member, boot, token) !== 'older')",
+        "if (boot === 1 || (boot > 0 && !hasForked && own.check(member, boot, token) !== 'older'))",
       ),
       edit(
         'src/raft/follower.ts',

@@ -1,4 +1,5 @@
 /** S9: no frame of a stranger ends a member or changes its disk. Strangers and impostors are of the test's own making. */
+
 import { createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { peerFirstFrameBytesMax } from '../../src/base/limits.ts';
@@ -180,3 +181,17 @@ test('marks survive the way there and back; of many, one’s own and the last fi
 });
 
 test.each([saysRemoved, saysNewer])('%o', (script) => script());
+
+test('a refusal as an older copy is not proven if the earlier tokens were changed on the way', () => {
+  const ids = { clusterId: 1n, member: 2n, target: 3n, boot: 7, token: 4n, earlierTokens: [5n] };
+  const sent: Hello = { protocol: 2, purpose: 'messages', ...ids, ...ownFacts(4, '') };
+  expect(proofOf('mark', { ...sent, earlierTokens: [6n] }, 'staleBoot')).not.toBe(proofOf('mark', sent, 'staleBoot'));
+});
+
+test('the longest hello fits into a first frame', () => {
+  const large = Number.MAX_SAFE_INTEGER;
+  const facts = { ...ownFacts(4, 'u'.repeat(512), large), release: 'r'.repeat(64) };
+  const hello = helloOf({ ...facts, boot: large, proof: 'p'.repeat(64), earlierTokens: Array(32).fill(1n) });
+  expect(hello.length).toBeGreaterThan(900);
+  expect(hello.length).toBeLessThanOrEqual(peerFirstFrameBytesMax);
+});

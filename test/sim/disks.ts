@@ -47,6 +47,8 @@ export interface DirectoryCopy {
   readonly imageGeneration: number;
   readonly generation: number;
   readonly boot: number;
+  readonly token: number;
+  readonly earlierTokens: readonly bigint[];
   readonly seenBoots: readonly number[];
   readonly seenTokens: readonly number[];
 }
@@ -62,6 +64,7 @@ export class SimDisks {
   /** Starts, and a number drawn at each, as IDENTITY has them. */
   boot = 0;
   token = 0;
+  earlierTokens: readonly bigint[] = [];
   /** By member: the newest start seen of it, and its token. */
   seenBoots: number[];
   seenTokens: number[];
@@ -110,6 +113,7 @@ export class SimDisks {
   /** In the order of `disk/boot.ts`: identity, image, log, and whether the two join. */
   open(): Opened {
     if (this.gone) return { type: 'refused', why: 'the directory is empty' };
+    this.earlierTokens = this.boot === 0 ? [] : [BigInt(this.token), ...this.earlierTokens];
     this.boot++;
     this.token = this.#prng.uint32();
     const read = this.#readImage();
@@ -228,13 +232,15 @@ export class SimDisks {
   copyDirectory(): DirectoryCopy {
     const files = new MemoryFiles();
     for (const { name, bytes } of this.wal.files.all()) files.put(name, bytes);
-    const { generation, imageGeneration, boot } = this;
+    const { generation, imageGeneration, boot, token, earlierTokens } = this;
     return {
       files,
       image: this.image.copy(),
       imageGeneration,
       generation,
       boot,
+      token,
+      earlierTokens,
       seenBoots: [...this.seenBoots],
       seenTokens: [...this.seenTokens],
     };
@@ -244,6 +250,8 @@ export class SimDisks {
   restoreDirectory(copy: DirectoryCopy): void {
     this.generation = copy.generation;
     this.boot = copy.boot;
+    this.token = copy.token;
+    this.earlierTokens = copy.earlierTokens;
     this.seenBoots = [...copy.seenBoots];
     this.seenTokens = [...copy.seenTokens];
     this.image = new MemoryImage(copy.image);

@@ -42,6 +42,7 @@ export class SimMember implements Watched {
   /** By start: what IDENTITY said. */
   readonly bootNumbers: number[] = [0];
   readonly bootTokens: number[] = [0];
+  readonly earlierTokens: (readonly bigint[])[] = [[]];
   ruined = false;
   /** It has a directory, now or once; `left`: and was removed. */
   seated: boolean;
@@ -155,6 +156,7 @@ export class SimMember implements Watched {
     this.boot++;
     this.bootNumbers.push(opened.boot);
     this.bootTokens.push(this.disks.token);
+    this.earlierTokens.push(this.disks.earlierTokens);
     this.suspect = false;
     this.altered = false;
     this.imageLost = opened.raft.needsSnapshot;

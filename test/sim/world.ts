@@ -243,6 +243,7 @@ export class World {
       target: judge.id,
       boot: number,
       token: BigInt(member.bootTokens[boot] as number),
+      earlierTokens: member.earlierTokens[boot],
     };
     const refused = checkDialer(hello, {
       clusterId: 1n,

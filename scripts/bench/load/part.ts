@@ -74,7 +74,9 @@ export async function measure(part: Part): Promise<Measured> {
             streams: Math.min(watchStreams, part.watchers ?? 1),
             clients: part.clients,
           })
-        : part.kind === 'list' ? await listLoad(meter, connections, prefix) : loadOf(part, meter, connections, asked);
+        : part.kind === 'list'
+          ? await listLoad(meter, connections, prefix)
+          : loadOf(part, meter, connections, asked);
     load.start();
     await waitMs(part.warmSeconds * 1_000);
     meter.begin();
