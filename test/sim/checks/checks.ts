@@ -210,7 +210,9 @@ export class Checks implements Observer {
     this.leases.applied(events, nowMs);
     this.#notes.applied(entry.index, events.ended);
     this.#duty.applied(place, events);
+    const wasFrozen = this.#freeze.isFrozen;
     this.#freeze.applied(place);
+    if (wasFrozen || this.#freeze.isFrozen) this.#reigns.frozenAt(entry.index, entry.term);
   }
 
   #bornOn(term: number, entry: Entry, commands: readonly AppliedCommand[]): void {

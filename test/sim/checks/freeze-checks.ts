@@ -5,6 +5,10 @@ import type { Place } from './state-checks.ts';
 export class FreezeChecks {
   #isFrozen = false;
 
+  get isFrozen(): boolean {
+    return this.#isFrozen;
+  }
+
   /** The log went on. */
   applied({ entry, commands }: Place): void {
     for (const { command, outcome } of commands) {

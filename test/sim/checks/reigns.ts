@@ -22,6 +22,8 @@ export interface Reign {
   creditMs: number;
   /** Of the turn of its newest chosen entry. */
   pending: { readonly atMs: number; readonly dueMs: number };
+  /** Turns up to this time give no credit: their expires met a freeze in the log, or were not decided because of it (L17). */
+  frozenMs: number;
   /** The longest from proposal to its own application, in lessor time. */
   latency: number;
 }
@@ -110,12 +112,19 @@ export class Reigns {
     const reign = this.#byTerm.get(term);
     if (reign === undefined || proposed?.term !== term) return;
     if (proposed.atMs > reign.pending.atMs) {
-      reign.creditMs = Math.max(reign.creditMs, reign.pending.dueMs);
+      if (reign.pending.dueMs > reign.frozenMs) reign.creditMs = Math.max(reign.creditMs, reign.pending.dueMs);
       reign.pending = { atMs: proposed.atMs, dueMs: proposed.time.dueMs };
     }
     // What the leader itself has not applied yet holds up what it may decide.
     const oldest = this.#proposed[(this.#applied.get(reign.member) ?? 0) + 1];
     if (oldest?.term === term) this.#took(reign, oldest);
+  }
+
+  /** The entry that was just applied began or met a freeze. */
+  frozenAt(index: Index, term: Term): void {
+    const proposed = this.#proposed[index];
+    const reign = this.#byTerm.get(term);
+    if (reign !== undefined && proposed?.term === term) reign.frozenMs = proposed.time.dueMs;
   }
 
   /** A member applied an entry, whoever was first. */
@@ -133,7 +142,7 @@ export class Reigns {
   #begin(id: MemberId, term: Term, nowMs: number): void {
     const began = this.#times.of(id);
     const pending = { atMs: nowMs, dueMs: began.dueMs };
-    const reign = { term, member: id, began, creditMs: began.dueMs, pending, latency: 0 };
+    const reign = { term, member: id, began, creditMs: began.dueMs, pending, frozenMs: 0, latency: 0 };
     const opened = this.#opened.get(term);
     const until = new Map<Life, number>();
     for (const life of opened?.lives ?? [])
