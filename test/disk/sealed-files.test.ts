@@ -3,7 +3,14 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { DataDirError } from '../../src/disk/data-dir-error.ts';
 import { isThere } from '../../src/disk/durable.ts';
-import { identityText, nextBoot, parseIdentity, readIdentity, writeIdentity } from '../../src/disk/identity.ts';
+import {
+  type Identity,
+  identityText,
+  nextBoot,
+  parseIdentity,
+  readIdentity,
+  writeIdentity,
+} from '../../src/disk/identity.ts';
 import { KnownBoots, knownBootsText, parseKnownBoots } from '../../src/disk/known-boots.ts';
 import { KnownMarks } from '../../src/disk/known-marks.ts';
 import { membersText, parseMembers, readMembers, refreshMembers } from '../../src/disk/members-file.ts';

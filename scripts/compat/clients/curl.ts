@@ -65,7 +65,7 @@ interface Answer {
   readonly said: string;
 }
 
-/** Without ids, revisions and tokens, and without fields that etcd 3.7 has no more or never had. */
+/** Without ids, revisions, tokens and the patch release, and without fields that etcd 3.7 has no more or never had. */
 function shown({ status, said }: Answer): string {
   try {
     const {
@@ -74,7 +74,7 @@ function shown({ status, said }: Answer): string {
       error: __,
       leasehold: ___,
       ...rest
-    } = JSON.parse(said) as Readonly<Record<string, unknown>>;
+    } = JSON.parse(said.replace(/("etcdserver":"\d+\.\d+)\.\d+/, '$1')) as Readonly<Record<string, unknown>>;
     const sorted = Object.fromEntries(Object.entries(rest).sort());
     return `${status} ${JSON.stringify(sorted)}${token === undefined ? '' : ' and a token'}`;
   } catch {
