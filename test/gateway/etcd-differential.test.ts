@@ -44,13 +44,19 @@ async function said(port: number, path: string, body: string | Buffer, asked: As
  * clients read.
  */
 function masked(body: string): string {
-  return body
+  return withoutChanceBlanks(body)
     .replace(/"(cluster_id|member_id|raft_term)":"\d+"/g, '"$1":"*"')
     .replace(/("TTL":")\d+(","grantedTTL")/g, '$1*$2')
     .replace(/^{"error":("(?:[^"\\]|\\.)*"),"message":\1,"code":(\d+)}$/, '{"code":$2,"message":$1}')
     .replace(/"grpc_code":(\d+),"http_code":\d+,("message":.*),"http_status":"[^"]*","code":\d+}/g, '"code":$1,$2}')
-    .replaceAll('proto:\u00a0', 'proto: ')
     .replace(/"(leases|keys)":\[([^\]]*)\]/g, (_, name: string, list: string) => `"${name}":${list.split(',').sort()}`);
+}
+
+/** Go's protobuf library picks its blanks by a hash of the program's file, so they differ from one build of etcd to the next. */
+function withoutChanceBlanks(body: string): string {
+  return body
+    .replace(/("(?:[^"\\]|\\.)*")|, /g, (_, text?: string) => text ?? ',')
+    .replaceAll('proto:\u00a0', 'proto: ');
 }
 
 const isSilence = (answer: unknown): boolean => JSON.stringify(answer).includes('"body":""');
