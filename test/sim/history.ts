@@ -75,6 +75,8 @@ export interface CallRecord {
 export interface TruthEntry {
   readonly entry: Entry;
   readonly commands: readonly AppliedCommand[];
+  /** An entry may take several turns, between which reads see its first commands: the first turn, and the last. */
+  readonly beganMs: number;
   readonly atMs: number;
   readonly revisionAfter: number;
 }

@@ -108,7 +108,10 @@ export class Checks implements Observer {
     this.raft.after(view, this.#all);
     this.#messages.after(view, nowMs);
     this.#lookForFreeze(member);
-    if (!node.machine.isWhole) this.#known.applying(id);
+    if (!node.machine.isWhole) {
+      this.#known.applying(id);
+      this.state.applying(node.machine, nowMs);
+    }
     this.#onDuty(member);
   }
 

@@ -208,27 +208,29 @@ function checkOrder(calls: readonly CallRecord[], matched: ReadonlyMap<number, I
 class Revisions {
   readonly #first = new Map<number, { readonly position: number; readonly atMs: number }>();
   readonly #last = new Map<number, number>();
-  readonly #compactions: { readonly revision: number; readonly atMs: number }[] = [];
+  readonly #compactions: { readonly revision: number; readonly beganMs: number; readonly atMs: number }[] = [];
 
   constructor(truth: readonly TruthEntry[]) {
     this.#first.set(1, { position: -1, atMs: 0 });
     this.#last.set(1, -1);
     let before = 1;
-    truth.forEach(({ revisionAfter, atMs, commands }, position) => {
+    truth.forEach(({ revisionAfter, beganMs, atMs, commands }, position) => {
       for (const { command, outcome } of commands)
-        if (command.type === 'compact' && outcome.ok) this.#compactions.push({ revision: command.revision, atMs });
-      // An entry may make several revisions; a reader sees only the last of them.
+        if (command.type === 'compact' && outcome.ok)
+          this.#compactions.push({ revision: command.revision, beganMs, atMs });
       for (let revision = before + 1; revision <= revisionAfter; revision++)
-        this.#first.set(revision, { position, atMs });
+        this.#first.set(revision, { position, atMs: beganMs });
       this.#last.set(revisionAfter, position);
       before = revisionAfter;
     });
   }
 
-  /** Whether a compaction that was applied by `atMs` (before it, if `strictly`) took `revision`, 0 being the newest. */
+  /** Whether a compaction that was begun by `atMs` (whole before it, if `strictly`) took `revision`, 0 being the newest. */
   isCompacted(revision: number, atMs: number, strictly = false): boolean {
     if (revision <= 0) return false;
-    return this.#compactions.some((one) => one.revision > revision && (strictly ? one.atMs < atMs : one.atMs <= atMs));
+    return this.#compactions.some(
+      (one) => one.revision > revision && (strictly ? one.atMs < atMs : one.beganMs <= atMs),
+    );
   }
 
   firstOf(revision: number): { readonly position: number; readonly atMs: number } | undefined {

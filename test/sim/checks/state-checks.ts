@@ -59,6 +59,8 @@ export class StateChecks {
   readonly #seen = new Map<MemberId, Seen>();
   readonly #origins = new Set<string>();
   #attached = 0;
+  /** Since when some member has applied a part of the next entry. */
+  #beganMs: number | undefined;
 
   /** The highest index applied anywhere. */
   get applied(): Index {
@@ -84,6 +86,11 @@ export class StateChecks {
     const place = this.places[appliedIndex - 1];
     if (place !== undefined) this.#stands(machine, place, invariant, `restored on member ${id}`);
     this.#seen.set(id, { machine, applied: appliedIndex });
+  }
+
+  /** A turn has ended in the middle of an entry. */
+  applying({ appliedIndex }: Machine, nowMs: number): void {
+    if (appliedIndex === this.applied) this.#beganMs ??= nowMs;
   }
 
   /** An entry was applied. Returns its place if nobody had applied it before. `leader`: who leads in its term. */
@@ -174,6 +181,7 @@ export class StateChecks {
     const place: Place = {
       entry,
       commands,
+      beganMs: this.#beganMs ?? nowMs,
       atMs: nowMs,
       revisionBefore,
       revisionAfter: model.revision,
@@ -186,6 +194,7 @@ export class StateChecks {
     this.#hasTxnLeases(machine, place);
     this.#stands(machine, place, invariantOfState(commands), 'at its first application', altered);
     this.places.push(place);
+    this.#beganMs = undefined;
     return place;
   }
 
