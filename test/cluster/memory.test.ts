@@ -76,8 +76,13 @@ test('a small heap holds a large state: refused at the quota, restarted, compact
   await insist(() => again.delete('k/0'));
   const revision = String(await revisionOf(again));
   const all = ['--endpoints', cluster.endpoints.join(',')];
-  expect(await tool(['--endpoints', member.endpoint, 'compaction', '--physical', revision])).toMatchObject({ code: 0 });
-  expect(await tool([...all, 'defrag'])).toMatchObject({ code: 0 });
+  // Both rewrite the image, which takes as long as the disk does.
+  const patient = '--command-timeout=1m';
+  const done = { code: 0, err: '' };
+  expect(await tool(['--endpoints', member.endpoint, patient, 'compaction', '--physical', revision])).toMatchObject(
+    done,
+  );
+  expect(await tool([...all, patient, 'defrag'])).toMatchObject(done);
   expect(await tool([...all, 'alarm', 'disarm'])).toMatchObject({ code: 0 });
   for (const one of cluster.members) await callerOf(one).put('again');
   await pause(2_500);

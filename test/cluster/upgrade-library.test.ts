@@ -38,7 +38,10 @@ const servers = [
   ...(judge === undefined ? [] : [{ name: 'etcd 3.7', saysWhy: false, start: () => EtcdCluster.start([], 1) }]),
 ];
 
-describe.runIf(thorough).each(servers)('the library on $name', ({ saysWhy, start }) => {
+if (!thorough)
+  test('the library beside other servers', ({ skip }) => skip('`npm run upgrades` waits for their leases'));
+
+describe.each(thorough ? servers : [])('the library on $name', ({ saysWhy, start }) => {
   let cluster: Awaited<ReturnType<typeof start>>;
   let client: Client;
   beforeAll(async () => {
@@ -95,7 +98,7 @@ describe.runIf(thorough).each(servers)('the library on $name', ({ saysWhy, start
   });
 });
 
-test.runIf(thorough).each(olds)(
+test.each(thorough ? olds : [])(
   '`tryLock` during and after an upgrade leaves the way back to $release',
   { timeout: 300_000 },
   async (old) => {
