@@ -1,12 +1,12 @@
 /**
- * The index of the conformance list: every case from 1 on is looked at somewhere, or said not to be there. A test that is named here is
- * really in its file and is not switched off. The last thing it prints is the count.
+ * The index of the conformance list: every case from 1 on is looked at somewhere. A test that is named here is really in its file and is
+ * not switched off.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, expect, test } from 'vitest';
-import { elsewhere, lastCase, notThere } from './cases.ts';
+import { expect, test } from 'vitest';
+import { elsewhere, lastCase } from './cases.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const here = join(root, 'test/conformance');
@@ -24,15 +24,11 @@ const own = new Set(
 );
 const all = Array.from({ length: lastCase }, (_, i) => i + 1);
 
-test('every case is in this folder, or is tested elsewhere, or is said not to be there; none is two of these', () => {
-  const places = all.map((number) => [
-    number,
-    [own.has(number), number in elsewhere, number in notThere].filter(Boolean).length,
-  ]);
+test('every case is tested in this folder or elsewhere, and none in both', () => {
+  const places = all.map((number) => [number, [own.has(number), number in elsewhere].filter(Boolean).length]);
   expect(places.filter(([, count]) => count !== 1)).toEqual([]);
   const known = new Set(all);
-  for (const number of [...own, ...Object.keys(elsewhere), ...Object.keys(notThere)])
-    expect(known).toContain(Number(number));
+  for (const number of [...own, ...Object.keys(elsewhere)]) expect(known).toContain(Number(number));
 });
 
 test.each(Object.entries(elsewhere))('the tests named for C%s are there, and are run', (_, tests) => {
@@ -49,11 +45,4 @@ test.each(Object.entries(elsewhere))('the tests named for C%s are there, and are
     expect(line).toMatch(/^ *(test|it)(\.|$)/);
     expect(line).not.toMatch(/\.(skip|todo|only)\b/);
   }
-});
-
-afterAll(() => {
-  const absent = Object.entries(notThere);
-  for (const [number, why] of absent) process.stdout.write(`C${number} is not there: ${why}\n`);
-  const counts = `${own.size} here, ${Object.keys(elsewhere).length} elsewhere, ${absent.length} listed as not there`;
-  process.stdout.write(`conformance: ${lastCase} cases: ${counts}\n`);
 });

@@ -1,6 +1,6 @@
 /**
  * Where each case of the conformance list is looked at, if not by a test of this folder whose title begins with its number: the tests
- * elsewhere that assert it, by file and title; or why there is none.
+ * elsewhere that assert it, by file and title.
  */
 
 export interface Elsewhere {
@@ -13,6 +13,26 @@ export interface Elsewhere {
 export const lastCase = 82;
 
 export const elsewhere: Readonly<Record<number, readonly Elsewhere[]>> = {
+  28: [
+    {
+      file: 'test/services/auth.test.ts',
+      title:
+        'a keep-alive needs WRITE of all keys of its lease; a list leaves out those with a key that the caller may not READ',
+    },
+    {
+      file: 'test/state/auth/permits.test.ts',
+      title: 'let users do exactly what their roles allow at the time, and a refusal changes nothing',
+    },
+  ],
+  // The profile `users`.
+  44: [{ file: 'test/sim/node-world.test.ts', title: 'profile %s runs' }],
+  51: [
+    {
+      file: 'test/services/client-guard.test.ts',
+      title:
+        'a learner answers status, snapshots and its own state; the rest it refuses with the code that the client knows',
+    },
+  ],
   53: [
     {
       file: 'test/real-clients/clientv3.test.ts',
@@ -77,11 +97,10 @@ export const elsewhere: Readonly<Record<number, readonly Elsewhere[]>> = {
       title: 'watches: from a revision, a prefix, what was before, commands for each event, by hand',
     },
   ],
-};
-
-export const notThere: Readonly<Record<number, string>> = {
-  28: 'no users and roles yet',
-  44: 'no users and roles yet',
-  51: 'membership does not change yet, so there are no learners',
-  78: 'no backup and restore yet',
+  78: [
+    {
+      file: 'test/cluster/restore.test.ts',
+      title: 'makes a cluster of three from one snapshot, each member by the same command',
+    },
+  ],
 };
