@@ -12,6 +12,7 @@ import { roadArguments, roadHelp } from './bench/road-arguments.ts';
 import { measureRoads } from './bench/roads.ts';
 import { stepsArguments, stepsHelp } from './bench/steps/arguments.ts';
 import { steps } from './bench/steps/steps.ts';
+import { Lacking } from './compat/client.ts';
 import { NoEtcd } from './etcd/program.ts';
 
 const args = process.argv.slice(2);
@@ -22,7 +23,7 @@ try {
   else if (args[0] === 'lists') await run(listsArguments(args.slice(1)), listsHelp, checked(lists));
   else await run(roadArguments(args), roadHelp, measureRoads);
 } catch (error) {
-  if (!(error instanceof NoEtcd)) throw error;
+  if (!(error instanceof NoEtcd || error instanceof Lacking)) throw error;
   process.stderr.write(`bench: ${error.message}\n`);
   process.exitCode = 1;
 }

@@ -13,6 +13,8 @@ export const roads = [
   'soak',
   'tls',
   'put-ttl',
+  'growth',
+  'size',
 ] as const;
 export type Road = (typeof roads)[number];
 
@@ -39,6 +41,8 @@ export interface RoadOptions {
   /** By default each benchmark's own number. */
   readonly leases: number | undefined;
   readonly ttlSeconds: number | undefined;
+  readonly keys: number;
+  readonly valueBytes: number;
   readonly seconds: number;
   readonly minutes: number;
   readonly renew: 'both' | 'batch' | 'etcd';
@@ -69,6 +73,9 @@ Starts members as processes on free loopback ports, each road on fresh ones, and
   soak             grants, renewals, and members that stand still for less than an election timeout: that nobody is elected
   tls              what it costs the members that clients speak TLS: calls, renewals and connections, plain and with it in turn
   put-ttl          what a put with a TTL of its own costs the members, beside a put with a lease
+  growth           what an operation costs the members with 10 and 100 times the keys, leases, clients, watchers or bytes
+  size             a large state: memory of each member, how soon it serves again after SIGKILL, and its longest pause while it is
+                   filled, saved, promoted, sent to another member and compacted
   absolute         all that something is wanted of but the soak: the four before it, mass-expiry and hold
                                                                     (default: mass-expiry)
 
@@ -76,6 +83,8 @@ Starts members as processes on free loopback ports, each road on fresh ones, and
   --check       exit with 1 if a row misses what is wanted of it
   --leases=N    of mass-expiry and client-hold (default 100000), hold (default 1000000), renewals (default 10000), expiry-lag
                 (default 300), or the most of keep-alive-cost (default 1000000)
+  --keys=N      of size                                             (default 500000)
+  --value-bytes=N   of size                                         (default 4000)
   --members=N   1, 3 or 5                                           (default 3)
   --ttl=S       of mass-expiry. Granting and renewing all must fit in half of it   (default 100)
                 Of client-hold                                    (default 60)
@@ -83,7 +92,7 @@ Starts members as processes on free loopback ports, each road on fresh ones, and
   --renew=HOW   of client-hold: batch, etcd (one lease a message) or both, one after the other   (default both)
   --api=A       of client-hold: lease or keepAlive                (default lease)
   --target=T    of client-hold: leasehold, or etcd, a real one    (default leasehold)
-  --seconds=S   of each row of renewals and keep-alive-cost, and of each measurement of tls and put-ttl   (default 5)
+  --seconds=S   of each row of renewals and keep-alive-cost, and of each measurement of tls, put-ttl and growth   (default 5)
   -w HOW        simple, json: one object a row, or markdown: a table of what is wanted (default simple)
   --help
 
@@ -111,6 +120,8 @@ function read(args: readonly string[]): RoadOptions | { readonly help: true } {
     allowPositionals: true,
     options: {
       leases: { type: 'string' },
+      keys: { type: 'string', default: '500000' },
+      'value-bytes': { type: 'string', default: '4000' },
       members: { type: 'string', default: '3' },
       ttl: { type: 'string' },
       minutes: { type: 'string', default: '10' },
@@ -139,6 +150,8 @@ function read(args: readonly string[]): RoadOptions | { readonly help: true } {
     members: Number(oneOf('--members', values.members, ['1', '3', '5'])),
     leases: values.leases === undefined ? undefined : whole('leases', values.leases),
     ttlSeconds: values.ttl === undefined ? undefined : whole('ttl', values.ttl),
+    keys: whole('keys', values.keys),
+    valueBytes: whole('value-bytes', values['value-bytes']),
     seconds: whole('seconds', values.seconds),
     minutes,
     rounds: whole('rounds', values.rounds),

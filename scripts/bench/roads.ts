@@ -4,6 +4,7 @@ import { type ClusterSettings, ProcessCluster } from '../../cluster/cluster.ts';
 import { clientHold } from './client-hold.ts';
 import { expiryLag } from './expiry-lag.ts';
 import { failover } from './failover.ts';
+import { growth } from './growth.ts';
 import { hold } from './hold.ts';
 import { keepAliveCost } from './keep-alive-cost.ts';
 import { massExpiry } from './mass-expiry.ts';
@@ -11,6 +12,7 @@ import { putTtl } from './put-ttl.ts';
 import { renewals } from './renewals.ts';
 import type { RoadOptions } from './road-arguments.ts';
 import { type Check, markdownOf, print, printChecks, progress, type Row } from './row.ts';
+import { size } from './size.ts';
 import { soak } from './soak.ts';
 import { tlsConnections, tlsCost } from './tls-cost.ts';
 
@@ -31,6 +33,10 @@ export async function measureRoads(options: RoadOptions): Promise<boolean> {
   for (const road of options.roads) {
     if (road === 'client-hold') {
       ok = (await holdByClient(options)) && ok;
+      continue;
+    }
+    if (road === 'growth' || road === 'size') {
+      await (road === 'growth' ? growth(seconds, found) : size(options, found));
       continue;
     }
     const settings = { members: options.members, tls: road === 'tls' };

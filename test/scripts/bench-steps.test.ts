@@ -3,10 +3,10 @@ import { spawn } from 'node:child_process';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
+import { hottest } from '../../scripts/bench/meter/profile.ts';
+import { longest, turnsOf } from '../../scripts/bench/meter/turns.ts';
 import { stepsArguments } from '../../scripts/bench/steps/arguments.ts';
 import { jobs } from '../../scripts/bench/steps/jobs.ts';
-import { hottest } from '../../scripts/bench/steps/profile.ts';
-import { longest, turnsOf } from '../../scripts/bench/steps/turns.ts';
 import { headOf, holds, type Noticed, simpleOf } from '../../scripts/bench/steps/write.ts';
 
 const bench = fileURLToPath(new URL('../../scripts/bench.ts', import.meta.url));

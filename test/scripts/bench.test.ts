@@ -8,6 +8,7 @@ import { massExpiry } from '../../scripts/bench/mass-expiry.ts';
 import { renewals } from '../../scripts/bench/renewals.ts';
 import { roadArguments, roads } from '../../scripts/bench/road-arguments.ts';
 import { quantile, type Row } from '../../scripts/bench/row.ts';
+import { size } from '../../scripts/bench/size.ts';
 
 const script = fileURLToPath(new URL('../../scripts/bench.ts', import.meta.url));
 
@@ -62,8 +63,19 @@ describe('bench', () => {
     }
   });
 
+  it('takes a state through its fill, a backup, a start and a compaction', { timeout: 120_000 }, async () => {
+    const rows: Row[] = [];
+    await size({ members: 1, keys: 500, valueBytes: 100 }, (row) => rows.push(row));
+    const { contentMb, ...figures } = rows[0]?.figures ?? {};
+    expect(contentMb).toBe(0.06);
+    for (const name of ['seconds_fill', 'seconds_backup', 'seconds_start', 'seconds_compaction', 'residentMb_started'])
+      expect(figures[name], name).toBeGreaterThan(0);
+    expect(rows[0]?.checks?.map(({ seen }) => Number.isFinite(seen))).toEqual([true, true, true]);
+  });
+
   it.each([
     ['sideways'],
+    ['--keys=0'],
     ['--members=2'],
     ['--ttl=0'],
     ['-w', 'xml'],

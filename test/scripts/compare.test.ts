@@ -8,6 +8,7 @@ import { type Compared, compared, spread } from '../../scripts/bench/compare/fig
 import { picture } from '../../scripts/bench/compare/picture.ts';
 import { type RowSpec, roads, rows } from '../../scripts/bench/compare/rows.ts';
 import { jsonOf, markdownOf, simpleOf } from '../../scripts/bench/compare/write.ts';
+import { isOwn } from '../../scripts/bench/load/go-load.ts';
 import { LoadProcess } from '../../scripts/bench/load/load.ts';
 import type { Measured } from '../../scripts/bench/load/meter.ts';
 
@@ -111,7 +112,7 @@ describe('compare', () => {
   });
 
   it('has rows for every wanted ratio, each road’s side by side', () => {
-    expect(rows.filter(({ wanted }) => wanted !== undefined).map(({ name }) => name).length).toBe(16);
+    expect(rows.filter(({ wanted }) => wanted !== undefined).map(({ name }) => name).length).toBe(17);
     expect(roads.flatMap((road) => rows.filter((row) => row.road === road))).toEqual(rows);
   });
 
@@ -125,6 +126,7 @@ describe('compare', () => {
     expect(chosen).toEqual(roads);
     expect(plain).toEqual({
       targets: ['leasehold', 'etcd'],
+      load: 'own',
       rounds: 3,
       seconds: 3,
       warmSeconds: 1.5,
@@ -133,10 +135,11 @@ describe('compare', () => {
       check: false,
     });
     expect(
-      compareArguments(['lock', '--rounds=2', '--seconds=0.5', '--warm=0', '--target=etcd', '-w', 'json']),
+      compareArguments(['lock', '--rounds=2', '--seconds=0.5', '--warm=0', '--target=etcd', '--load=go', '-w', 'json']),
     ).toEqual({
       roads: ['lock'],
       targets: ['etcd'],
+      load: 'go',
       rounds: 2,
       seconds: 0.5,
       warmSeconds: 0,
@@ -154,6 +157,7 @@ describe('compare', () => {
     ['--seconds=x'],
     ['--warm=-1'],
     ['--target=consul'],
+    ['--load=rust'],
     ['-wxml'],
     ['--check', '--target=etcd'],
     ['--svg=x', '--target=leasehold'],
@@ -179,6 +183,7 @@ describe('compare', () => {
     try {
       await cluster.ready();
       for (const { name, shape, warmSecondsMax } of rows) {
+        if (!isOwn(shape)) continue;
         const { operations, errors, firstError, memberCpuSeconds } = await load.measure({
           ...shape,
           ...(shape.leases === undefined ? {} : { leases: 2_000 }),

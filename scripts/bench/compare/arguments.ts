@@ -6,6 +6,8 @@ import { roads } from './rows.ts';
 export interface CompareOptions {
   readonly roads: readonly string[];
   readonly targets: readonly Target[];
+  /** Who makes the load: our own generator, or etcd's Go client. */
+  readonly load: 'own' | 'go';
   readonly rounds: number;
   readonly seconds: number;
   readonly warmSeconds: number;
@@ -22,10 +24,13 @@ ratio to etcd, the CPU of the servers' processes per operation, and the load's o
 
 ${roads.map((road) => `  ${road}`).join('\n')}
 
+The road kubernetes goes through an API server, which is built once too, in minutes.
+
   --rounds=N    of each, one after the other                       (default 3)
   --seconds=S   measured in each round                             (default 3)
   --warm=S      of the same work before, unmeasured                (default 1.5)
   --target=T    leasehold, etcd or both                            (default both)
+  --load=WHO    own, or go: etcd's client, without grant-rate      (default own)
   -w HOW        simple, markdown, or json: one object a row        (default simple)
   --svg=FILE    also draws the ratios into it
   --check       exit with 1 if a wanted ratio is missed
@@ -50,6 +55,8 @@ export function compareArguments(
   if (!(warmSeconds >= 0)) return { mistake: '--warm must not be below 0' };
   const targets = targetsOf.get(values.target);
   if (targets === undefined) return { mistake: '--target must be leasehold, etcd or both' };
+  const { load } = values;
+  if (load !== 'own' && load !== 'go') return { mistake: '--load must be own or go' };
   const write = ways.find((way) => way === values['write-out']);
   if (write === undefined) return { mistake: '-w must be simple, markdown or json' };
   if (values.check && targets.length < 2) return { mistake: '--check compares: it takes --target=both' };
@@ -57,6 +64,7 @@ export function compareArguments(
   return {
     roads: positionals.length === 0 ? roads : positionals,
     targets,
+    load,
     rounds,
     seconds,
     warmSeconds,
@@ -76,6 +84,7 @@ function parse(args: readonly string[]) {
         seconds: { type: 'string', default: '3' },
         warm: { type: 'string', default: '1.5' },
         target: { type: 'string', default: 'both' },
+        load: { type: 'string', default: 'own' },
         'write-out': { type: 'string', short: 'w', default: 'simple' },
         svg: { type: 'string' },
         check: { type: 'boolean', default: false },

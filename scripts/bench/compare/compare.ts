@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import type { Target } from '../choices.ts';
 import { etcdFor } from '../etcd-program.ts';
+import { isOwn, measuredByGo } from '../load/go-load.ts';
 import { LoadProcess } from '../load/load.ts';
 import type { Measured } from '../load/meter.ts';
 import { progress } from '../row.ts';
@@ -24,7 +25,8 @@ export async function compare(options: CompareOptions): Promise<boolean> {
   const found: Compared[] = [];
   try {
     for (const road of options.roads) {
-      const specs = rows.filter((row) => row.road === road);
+      const specs = rows.filter((row) => row.road === road && (options.load === 'own' || !row.shape.perSecond));
+      if (specs.length === 0) continue;
       for (const row of await onFreshClusters(targets, (clusters) => roadOn(load, clusters, specs, options))) {
         found.push(row);
         if (options.write === 'json') process.stdout.write(`${jsonOf(row)}\n`);
@@ -68,17 +70,18 @@ async function oneRound(
   load: LoadProcess,
   cluster: Cluster,
   { shape, on, warmSecondsMax }: RowSpec,
-  { seconds, warmSeconds }: CompareOptions,
+  { seconds, warmSeconds, load: maker }: CompareOptions,
 ): Promise<Measured> {
   for (let tries = 1; ; tries++) {
     const leader = await leaderOf(cluster);
-    const measured = await load.measure({
+    const part = {
       ...shape,
       endpoints: on === 'leader' ? [leader] : cluster.endpoints.filter((endpoint) => endpoint !== leader),
       pids: cluster.pids,
       warmSeconds: Math.min(warmSeconds, warmSecondsMax ?? warmSeconds),
       seconds,
-    });
+    };
+    const measured = await (maker === 'own' && isOwn(part) ? load.measure(part) : measuredByGo(part));
     if ((await leaderOf(cluster)) === leader || tries === triesMax) return measured;
     progress('the leader changed: measured again');
   }

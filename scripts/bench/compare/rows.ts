@@ -1,8 +1,8 @@
 /** The loads that run on both clusters, and the targets for leasehold beside etcd 3.7. */
-import type { Part } from '../load/part.ts';
+import type { GoPart } from '../load/go-load.ts';
 
 /** The load of a row; endpoints, duration and processes come from the cluster. */
-export type Shape = Pick<Part, 'kind' | 'connections' | 'clients' | 'window' | 'perSecond' | 'watchers' | 'leases'>;
+export type Shape = Pick<GoPart, 'kind' | 'connections' | 'clients' | 'window' | 'perSecond' | 'watchers' | 'leases'>;
 
 export interface RowSpec {
   /** Rows with the same `road` are selected together, and run on the same two clusters. */
@@ -25,6 +25,7 @@ export interface Wanted {
 }
 
 const one = { connections: 1, clients: 1 };
+const sixteen = { connections: 1, clients: 16 };
 const hundred = { connections: 20, clients: 100 };
 const thousand = { connections: 100, clients: 1_000 };
 const revokedMax = 20_000;
@@ -81,6 +82,8 @@ export const rows: readonly RowSpec[] = [
     ...row('grant-rate', 'grant at 2,000 a second', { kind: 'grant', connections: 20, clients: 100, perSecond: 2_000 }),
     msP99Max: 20,
   },
+  row('kubernetes', 'Kubernetes: 2,000 creates, 16 clients', { kind: 'kubernetesCreate', ...sixteen }, [1.2, 1.2]),
+  row('kubernetes', 'Kubernetes: list of 2,000, 1 client', { kind: 'kubernetesList', ...one }),
 ];
 
 export const roads: readonly string[] = [...new Set(rows.map(({ road }) => road))];

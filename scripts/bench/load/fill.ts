@@ -4,7 +4,8 @@ import { largeRequests } from './large-messages.ts';
 import { paths } from './messages.ts';
 import { callAll } from './prepared.ts';
 
-const putsPerTxn = 64;
+const putsPerTxnMax = 64;
+const txnBytesMax = 2 ** 18;
 const digits = 10;
 
 export interface Filling {
@@ -24,6 +25,7 @@ export function keyAt(prefix: string, n: number): Buffer {
 export function fill(connections: readonly Connection[], filling: Filling): Promise<void> {
   const { prefix, keys, lease } = filling;
   const value = Buffer.alloc(filling.valueBytes, filling.text);
+  const putsPerTxn = Math.min(putsPerTxnMax, Math.ceil(txnBytesMax / filling.valueBytes));
   const put = (n: number): Buffer => {
     // The order of the values is another one than that of the keys.
     value.write(String(n).split('').reverse().join('').padEnd(digits, '0'), 'latin1');

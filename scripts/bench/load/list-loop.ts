@@ -7,23 +7,29 @@ import { type Load, Loop, wrong } from './loop.ts';
 import { paths } from './messages.ts';
 import type { Told } from './meter.ts';
 
-const keys = 10_000;
 const valueBytes = 256;
 
 /** Puts the keys. One client lists on each connection. */
-export async function listLoad(meter: Told, connections: readonly Connection[], prefix: string): Promise<Load> {
+export async function listLoad(
+  meter: Told,
+  connections: readonly Connection[],
+  prefix: string,
+  keys = 10_000,
+): Promise<Load> {
   await fill(connections, { prefix, keys, valueBytes, text: 'v' });
-  return new Lists(meter, connections, largeRequests.list(spanOf(prefix)));
+  return new Lists(meter, connections, largeRequests.list(spanOf(prefix)), keys * valueBytes);
 }
 
 class Lists extends Loop {
   readonly #connections: readonly Connection[];
   readonly #request: Buffer;
+  readonly #bytesMin: number;
 
-  constructor(meter: Told, connections: readonly Connection[], request: Buffer) {
+  constructor(meter: Told, connections: readonly Connection[], request: Buffer, bytesMin: number) {
     super(meter);
     this.#connections = connections;
     this.#request = request;
+    this.#bytesMin = bytesMin;
   }
 
   start(): void {
@@ -35,7 +41,7 @@ class Lists extends Loop {
     while (!this.stopping && !connection.closed) {
       const sentMs = performance.now();
       const { code, text, bytes, nowMs } = await askLong(connection, paths.range, this.#request);
-      if (code === 0 && bytes > keys * valueBytes) this.meter.done(sentMs, nowMs);
+      if (code === 0 && bytes > this.#bytesMin) this.meter.done(sentMs, nowMs);
       else this.failed(code === 0 ? wrong : `${code} ${text}`);
     }
     this.over();

@@ -37,6 +37,9 @@ export interface Part {
   readonly watchers?: number;
   /** Leases to prepare; for `revoke` the maximum number of calls. */
   readonly leases?: number;
+  /** Keys to put, read or list, and the size of their values. */
+  readonly keys?: number;
+  readonly valueBytes?: number;
   /** Warm-up before the measurement. */
   readonly warmSeconds: number;
   readonly seconds: number;
@@ -75,7 +78,7 @@ export async function measure(part: Part): Promise<Measured> {
             clients: part.clients,
           })
         : part.kind === 'list'
-          ? await listLoad(meter, connections, prefix)
+          ? await listLoad(meter, connections, prefix, part.keys)
           : loadOf(part, meter, connections, asked);
     load.start();
     await waitMs(part.warmSeconds * 1_000);

@@ -15,13 +15,12 @@ export interface Prepared extends Asked {
 }
 
 const ttlSeconds = 3_600;
-const valueBytes = 256;
-const keys = 1_000;
 const leasesDefault = 1_000;
 const prefillLanes = 128;
 
 /** Creates leases and keys over these connections, and returns the requests. */
 export async function prepared(part: Part, connections: readonly Connection[], prefix: string): Promise<Prepared> {
+  const { keys = 1_000, valueBytes = 256 } = part;
   const value = Buffer.alloc(valueBytes, 'v');
   const key = (n: number): Buffer => Buffer.from(`${prefix}${String(n).padStart(8, '0')}`, 'latin1');
   const leases = ['grant', 'watch', 'list'].includes(part.kind) ? [] : await granted(part, connections);
