@@ -45,6 +45,8 @@ function checkShape(source: Source): readonly Problem[] {
   if (/(^|\/)index\.ts$/.test(source.path)) add(1, 'index.ts: name the file after what it owns');
   walk(source.tree, (node) => {
     if (node.kind === ts.SyntaxKind.AnyKeyword) add(lineOf(source, node), 'any');
+    if (ts.isAccessor(node) && ts.isPrivateIdentifier(node.name))
+      add(lineOf(source, node), 'private accessor: V8 calls its runtime for each use, so make it a method');
   });
   return problems;
 }

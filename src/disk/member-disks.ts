@@ -68,7 +68,7 @@ export class MemberDisks {
     this.#imageFormat = parts.imageFormat;
     this.#aside = parts.aside;
     this.stage = new SnapshotStage(
-      () => ({ paths: generationPaths(parts.paths.member, this.#next.generation), owner: this.#next }),
+      () => ({ paths: generationPaths(parts.paths.member, this.#next().generation), owner: this.#next() }),
       parts.seam,
     );
   }
@@ -79,7 +79,7 @@ export class MemberDisks {
   }
 
   /** The owner of the next generation. */
-  get #next(): Identity {
+  #next(): Identity {
     return { ...this.#identity, clusterId: this.#clusterId, generation: this.#identity.generation + 1 };
   }
 
@@ -181,7 +181,7 @@ export class MemberDisks {
       dataFormatOfMembership(membership),
       dataFormatOfEntries(log.entries),
     );
-    const identity = { ...this.#next, dataFormat };
+    const identity = { ...this.#next(), dataFormat };
     const next = generationPaths(paths.member, identity.generation);
     seam('make log');
     const wal = await logs.create(next.log, identity, { index: head.meta.index, term: head.meta.term }, log);

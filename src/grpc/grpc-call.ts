@@ -129,19 +129,19 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
   write(message: Uint8Array): boolean {
     if (this.#packs && isPackedAtOnce(message)) return this.writeFramed([packedAtOnce(message)]);
     if (this.#mayWrite(message.length)) this.#stream.message(message);
-    return this.#hasRoom;
+    return this.#hasRoom();
   }
 
   writeFramed(pieces: readonly Uint8Array[]): boolean {
     if (this.#mayWrite(lengthOf(pieces), pieces.length)) for (const piece of pieces) this.#stream.framed(piece);
-    return this.#hasRoom;
+    return this.#hasRoom();
   }
 
   writeSlowly(message: Answer): Promise<void> {
     return sendSlowly(message, this, this.#stream, this.#packs);
   }
 
-  get #hasRoom(): boolean {
+  #hasRoom(): boolean {
     return this.#over || this.#stream.waitingBytes < this.connection.options.streamBufferBytesMax;
   }
 

@@ -67,7 +67,7 @@ export class GrpcConnection implements ConnectionHost, Peer {
     this.idleSinceMs = this.nowMs;
     this.#room = host.room.share(accepted.socket.remoteAddress ?? '');
     this.#http2 = new Connection(this, host.options.streamsPerConnectionMax, this.#room);
-    accepted.keepsBy(() => this.#http2.keptBytes + this.#socket.writableLength + this.#lentBytes + this.#partBytes);
+    accepted.keepsBy(() => this.#http2.keptBytes + this.#socket.writableLength + this.#lentBytes() + this.#partBytes);
   }
 
   /** Starts reading. */
@@ -190,7 +190,7 @@ export class GrpcConnection implements ConnectionHost, Peer {
   }
 
   /** Unused memory of a lent buffer, while the socket still sends. */
-  get #lentBytes(): number {
+  #lentBytes(): number {
     if (this.#socket.writableLength === 0) this.#lent = 0;
     return this.#lent;
   }

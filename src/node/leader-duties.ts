@@ -124,7 +124,7 @@ export class LeaderDuties {
   /** Ends a turn: the next one comes with the tick, or earlier if a lease falls due. */
   sleep(ports: Pick<Ports, 'wakeIn'>): void {
     const { dueMs: nowMs } = this.#clock;
-    const dueMs = this.#isFrozen ? undefined : this.primary.nextDueMs(nowMs + this.#tickMs);
+    const dueMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(nowMs + this.#tickMs);
     if (dueMs !== undefined) ports.wakeIn(Math.max(0, dueMs - nowMs));
   }
 
@@ -219,7 +219,7 @@ export class LeaderDuties {
     this.#inbox = [];
   }
 
-  get #isFrozen(): boolean {
+  #isFrozen(): boolean {
     return isFrozen(this.#machine.numbers);
   }
 
@@ -228,7 +228,7 @@ export class LeaderDuties {
     const { term } = this.primary;
     this.#mayDecide = false;
     if (term === undefined || term !== this.leading) return [];
-    const mayExpire = !this.#machine.alarms.has('corrupt') && !this.#isFrozen;
+    const mayExpire = !this.#machine.alarms.has('corrupt') && !this.#isFrozen();
     const limits = mayExpire ? dutyLimits : { ...dutyLimits, expireCommandsInFlightMax: 0 };
     const { dueMs, nowMs } = this.#clock;
     if (this.#raft.returned !== this.#returned && dueMs >= this.#againMs) {

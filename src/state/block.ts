@@ -89,7 +89,7 @@ export function compareKeyAt(block: Block, at: number, key: ByteString, same: nu
 }
 
 /** Above this length a loop is slower than a call into native code. */
-const loopBytesMax = 64;
+export const loopBytesMax = 64;
 
 /** Copies `from[start, end)` to `to`. Returns the end of the copy. */
 export function copyBytes(from: Uint8Array, start: number, end: number, to: Buffer, at: number): number {

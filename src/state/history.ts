@@ -60,45 +60,45 @@ export class History {
 
   /** Whether this change comes next: in the newest revision held, or as the first of the one after it. */
   follows({ modRevision, sub }: VersionContent): boolean {
-    if (isBefore({ revision: modRevision, sub }, this.#start)) return true;
-    const newest = this.#newest;
+    if (isBefore({ revision: modRevision, sub }, this.#start())) return true;
+    const newest = this.#newest();
     if (modRevision === newest + 1) return sub === (newest < this.#first ? this.#firstSub : 0);
     return modRevision === newest && sub === this.firstSubOf(newest) + this.countOf(newest);
   }
 
-  get #start(): Position {
+  #start(): Position {
     return { revision: this.#first, sub: this.#firstSub };
   }
 
   /** The newest revision held; the one before `#first` if none is. */
-  get #newest(): number {
+  #newest(): number {
     return this.#origin + this.#starts.end - 1;
   }
 
   /** Whether history holds every revision up to the current one, and none above. */
   get isWhole(): boolean {
-    return this.#newest === Math.max(this.revision, this.#first - 1);
+    return this.#newest() === Math.max(this.revision, this.#first - 1);
   }
 
   /** Adds the next change, in order of (revision, sub). Ignores changes of an image from before the start of history. */
   append(change: VersionContent, place: Place): void {
     assert(this.follows(change), 'W1, W3: changes come in order, without a gap');
     const { modRevision: revision, sub } = change;
-    if (isBefore({ revision, sub }, this.#start)) return;
-    if (revision > this.#newest) this.#starts.push(this.#places.end);
+    if (isBefore({ revision, sub }, this.#start())) return;
+    if (revision > this.#newest()) this.#starts.push(this.#places.end);
     this.#places.push(place);
   }
 
   /** A version has moved to another place. */
   moved({ modRevision: revision, sub }: KeyVersion, place: Place): void {
-    if (!isBefore({ revision, sub }, this.#start))
+    if (!isBefore({ revision, sub }, this.#start()))
       this.#places.set(this.#indexOf(revision) + sub - this.firstSubOf(revision), place);
   }
 
   /** Index of the first change of a revision that is held, or of the one after the newest. */
   #indexOf(revision: number): number {
     const { start, end } = this.#places;
-    return revision > this.#newest ? end : start + ((this.#starts.at(revision - this.#origin) - start) >>> 0);
+    return revision > this.#newest() ? end : start + ((this.#starts.at(revision - this.#origin) - start) >>> 0);
   }
 
   /** `sub` of the first change of a revision: 0, unless a sweep had passed some of them before a restart. */
@@ -108,7 +108,7 @@ export class History {
 
   /** Number of changes of a revision: 0 for a future or swept one, and for 1 and below. */
   countOf(revision: number): number {
-    if (revision < this.#first || revision > this.#newest) return 0;
+    if (revision < this.#first || revision > this.#newest()) return 0;
     return this.#indexOf(revision + 1) - this.#indexOf(revision);
   }
 

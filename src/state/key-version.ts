@@ -13,6 +13,7 @@ import {
   FLAG,
   HEAD_WORDS,
   keyStartAt,
+  loopBytesMax,
   roomFor,
 } from './block.ts';
 import type { Cause, Ending } from './cause.ts';
@@ -59,44 +60,44 @@ export class KeyVersion {
   }
 
   get sub(): number {
-    return (this.#flags & FLAG.sub) === 0 ? 0 : this.#word(HEAD_WORDS);
+    return (this.#flags() & FLAG.sub) === 0 ? 0 : this.#word(HEAD_WORDS);
   }
 
   get createRevision(): number {
-    const flags = this.#flags;
+    const flags = this.#flags();
     if ((flags & FLAG.counted) !== 0) return this.#double(this.#countsAt(flags));
     return (flags & FLAG.deletion) === 0 ? this.modRevision : 0;
   }
 
   get version(): number {
-    const flags = this.#flags;
+    const flags = this.#flags();
     if ((flags & FLAG.counted) !== 0) return this.#double(this.#countsAt(flags) + 2);
     return (flags & FLAG.deletion) === 0 ? 1 : 0;
   }
 
   /** Never for a deletion, here and in `lease`. */
   get hasLease(): boolean {
-    return (this.#flags & (FLAG.lease | FLAG.deletion)) === FLAG.lease;
+    return (this.#flags() & (FLAG.lease | FLAG.deletion)) === FLAG.lease;
   }
 
   get lease(): LeaseId {
-    return this.hasLease ? this.#leaseWritten : NO_LEASE;
+    return this.hasLease ? this.#leaseWritten() : NO_LEASE;
   }
 
   /** Why a key was deleted; 0 for a put, or if it is not known. */
   get cause(): Cause {
-    return ((this.#flags >>> CAUSE_SHIFT) & CAUSE_MAX) as Cause;
+    return ((this.#flags() >>> CAUSE_SHIFT) & CAUSE_MAX) as Cause;
   }
 
   /** The same with the lease that ended. */
   get ending(): Ending | undefined {
     const { cause } = this;
     if (cause === 0) return undefined;
-    return { cause, lease: (this.#flags & FLAG.lease) === 0 ? NO_LEASE : this.#leaseWritten };
+    return { cause, lease: (this.#flags() & FLAG.lease) === 0 ? NO_LEASE : this.#leaseWritten() };
   }
 
-  get #leaseWritten(): LeaseId {
-    return this.block.view.getBigInt64((this.at + HEAD_WORDS + (this.#flags & FLAG.sub)) * 4, true);
+  #leaseWritten(): LeaseId {
+    return this.block.view.getBigInt64((this.at + HEAD_WORDS + (this.#flags() & FLAG.sub)) * 4, true);
   }
 
   /** Halves of the lease, as numbers with a sign; of a deletion, of the one that ended. */
@@ -118,62 +119,70 @@ export class KeyVersion {
 
   /** As text, for comparisons. */
   get key(): ByteString {
-    const start = this.#keyStart;
+    const start = this.#keyStart();
     return this.block.bytes.toString('latin1', start, start + this.keyLength);
   }
 
   /** A view, not to be changed. */
   get keyBytes(): Buffer {
-    const start = this.#keyStart;
+    const start = this.#keyStart();
     return this.block.bytes.subarray(start, start + this.keyLength);
   }
 
   /** A view, not to be changed. */
   get valueBytes(): Buffer {
-    const start = this.#valueStart;
-    return this.#valueHome.subarray(start, start + this.valueLength);
+    const start = this.#valueStart();
+    return this.#valueHome().subarray(start, start + this.valueLength);
   }
 
   /** Copies a part of the key; returns the end of the copy. */
   copyKey(to: Buffer, at: number, start = 0, end = this.keyLength): number {
-    const first = this.#keyStart;
+    const first = this.#keyStart();
     return copyBytes(this.block.bytes, first + start, first + end, to, at);
   }
 
   /** The same for the value. */
   copyValue(to: Buffer, at: number, start = 0, end = this.valueLength): number {
-    const first = this.#valueStart;
-    return copyBytes(this.#valueHome, first + start, first + end, to, at);
+    const first = this.#valueStart();
+    return copyBytes(this.#valueHome(), first + start, first + end, to, at);
   }
 
   /** Order of the values: negative, zero or positive. */
   compareValue(other: KeyVersion): number {
-    const [start, otherStart] = [this.#valueStart, other.#valueStart];
-    const [end, otherEnd] = [start + this.valueLength, otherStart + other.valueLength];
-    return this.#valueHome.compare(other.#valueHome, otherStart, otherEnd, start, end);
+    const home = this.#valueHome();
+    const start = this.#valueStart();
+    const otherHome = other.#valueHome();
+    const otherStart = other.#valueStart();
+    const shared = Math.min(this.valueLength, other.valueLength);
+    for (let i = 0; i < Math.min(shared, loopBytesMax); i++) {
+      const difference = (home[start + i] as number) - (otherHome[otherStart + i] as number);
+      if (difference !== 0) return difference;
+    }
+    if (shared <= loopBytesMax) return this.valueLength - other.valueLength;
+    return home.compare(otherHome, otherStart, otherStart + other.valueLength, start, start + this.valueLength);
   }
 
-  get #flags(): number {
+  #flags(): number {
     return this.#word(2) >>> 24;
   }
 
-  get #keyStart(): number {
+  #keyStart(): number {
     return keyStartAt(this.block, this.at);
   }
 
-  get #valueHome(): Buffer {
-    const flags = this.#flags;
+  #valueHome(): Buffer {
+    const flags = this.#flags();
     if ((flags & FLAG.apart) === 0) return this.block.bytes;
     return this.block.apart[this.#word(apartWord(flags))] as Buffer;
   }
 
-  get #valueStart(): number {
-    return (this.#flags & FLAG.apart) === 0 ? this.#keyStart + this.keyLength : 0;
+  #valueStart(): number {
+    return (this.#flags() & FLAG.apart) === 0 ? this.#keyStart() + this.keyLength : 0;
   }
 
   /** The lower half comes first. */
   #leaseHalf(half: 0 | 1): number {
-    const flags = this.#flags;
+    const flags = this.#flags();
     if ((flags & FLAG.lease) === 0) return 0;
     return this.block.view.getInt32((this.at + HEAD_WORDS + (flags & FLAG.sub) + half) * 4, true);
   }

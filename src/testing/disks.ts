@@ -57,7 +57,7 @@ export class Disks {
     const machine = records.length === 0 ? new Machine(seed) : loadMachine(records);
     if (machine instanceof ImageDamage) throw machine;
     const opened = MemoryWal.open(this.wal.files, {
-      identity: this.#identity,
+      identity: this.#identity(),
       lastAtLeast: machine.appliedIndex,
       ...this.#segments,
     });
@@ -114,7 +114,7 @@ export class Disks {
 
   #createWal(base: LogBase, initial: WriteGroup): MemoryWal {
     return MemoryWal.create(new MemoryFiles(), {
-      identity: this.#identity,
+      identity: this.#identity(),
       base,
       initial,
       salt: this.#prng.uint64(),
@@ -122,7 +122,7 @@ export class Disks {
     });
   }
 
-  get #identity(): { readonly clusterId: bigint; readonly memberId: MemberId; readonly generation: number } {
+  #identity(): { readonly clusterId: bigint; readonly memberId: MemberId; readonly generation: number } {
     const { clusterId, memberId } = this.#owner;
     return { clusterId, memberId, generation: this.#generation };
   }

@@ -159,8 +159,8 @@ export class TestCluster implements AsyncDisposable {
 
   /** Advances time until a leader can reach a majority, and returns its index. */
   async untilLeader({ within = '60s' }: { readonly within?: Duration } = {}): Promise<number> {
-    await this.#look(durationMs(within, 'within'), () => this.#onDuty !== undefined);
-    return this.#onDuty as number;
+    await this.#look(durationMs(within, 'within'), () => this.#onDuty() !== undefined);
+    return this.#onDuty() as number;
   }
 
   /** The present state of a member, by index. */
@@ -269,7 +269,7 @@ export class TestCluster implements AsyncDisposable {
     });
   }
 
-  get #onDuty(): number | undefined {
+  #onDuty(): number | undefined {
     const { leader = -1 } = this;
     return this.#members[leader]?.node?.dutyTerm === undefined ? undefined : leader;
   }

@@ -65,8 +65,8 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/state/key-version.ts',
-        'return (this.#flags & (FLAG.lease | FLAG.deletion)) === FLAG.lease;',
-        'return (this.#flags & FLAG.lease) !== 0;',
+        'return (this.#flags() & (FLAG.lease | FLAG.deletion)) === FLAG.lease;',
+        'return (this.#flags() & FLAG.lease) !== 0;',
       ),
     ],
     caughtBy: ['W13'],

@@ -42,12 +42,12 @@ class EndpointResolver implements experimental.Resolver {
   }
 
   /** True if no look-up is needed. */
-  get #isAddress(): boolean {
+  #isAddress(): boolean {
     return this.#path !== undefined || isIP(this.#host) !== 0;
   }
 
   updateResolution(): void {
-    if (this.#pending !== undefined || (this.#told && this.#isAddress)) return;
+    if (this.#pending !== undefined || (this.#told && this.#isAddress())) return;
     const pending = new AbortController();
     this.#pending = pending;
     const waitMs = this.#lastMs + lookupMsMin - performance.now();
@@ -67,7 +67,7 @@ class EndpointResolver implements experimental.Resolver {
 
   async #find(pending: AbortController): Promise<void> {
     if (pending.signal.aborted) return;
-    if (this.#isAddress) {
+    if (this.#isAddress()) {
       this.#tell(pending, [this.#host]);
       return;
     }

@@ -22,11 +22,11 @@ export class Feed<E> {
   #waiting: (() => void)[] = [];
 
   get full(): boolean {
-    return this.#size > eventsMax || this.#bytes > bytesMax;
+    return this.#size() > eventsMax || this.#bytes > bytesMax;
   }
 
   get low(): boolean {
-    return this.#size <= eventsMax / 2 && this.#bytes <= bytesMax / 2;
+    return this.#size() <= eventsMax / 2 && this.#bytes <= bytesMax / 2;
   }
 
   push(event: E, bytes: number): void {
@@ -67,13 +67,13 @@ export class Feed<E> {
     return events.length === 0 ? undefined : events;
   }
 
-  get #size(): number {
+  #size(): number {
     return this.#entries.length - this.#at;
   }
 
   /** Resolves when there is an event, or at a normal end; rejects with the feed's error. */
   async #some(): Promise<void> {
-    while (this.#size === 0) {
+    while (this.#size() === 0) {
       if (this.#ended?.error !== undefined) throw this.#ended.error;
       if (this.#ended !== undefined) return;
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
