@@ -12,7 +12,7 @@ export interface FrameSink {
 }
 
 /** The begin or end of a call is more work than other frames. */
-const callWork = 8;
+const callWork = 10;
 const resetWork = 16;
 /** First size of the buffer for an incomplete frame. */
 const heldBytesFirst = 256;

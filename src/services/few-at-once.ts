@@ -9,7 +9,9 @@ export interface Task {
   start(): Promise<void>;
 }
 
-export const atOnceMax = 32;
+/** The number grows from this one, as the first tasks run code that V8 has yet to compile. */
+export const atOnceFirst = 4;
+export const atOnceMax = 24;
 /** After so long as many more are started, whatever became of the others. */
 const patienceMs = 100;
 
@@ -19,6 +21,7 @@ export class FewAtOnce {
   /** The next of them to start. */
   #next = 0;
   #running = 0;
+  #atOnce = atOnceFirst;
   #hurries = false;
 
   constructor(clock: HostClock) {
@@ -27,7 +30,7 @@ export class FewAtOnce {
 
   add(task: Task): void {
     const isFirst = this.#waiting.length === 0;
-    if (isFirst && this.#running < atOnceMax) this.#start(task);
+    if (isFirst && this.#running < this.#atOnce) this.#start(task);
     else {
       if (isFirst) this.#hurry();
       this.#waiting.push(task);
@@ -41,15 +44,21 @@ export class FewAtOnce {
 
   readonly #over = (): void => {
     this.#running--;
-    if (this.#running < atOnceMax) this.#startNext(1);
+    this.#allowMore(1);
+    if (this.#running < this.#atOnce) this.#startNext(this.#atOnce - this.#running);
   };
+
+  #allowMore(count: number): void {
+    this.#atOnce = Math.min(this.#atOnce + count, atOnceMax);
+  }
 
   #hurry(): void {
     if (this.#hurries) return;
     this.#hurries = true;
     this.#clock.after(patienceMs, () => {
       this.#hurries = false;
-      this.#startNext(atOnceMax);
+      this.#startNext(this.#atOnce);
+      this.#allowMore(this.#atOnce);
       if (this.#waiting.length > 0) this.#hurry();
     });
   }

@@ -3,6 +3,7 @@
  * kilobyte for each call. Keeps F3: after a wait the answer comes in the step that finds the key first, in a state read through a barrier.
  */
 import { byteString, compareBytes } from '../base/bytes.ts';
+import type { PartedMap } from '../base/parted-map.ts';
 import {
   type Candidate,
   candidateKey,
@@ -59,7 +60,7 @@ interface Sharers {
 export interface QueueHall {
   readonly member: Member;
   /** By key and create revision. */
-  readonly sharers: Map<string, Sharers>;
+  readonly sharers: PartedMap<Sharers>;
   /** Removes a key in the background. `command` makes the command when it is due. */
   leave(command: () => Command): void;
 }
@@ -97,7 +98,7 @@ export class QueueCall implements Task {
 
   /** Enters the queue. */
   async start(): Promise<void> {
-    if (this.#isOver) {
+    if (this.#isOver()) {
       this.#failed(rpcError('callOver'));
       return;
     }
@@ -122,7 +123,7 @@ export class QueueCall implements Task {
     this.#sharers = this.#share(candidate);
     const { proclaims, value: wanted } = this.#request;
     // If the caller has gone, a key that is new or must wait is removed. A key that was already first stays.
-    if (this.#isOver && (created || !first)) this.#fail(rpcError('callOver'));
+    if (this.#isOver() && (created || !first)) this.#fail(rpcError('callOver'));
     else if (proclaims && !created && compareBytes(value, wanted) !== 0) this.#proclaim(candidate, first);
     else this.#queued(first);
   }
@@ -135,7 +136,7 @@ export class QueueCall implements Task {
     );
   }
 
-  get #isOver(): boolean {
+  #isOver(): boolean {
     return this.#ctx.over ?? this.#ctx.signal.aborted;
   }
 
@@ -165,7 +166,7 @@ export class QueueCall implements Task {
   }
 
   #look(confirmed: boolean): void {
-    if (this.#isOver) throw rpcError('callOver');
+    if (this.#isOver()) throw rpcError('callOver');
     const { state } = this.#hall.member;
     mustPass(state.permits.callerDenial(this.#ctx.caller));
     this.#sleeps = true;

@@ -4,6 +4,7 @@
  * was granted for it. A member that stops leaves the keys, so that callers can ask another one and keep their place.
  */
 import { queueCallsMax, queueLeaveAttemptsMax } from '../base/limits.ts';
+import { PartedMap } from '../base/parted-map.ts';
 import { memberItself } from '../state/auth/caller.ts';
 import { type Command, type LeaseId, NO_LEASE } from '../state/command.ts';
 import { rpcError, UnavailableError } from '../wire/errors.ts';
@@ -34,7 +35,7 @@ export class Queues {
     this.#observer = observer;
     this.#callsMax = callsMax;
     this.#few = new FewAtOnce(member.clock);
-    this.#hall = { member, sharers: new Map(), leave: (command) => this.#leave(command) };
+    this.#hall = { member, sharers: new PartedMap(), leave: (command) => this.#leave(command) };
   }
 
   /** Enters the queue and resolves at the key's turn, or with 'gone' if the key is deleted before. */

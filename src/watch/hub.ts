@@ -4,6 +4,7 @@
  * `services` and `wire`. Keeps W1 ordered, W2 unique, W3 gapless, W4 atomic per revision, W5 resumable, W7 filters and range, W8 prev_kv,
  * W9 compaction is reported, W10 only applied events and nothing before a future start, W11 only watchers whose range matches are woken.
  */
+import { AscendingMap } from '../base/ascending-map.ts';
 import { assert } from '../base/assert.ts';
 import { watchersMax, watchRevisionsPerPullMax, watchRunBytesMax } from '../base/limits.ts';
 import { finish, Pauses, type Steps } from '../base/steps.ts';
@@ -39,7 +40,8 @@ export class Hub {
   /** Every watcher either lags, or has seen everything up to this revision. */
   #revision: number;
   readonly #ranges = new Ranges<Watcher>();
-  readonly #watchers = new Set<Watcher>();
+  readonly #watchers = new AscendingMap<Watcher>();
+  #numbered = 0;
   readonly #watchersMax: number;
   readonly #lastRead = new LastRead();
   /** Events delivered since this hub was created. */
@@ -65,7 +67,7 @@ export class Hub {
   /** Number of watchers with events to pull. Examines all of them. */
   get lagging(): number {
     let found = 0;
-    for (const watcher of this.#watchers) if (watcher.lags) found++;
+    for (const watcher of this.#watchers.values()) if (watcher.lags) found++;
     return found;
   }
 
@@ -87,14 +89,15 @@ export class Hub {
     if (this.#watchers.size >= this.#watchersMax) return { type: 'tooMany' };
     const next = start === 0 ? revision + 1 : start;
     const watcher = new Watcher(spec, range, wake, next, this.#advancingTo ?? this.#revision);
-    this.#watchers.add(watcher);
+    watcher.number = ++this.#numbered;
+    this.#watchers.add(watcher.number, watcher);
     this.#ranges.add(range, watcher);
     return watcher;
   }
 
   /** Removes a watcher; repeated calls are harmless. */
   cancel(watcher: Watcher): void {
-    if (!this.#watchers.delete(watcher)) return;
+    if (!this.#watchers.delete(watcher.number)) return;
     watcher.cancelled = true;
     this.#ranges.remove(watcher.range, watcher);
   }
@@ -253,13 +256,13 @@ export class Hub {
     this.#lastRead.forget();
     this.#revision = history.revision;
     this.#lagFrom(from);
-    if (wasWrong) for (const watcher of [...this.#watchers]) if (!watcher.cancelled) watcher.wake(watcher);
+    if (wasWrong) for (const watcher of this.#watchers.values()) if (!watcher.cancelled) watcher.wake(watcher);
   }
 
   /** Makes every synced watcher read from `from` on, unless it starts at a later revision. */
   #lagFrom(from: number): void {
     const woken: Watcher[] = [];
-    for (const watcher of this.#watchers) {
+    for (const watcher of this.#watchers.values()) {
       watcher.forgetPlace();
       if (watcher.lags) {
         watcher.lastRevision = this.#revision;

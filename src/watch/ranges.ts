@@ -1,10 +1,11 @@
 /**
- * Finds the watchers of a key: exact keys by `Map`, ranges by an interval tree (an AVL tree by lower bound in which every node stores the
+ * Finds the watchers of a key: exact keys by a map, ranges by an interval tree (an AVL tree by lower bound in which every node stores the
  * highest upper bound below it). So a put among 100,000 watchers costs O(log n + hits), not O(n) (W12). Knows no revisions or filters.
  * Keeps W7 (range exact).
  */
 import { assert } from '../base/assert.ts';
 import type { ByteString } from '../base/bytes.ts';
+import { PartedMap } from '../base/parted-map.ts';
 import type { KeyRange } from './watcher.ts';
 
 /** One distinct range and all its owners. */
@@ -22,7 +23,7 @@ interface RangeNode<T> {
 
 /** Maps keys to the owners of the ranges that contain them. */
 export class Ranges<T> {
-  readonly #exact = new Map<ByteString, Set<T>>();
+  readonly #exact = new PartedMap<Set<T>>();
   #root: RangeNode<T> | undefined;
 
   /** Adds an owner under a range; repeated calls with the same range have no effect. */

@@ -72,6 +72,7 @@ export class Watcher {
   lags: boolean;
   /** For the hub only. */
   cancelled = false;
+  number = 0;
   /** For the hub only, while it advances: the first and last new revision that concern it, and where in the first one its events lie. */
   firstNew = 0;
   lastNew = 0;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { atOnceMax, FewAtOnce } from '../../src/services/few-at-once.ts';
+import { atOnceFirst, atOnceMax, FewAtOnce } from '../../src/services/few-at-once.ts';
 import type { HostClock } from '../../src/services/host-clock.ts';
 
 /** Tasks of which the first few end when told, and the others then or at once; and a clock that stands until `later` runs what was asked of it. */
@@ -22,20 +22,22 @@ function started(count: number, othersEndAtOnce = false) {
     few.add({
       start: () => {
         order.push(n);
-        if (othersEndAtOnce && n >= atOnceMax) return Promise.resolve();
+        if (othersEndAtOnce && n >= atOnceFirst) return Promise.resolve();
         return new Promise((over) => overs.push(over));
       },
     });
   return { order, overs, later: () => dues.shift()?.() };
 }
 
-test('few tasks start at once, each other one when one before it has ended, in order', async () => {
+test('few tasks start at once, the others as those before them end, in order', async () => {
   const { order, overs } = started(600);
-  expect(order).toHaveLength(atOnceMax);
+  const atOnce: number[] = [];
   while (order.length < 600) {
+    atOnce.push(overs.length);
     for (const over of overs.splice(0)) over();
     await new Promise(setImmediate);
   }
+  expect(atOnce.slice(0, 5)).toEqual([atOnceFirst, 8, 16, atOnceMax, atOnceMax]);
   expect(order).toEqual(Array.from({ length: 600 }, (_, n) => n));
 });
 
@@ -47,12 +49,10 @@ test('ten thousand that end at once, as their callers are gone, follow each othe
 });
 
 test('tasks that do not end keep the others waiting for a moment only', () => {
-  const count = Math.floor(2.5 * atOnceMax);
-  const { order, later } = started(count);
-  later();
-  expect(order).toHaveLength(2 * atOnceMax);
-  later();
-  expect(order).toHaveLength(count);
-  expect(later()).toBeUndefined();
-  expect(order).toHaveLength(count);
+  const { order, later } = started(70);
+  const counts = Array.from({ length: 6 }, () => {
+    later();
+    return order.length;
+  });
+  expect(counts).toEqual([8, 16, 32, 32 + atOnceMax, 70, 70]);
 });
