@@ -6,11 +6,13 @@
 import { type GrowingList, Pages, type Sequence } from './pages.ts';
 
 /** Keys that a read looks at between two pauses, and comparisons of a sort. */
-export const keysPerStep = 512;
-const comparesPerStep = 4_096;
+export const keysPerStep = 256;
+const comparesPerStep = 2_048;
 /** Changes that a command makes between two pauses, and the steps of commands in one turn. */
-export const changesPerStep = 128;
-export const applyStepsPerTurnMax = 2;
+export const changesPerStep = 48;
+export const applyStepsPerTurnMax = 8;
+/** A turn of the event loop begins no further step after this long, as counts do not bound code that V8 has yet to optimize. */
+export const stepsMsMax = 1.5;
 
 /** Yields at each pause whether the rest still reads the state. */
 export type Steps<T> = Generator<boolean, T, void>;

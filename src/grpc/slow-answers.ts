@@ -44,9 +44,9 @@ async function sendParts(answer: Answer, to: Receiver, stream: Stream): Promise<
   head.writeUInt32BE(answer.length, 1);
   stream.framed(head);
   const parts = answer instanceof Uint8Array ? [answer].values() : answer.parts();
-  const workMin = answer instanceof Uint8Array ? 0 : answer.partWork;
   for (let next = parts.next(); next.done !== true && !to.over; next = parts.next()) {
-    readTurns.spent(Math.max(next.value.length, workMin));
+    // A short part has many small messages, which take as long.
+    readTurns.spent(Math.max(next.value.length, answerPartBytes));
     // Parts are sent even above the budget, or an answer might never end.
     const bytesMax = to.mayKeep(next.value.length) ? waitingBytesMax : 0;
     stream.framed(next.value);

@@ -6,6 +6,7 @@ import { applyStepsPerTurnMax, type Steps } from '../base/steps.ts';
 import type { Machine } from '../state/machine.ts';
 import type { Entry } from '../store/entry.ts';
 import type { StepSizes } from './options.ts';
+import type { Ports } from './ports.ts';
 
 export class Applier {
   readonly #applying: (entry: Entry) => Steps<void>;
@@ -37,15 +38,15 @@ export class Applier {
     this.#next = 0;
   }
 
-  /** Applies the turn's share. */
-  run(): void {
+  /** Applies the turn's share: at least one step. */
+  run(host: Pick<Ports, 'turnIsLong'>): void {
     let left = this.#sizes?.perTurn() ?? applyStepsPerTurnMax;
     while (this.busy && left > 0) {
       this.#steps ??= this.#applying(this.#entries[this.#next] as Entry);
       if (this.#steps.next().done === true) {
         this.#steps = undefined;
         this.#next++;
-      } else left--;
+      } else left = host.turnIsLong?.() === true ? 0 : left - 1;
     }
   }
 }

@@ -5,7 +5,7 @@
  * payload only. Invariants: D1, D4.
  */
 import { decodedBytesMax } from '../base/limits.ts';
-import { applyStepsPerTurnMax, finish, type Steps } from '../base/steps.ts';
+import { finish, type Steps } from '../base/steps.ts';
 import type { Append } from '../raft/message.ts';
 import { readingCommands, readingForwarded } from '../state/codec.ts';
 import type { OriginatedCommand } from '../state/command.ts';
@@ -19,6 +19,7 @@ interface Decoded {
   commands: readonly OriginatedCommand[] | undefined;
 }
 
+const stepsPerTurnMax = 2;
 /** Forwarded txns from this size on are measured in steps before the leader decides whether there is room. */
 const largeTxnBytes = 16 * 1024;
 
@@ -52,7 +53,7 @@ export class EntryCheck {
   read(message?: Append | ForwardCommands): readonly Checked[] {
     if (message !== undefined && this.#waiting.push(message) > 1) return [];
     const checked: Checked[] = [];
-    for (let left = applyStepsPerTurnMax; left > 0; ) {
+    for (let left = stepsPerTurnMax; left > 0; ) {
       const next = this.#waiting[0];
       if (next === undefined) break;
       this.#steps ??= this.#checking(next);

@@ -117,7 +117,7 @@ export class Node {
       if (ready.committed.length > 0) this.#applier.add(ready.committed);
       for (const member of ready.snapshotsWanted) this.#imageWriter.lend(member, this.agreement.mayLend(nowMs));
     }
-    this.#applier.run();
+    this.#applier.run(this.#ports);
     if (this.#applier.busy) this.#wake();
     else this.#finish(busy || (ready !== undefined && ready.committed.length > 0), nowMs);
   }
@@ -143,14 +143,14 @@ export class Node {
       this.#arrivals.entryCheck.waits ||
       this.#duties.pressed ||
       this.#installer.loading ||
-      (applied && this.#mayGoOn)
+      (applied && this.#mayGoOn())
     )
       this.#wake();
     else this.#duties.sleep(this.#ports);
   }
 
   /** Whether applied entries may have made room, or allow new decisions. */
-  get #mayGoOn(): boolean {
+  #mayGoOn(): boolean {
     const waiting = this.#clients.proposals.held().length + this.#forwards.queued().length;
     return waiting > 0 || this.#duties.wantsTurn || this.raft.hasCommitted;
   }

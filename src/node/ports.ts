@@ -21,6 +21,8 @@ export interface Ports {
   wake(): void;
   /** Requests a turn after this delay. If no turn comes, the work waits for the next tick. */
   wakeIn(delayMs: number): void;
+  /** Whether work in steps should leave the rest to the next turn. Without this method only their number counts. */
+  turnIsLong?(): boolean;
 }
 
 /** Findings about this member's state and those of others. */

@@ -12,7 +12,7 @@ type Operation = 'put' | 'delete' | 'range' | 'txn';
 type Counts = Record<Exclude<Operation, 'txn'>, number>;
 
 /** Results counted between two turns of the event loop. */
-const resultsPerStep = 2_048;
+const resultsPerStep = 512;
 
 export class EtcdCounters {
   readonly #operations: Readonly<Record<Operation, readonly Tally[]>>;

@@ -26,7 +26,7 @@ export interface HostPortsParts {
   readonly peers: Peers;
   readonly metrics: Metrics;
   readonly log: Log;
-  readonly loop: Pick<Ports, 'wake' | 'wakeIn'>;
+  readonly loop: Required<Pick<Ports, 'wake' | 'wakeIn' | 'turnIsLong'>>;
   enqueue(input: Input): void;
   /** Called when the image has grown, to measure free disk space. */
   measureSpace(): void;
@@ -41,6 +41,7 @@ export function hostPorts(parts: HostPortsParts): Ports {
   return {
     wake: () => parts.loop.wake(),
     wakeIn: (delayMs) => parts.loop.wakeIn(delayMs),
+    turnIsLong: () => parts.loop.turnIsLong(),
     wal: {
       write: (group) => {
         const startMs = performance.now();

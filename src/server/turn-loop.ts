@@ -5,6 +5,7 @@
  * there is never a timer per lease. A bug inside the node ends the process: the log replays.
  */
 import { turnGatherMsMax, turnLooksMax } from '../base/limits.ts';
+import { stepsMsMax } from '../base/steps.ts';
 import type { Node } from '../node/node.ts';
 
 export class TurnLoop {
@@ -17,6 +18,8 @@ export class TurnLoop {
   #looks = 0;
   #firstLookMs = 0;
   #seen = 0;
+  /** Start of the latest turn. */
+  #beganMs = 0;
   /** Earliest time of the next turn. */
   #restsUntilMs = 0;
   #ticker: NodeJS.Timeout | undefined;
@@ -62,6 +65,11 @@ export class TurnLoop {
     }, Math.ceil(delayMs));
   }
 
+  /** The node's port. */
+  turnIsLong(): boolean {
+    return performance.now() - this.#beganMs > stepsMsMax;
+  }
+
   stop(): void {
     clearInterval(this.#ticker);
     clearTimeout(this.#alarm);
@@ -83,6 +91,7 @@ export class TurnLoop {
     this.#scheduled = false;
     const node = this.#node;
     if (node === undefined) return;
+    this.#beganMs = nowMs;
     try {
       node.turn(nowMs);
       const restMs = this.#restMs(node, nowMs);

@@ -19,7 +19,7 @@ export const chargedVersionBytes = 256;
 export const leaseQuotaBytes = 64;
 
 /** Operations of a txn measured between two pauses. */
-const opsPerStep = 1_024;
+const opsPerStep = 256;
 
 /** Whether the command may add anything. */
 export function grows(command: Command): boolean {

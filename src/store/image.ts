@@ -6,7 +6,7 @@
 import type { DiskDone } from './wal.ts';
 
 /** A larger batch goes to disk in several writes. */
-export const imageWriteBytesMax = 8 * 1024 * 1024;
+export const imageWriteBytesMax = 4 * 1024 * 1024;
 
 /** A stored record; records are in byte order of their keys. */
 export interface ImageRecord {

@@ -43,8 +43,11 @@ export interface Many {
 }
 
 /** Versions and fields whose sizes are added up in one step. */
-const sizesPerStep = 512;
+const sizesPerStep = 256;
 const piecesPerStep = 512;
+/** A part ends after so many fields, as it may hold 30,000. Messages up to this size are written at once. */
+const piecesPerPartMax = 2_048;
+const smallMessageBytesMax = 2_048;
 /** Tag, length, numbers and lease of a KeyValue: all but its key and value. */
 const versionHeadBytesMax = 80;
 
@@ -52,7 +55,6 @@ export class LongAnswer {
   #pieces: readonly Piece[] = [];
   readonly #building: Steps<readonly Piece[]> | undefined;
   #length = 0;
-  #messages = 0;
 
   /** The pieces may be made in steps. */
   constructor(pieces: readonly Piece[] | Steps<readonly Piece[]>) {
@@ -70,19 +72,13 @@ export class LongAnswer {
     return this.#length;
   }
 
-  /** A part counts like encoding so many bytes: many small messages take up to four times as long. */
-  get partWork(): number {
-    const messagesInPart = (this.#messages * answerPartBytes) / Math.max(1, this.#length);
-    return answerPartBytes * Math.min(4, 1 + messagesInPart / piecesPerStep);
-  }
-
   /** Computes `length`, and yields between steps. Comes before all else. */
   *sizing(): Steps<void> {
     if (this.#building !== undefined) this.#pieces = yield* this.#building;
     this.#length = yield* this.#sizeOf(this.pieces, new Pauses(piecesPerStep));
   }
 
-  /** The whole answer in parts of about `answerPartBytes`, each in memory of its own. */
+  /** The whole answer in parts of up to `answerPartBytes`. */
   *parts(): Generator<Uint8Array> {
     const part = new Part();
     yield* this.#write(this.pieces, part);
@@ -101,7 +97,6 @@ export class LongAnswer {
       else if ('pieces' in piece) {
         piece.size = yield* this.#sizeOf(piece.pieces, pauses);
         size += lengthFieldSize(piece.size);
-        this.#messages += piece.pieces.length;
         if (pauses.due()) yield false;
       } else if ('made' in piece) {
         for (let i = 0; i < piece.count; i++) {
@@ -123,6 +118,7 @@ export class LongAnswer {
 
   /** Writes pieces that fit. */
   #put(pieces: readonly Piece[], part: Part): void {
+    part.pieces += pieces.length;
     for (const piece of pieces) {
       if (piece instanceof Uint8Array) part.at = putCopy(part.buffer, part.at, piece);
       else if ('pieces' in piece) {
@@ -135,17 +131,18 @@ export class LongAnswer {
 
   *#write(pieces: readonly Piece[], part: Part): Generator<Uint8Array> {
     for (const piece of pieces) {
+      if (++part.pieces > piecesPerPartMax) yield part.take();
       if (piece instanceof Uint8Array) yield* part.bytes(piece);
       else if ('pieces' in piece) {
         if (part.room < versionHeadBytesMax) yield part.take();
         part.at = putLength(part.buffer, part.at, piece.field, piece.size);
         // Generators within generators are slow, and most messages are small.
-        if (piece.size <= part.room) this.#put(piece.pieces, part);
+        if (part.takesAtOnce(piece.size)) this.#put(piece.pieces, part);
         else yield* this.#write(piece.pieces, part);
       } else if ('made' in piece) {
         for (let i = 0; i < piece.count; i++) {
           const inner = innerAt(piece, i);
-          if (lengthFieldSize(inner.size) <= part.room) this.#put([inner], part);
+          if (part.takesAtOnce(lengthFieldSize(inner.size))) this.#put([inner], part);
           else yield* this.#write([inner], part);
         }
       } else {
@@ -192,15 +189,23 @@ function innerAt({ field, made }: Many, index: number): Inner {
 class Part {
   buffer = Buffer.allocUnsafeSlow(answerPartBytes);
   at = 0;
+  pieces = 0;
 
   get room(): number {
     return this.buffer.length - this.at;
   }
 
+  takesAtOnce(bytes: number): boolean {
+    return bytes <= Math.min(this.room, smallMessageBytesMax) && this.pieces < piecesPerPartMax;
+  }
+
   take(): Uint8Array {
     const bytes = this.buffer.subarray(0, this.at);
-    this.buffer = Buffer.allocUnsafeSlow(answerPartBytes);
     this.at = 0;
+    this.pieces = 0;
+    // A short part would keep the whole buffer.
+    if (bytes.length < answerPartBytes / 2) return Buffer.from(bytes);
+    this.buffer = Buffer.allocUnsafeSlow(answerPartBytes);
     return bytes;
   }
 

@@ -4,7 +4,7 @@
  * leaves. Counts bytes of answers; knows no service.
  */
 import { answerBytesPerTurnMax, readsPerTurnMax } from '../base/limits.ts';
-import type { Steps } from '../base/steps.ts';
+import { type Steps, stepsMsMax } from '../base/steps.ts';
 
 /** A step takes about a millisecond, as encoding so many bytes does. */
 const stepBytes = answerBytesPerTurnMax / 4;
@@ -18,6 +18,8 @@ export class ReadTurns {
   /** Largest recent answer, halved in each turn. */
   #largestBytes = 0;
   #due = false;
+  /** When this turn's first reads were let go. */
+  #beganMs = 0;
 
   constructor(bytesMax = answerBytesPerTurnMax) {
     this.#bytesMax = bytesMax;
@@ -27,7 +29,7 @@ export class ReadTurns {
   async take(caller: string): Promise<void> {
     if (this.#spentBytes < this.#bytesMax && this.#taken < readsPerTurnMax && this.#waiting.size === 0) {
       // Counted at once, as many reads may ask before the first answer is made.
-      this.#taken++;
+      if (this.#taken++ === 0) this.#beganMs = performance.now();
       this.#schedule();
       return;
     }
@@ -55,11 +57,16 @@ export class ReadTurns {
     return step.value;
   }
 
-  /** Counts an answer of `bytes`. */
+  /** Counts an answer of `bytes`. A large one ends a turn that has had its time. */
   spent(bytes: number): void {
     this.#spentBytes += bytes;
+    if (bytes >= stepBytes && this.#isLong()) this.#spentBytes = this.#bytesMax;
     this.#largestBytes = Math.max(this.#largestBytes, bytes);
     this.#schedule();
+  }
+
+  #isLong(): boolean {
+    return this.#taken > 0 && performance.now() - this.#beganMs > stepsMsMax;
   }
 
   #schedule(): void {
@@ -73,6 +80,7 @@ export class ReadTurns {
     this.#due = false;
     this.#spentBytes = 0;
     this.#taken = 0;
+    this.#beganMs = performance.now();
     const fit = Math.floor(this.#bytesMax / Math.max(1, this.#largestBytes));
     let left = Math.min(readsPerTurnMax, Math.max(1, fit));
     this.#largestBytes = Math.floor(this.#largestBytes / 2);

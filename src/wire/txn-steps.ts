@@ -18,7 +18,9 @@ export interface FlatTxnRequest extends Omit<TxnRequest, 'success' | 'failure'> 
 export const flatTxnRequest = wireType<FlatTxnRequest>('etcdserverpb.FlatTxnRequest');
 
 /** Operations decoded or checked between two pauses. */
-export const txnOpsPerStep = 64;
+export const txnOpsPerStep = 48;
+/** To decode an inner txn takes as long as so many operations. */
+const decodeWork = 3;
 
 /** Whether there is no txn in it. */
 export function isUnfolded(flat: FlatTxnRequest): flat is FlatTxnRequest & TxnRequest {
@@ -41,13 +43,14 @@ function* unfoldingOps(flat: readonly FlatRequestOp[], depth: number, pauses: Pa
   // Of exact length: an array that grows reserves room for 17.
   const ops = new Array<RequestOp>(flat.length);
   for (const [at, op] of flat.entries()) {
+    // Before the operation, so that the way down a chain of txns has pauses too.
+    if (pauses.due(isWhole(op) ? 1 : decodeWork)) yield false;
     if (isWhole(op)) ops[at] = op;
     else {
       const inner = flatTxnRequest.decode(op.requestTxn ?? new Uint8Array(0));
       const requestTxn = yield* unfoldingAt(inner, depth + 1, pauses);
       ops[at] = { requestRange: null, requestPut: null, requestDeleteRange: null, request: 'requestTxn', requestTxn };
     }
-    if (pauses.due()) yield false;
   }
   return ops;
 }

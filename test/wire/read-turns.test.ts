@@ -1,6 +1,7 @@
 /** Reads go on at once while they are few; many are let go by and by, each caller in turn. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { readsPerTurnMax } from '../../src/base/limits.ts';
+import { type Steps, stepsMsMax } from '../../src/base/steps.ts';
 import { ReadTurns } from '../../src/wire/read-turns.ts';
 
 const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -48,4 +49,26 @@ test('many wait; a turn makes its share, and a caller with little is not behind 
   expect(made.length).toBeLessThan(8);
   await Promise.all(all);
   expect(made).toHaveLength(21);
+});
+
+test.each([
+  { stepMs: 0, perTurn: 4 },
+  { stepMs: 2 * stepsMsMax, perTurn: 1 },
+])('of steps that take $stepMs ms a turn makes $perTurn', async ({ stepMs, perTurn }) => {
+  let nowMs = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  onTestFinished(() => clock.mockRestore());
+  let made = 0;
+  function* working(): Steps<void> {
+    for (; made < 40; made++) {
+      nowMs += stepMs;
+      yield false;
+    }
+  }
+  const work = new ReadTurns().work(working(), 'a');
+  await nextTurn();
+  const before = made;
+  for (let turn = 0; turn < 5; turn++) await nextTurn();
+  expect(made - before).toBe(5 * perTurn);
+  await work;
 });
