@@ -25,7 +25,8 @@ class Client {
     this.socket = connect(port, '127.0.0.1').pause();
     open.push(this.socket);
     this.socket.on('data', (chunk: Buffer) => {
-      this.received += chunk.toString('latin1');
+      // Without the large value, as each look would go through all of them.
+      this.received += chunk.toString('latin1').replace(/(?:eHh4)+/g, '');
     });
     this.socket.on('error', () => {});
     this.socket.on('close', () => {

@@ -41,8 +41,10 @@ test('a txn that reads a large value again and again, and writes', async () => {
 });
 
 test('a txn that reads many small keys again and again', async () => {
-  const keys = Math.ceil(readBytesMax / opsMax / chargedVersionBytes);
-  for (let at = 0; at < keys; at++) fixture.member.put(`many/${at}`, '');
+  // Their bytes alone stay below the limit.
+  const value = 'v'.repeat(3 * chargedVersionBytes);
+  const keys = Math.ceil(readBytesMax / opsMax / (value.length + chargedVersionBytes));
+  for (let at = 0; at < keys; at++) fixture.member.put(`many/${at}`, value);
   const read = { requestRange: { key: bytes('many/'), rangeEnd: bytes('many0') } };
   await expect(txn({ success: times(opsMax, read) })).rejects.toMatchObject(tooLarge);
   const counted = { requestRange: { ...read.requestRange, countOnly: true } };
