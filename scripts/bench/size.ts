@@ -99,9 +99,12 @@ class Trial {
     const home = join(member.dataDir, 'member');
     for (const name of readdirSync(home).filter((each) => each.startsWith('gen-')))
       rmSync(join(home, name, 'image'), { recursive: true, force: true });
-    member.start();
-    await pause(startedMs);
-    await this.#noted('snapshot', this.#cluster.members, () => this.#serves([member]));
+    const others = this.#cluster.members.filter((each) => each !== member);
+    await this.#noted('snapshot_sent', others, async () => {
+      member.start();
+      await pause(startedMs);
+      await this.#noted('snapshot_taken', [member], () => this.#serves([member]));
+    });
     this.#noteMemory('installed');
   }
 

@@ -123,7 +123,7 @@ describe('compare', () => {
     > & {
       roads: readonly string[];
     };
-    expect(chosen).toEqual(roads);
+    expect([...chosen, 'kubernetes']).toEqual(roads);
     expect(plain).toEqual({
       targets: ['leasehold', 'etcd'],
       load: 'own',
@@ -158,6 +158,7 @@ describe('compare', () => {
     ['--warm=-1'],
     ['--target=consul'],
     ['--load=rust'],
+    ['grant-rate', '--load=go'],
     ['-wxml'],
     ['--check', '--target=etcd'],
     ['--svg=x', '--target=leasehold'],

@@ -1,7 +1,7 @@
 /** The command line of `npm run bench -- compare`. */
 import { parseArgs } from 'node:util';
 import { type Target, targetsOf, ways } from '../choices.ts';
-import { roads } from './rows.ts';
+import { roads, rows } from './rows.ts';
 
 export interface CompareOptions {
   readonly roads: readonly string[];
@@ -20,11 +20,11 @@ export const compareHelp = `Usage: npm run bench -- compare [road…] [flags]
 
 Starts three members, and three of etcd 3.7, fresh ones for each road, and does the same work on both in turn (A B A B). etcd is built
 once from the Go module proxy, with Go 1.26 or newer; BENCH_ETCD=path names another. Prints medians of the rounds with their spread, the
-ratio to etcd, the CPU of the servers' processes per operation, and the load's own share of the machine. Without roads: all of these.
+ratio to etcd, the CPU of the servers' processes per operation, and the load's own share of the machine. Without roads: all but the last.
 
 ${roads.map((road) => `  ${road}`).join('\n')}
 
-The road kubernetes goes through an API server, which is built once too, in minutes.
+That one goes through an API server, which is built once too, in some minutes.
 
   --rounds=N    of each, one after the other                       (default 3)
   --seconds=S   measured in each round                             (default 3)
@@ -57,12 +57,16 @@ export function compareArguments(
   if (targets === undefined) return { mistake: '--target must be leasehold, etcd or both' };
   const { load } = values;
   if (load !== 'own' && load !== 'go') return { mistake: '--load must be own or go' };
+  const fixedRate = rows.find(({ shape }) => shape.perSecond !== undefined)?.road;
+  if (load === 'go' && positionals.some((road) => road === fixedRate))
+    return { mistake: `${fixedRate} takes --load=own, as the Go client keeps no rate` };
+  const usual = roads.filter((road) => road !== 'kubernetes' && (load === 'own' || road !== fixedRate));
   const write = ways.find((way) => way === values['write-out']);
   if (write === undefined) return { mistake: '-w must be simple, markdown or json' };
   if (values.check && targets.length < 2) return { mistake: '--check compares: it takes --target=both' };
   if (values.svg !== undefined && targets.length < 2) return { mistake: '--svg compares: it takes --target=both' };
   return {
-    roads: positionals.length === 0 ? roads : positionals,
+    roads: positionals.length === 0 ? usual : positionals,
     targets,
     load,
     rounds,

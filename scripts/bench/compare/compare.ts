@@ -25,8 +25,7 @@ export async function compare(options: CompareOptions): Promise<boolean> {
   const found: Compared[] = [];
   try {
     for (const road of options.roads) {
-      const specs = rows.filter((row) => row.road === road && (options.load === 'own' || !row.shape.perSecond));
-      if (specs.length === 0) continue;
+      const specs = rows.filter((row) => row.road === road);
       for (const row of await onFreshClusters(targets, (clusters) => roadOn(load, clusters, specs, options))) {
         found.push(row);
         if (options.write === 'json') process.stdout.write(`${jsonOf(row)}\n`);

@@ -26,7 +26,9 @@ export async function prepared(part: Part, connections: readonly Connection[], p
   const leases = ['grant', 'watch', 'list'].includes(part.kind) ? [] : await granted(part, connections);
   const withKeys = part.kind === 'timeToLive' || part.kind === 'revoke';
   if (withKeys) await callAll(connections, paths.put, (n) => requests.put(key(n), value, leases[n]), leases.length);
-  if (part.kind.startsWith('range')) await callAll(connections, paths.put, (n) => requests.put(key(n), value), keys);
+  // With a number of keys, all puts overwrite one.
+  if (part.kind.startsWith('range') || (part.kind === 'putLease' && part.keys !== undefined))
+    await callAll(connections, paths.put, (n) => requests.put(key(n), value), keys);
 
   const anything = (): boolean => true;
   const cycle = (path: string, made: readonly Buffer[], check: Asked['check'], from = 0, step = 1): Asked => {

@@ -53,7 +53,11 @@ func etcdLoad(p part, m *meter) {
 	})
 	keys := map[string]int{"timeToLive": len(leases), "revoke": len(leases), "range": keyCount, "rangeSerializable": keyCount, "list": listedKeys}
 	callAll(keys[p.Kind], prefillLanes, func(n int) {
-		_, err := all.of(n).Put(ctx, keyAt(n), value, clientv3.WithLease(leases[n%len(leases)]))
+		lease := clientv3.NoLease
+		if p.Kind == "timeToLive" || p.Kind == "revoke" {
+			lease = leases[n]
+		}
+		_, err := all.of(n).Put(ctx, keyAt(n), value, clientv3.WithLease(lease))
 		must(err)
 	})
 	switch p.Kind {

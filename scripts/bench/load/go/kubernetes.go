@@ -66,7 +66,7 @@ type apiServer struct {
 func startAPIServer(p part) apiServer {
 	folder, err := os.MkdirTemp("", "leasehold-apiserver-")
 	must(err)
-	cleanUps = append(cleanUps, func() { os.RemoveAll(folder) })
+	atEnd(func() { os.RemoveAll(folder) })
 	write := func(name string, content []byte) string {
 		must(os.WriteFile(filepath.Join(folder, name), content, 0o600))
 		return filepath.Join(folder, name)
@@ -90,7 +90,7 @@ func startAPIServer(p part) apiServer {
 	must(err)
 	command.Stdout, command.Stderr = log, log
 	must(command.Start())
-	cleanUps = append(cleanUps, func() { command.Process.Kill(); command.Wait() })
+	atEnd(func() { command.Process.Kill(); command.Wait() })
 	// The server makes its own certificate.
 	secure := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{admin}}
 	transport := &http.Transport{TLSClientConfig: secure, ForceAttemptHTTP2: true, DisableCompression: true}

@@ -6,6 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/signal"
+	"sync"
+	"syscall"
 	"time"
 )
 
@@ -27,6 +30,7 @@ type part struct {
 func main() {
 	var p part
 	must(json.Unmarshal([]byte(os.Args[1]), &p))
+	go endOnSignal()
 	m := &meter{pids: p.Pids}
 	if p.APIServer == "" {
 		etcdLoad(p, m)
@@ -41,9 +45,26 @@ func seconds(count float64) time.Duration {
 }
 
 // What has to be ended or removed, even after an error.
-var cleanUps []func()
+var (
+	cleanUps    []func()
+	cleanUpLock sync.Mutex
+)
+
+func atEnd(step func()) {
+	cleanUpLock.Lock()
+	defer cleanUpLock.Unlock()
+	cleanUps = append(cleanUps, step)
+}
+
+func endOnSignal() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+	must(fmt.Errorf("the load is ended: %v", <-signals))
+}
 
 func cleanUp() {
+	cleanUpLock.Lock()
+	defer cleanUpLock.Unlock()
 	for i := len(cleanUps) - 1; i >= 0; i-- {
 		cleanUps[i]()
 	}
