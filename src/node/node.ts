@@ -232,7 +232,7 @@ export class Node {
     if (++this.#ticks % this.options.ticksPerRaftTick !== 0) return;
     this.raft.tick();
     if (!this.#applier.busy) this.agreement.tick(this.#machine, nowMs);
-    this.#clients.expire(nowMs, this.raft.leader !== NO_MEMBER, this.#duties.leading === undefined);
+    this.#clients.expire(nowMs, this.raft.leader !== NO_MEMBER, this.#duties.leading === undefined, this.#machine);
   }
 
   /** Adjusts duties to the current role, term and leader, and redirects queries sent to another leader. */

@@ -11,7 +11,7 @@ import { assert } from '../base/assert.ts';
 import { waitingBytesMax, waitingRequestsMax } from '../base/limits.ts';
 import type { Caller } from '../state/auth/caller.ts';
 import { encodeCommand } from '../state/codec.ts';
-import type { Command, Origin } from '../state/command.ts';
+import type { Command, Origin, OriginatedCommand } from '../state/command.ts';
 import type { Outcome } from '../state/outcome.ts';
 import type { MemberId, Term } from '../store/entry.ts';
 import type { Answer, Refusing, Unavailable } from './answer.ts';
@@ -117,7 +117,7 @@ export class Proposals {
 
   /** A command of (member, boot) was applied: answers its caller, if it is ours and still waits. */
   settle(origin: Origin, outcome: Outcome): void {
-    if (origin.member !== this.#member || origin.boot !== this.#boot || origin.seq === 0) return;
+    if (!this.#isOurs(origin)) return;
     const waiter = this.#waiting.get(origin.seq);
     if (waiter === undefined) return;
     assert(waiter.aimedAt !== HELD, 'K3: a held command is in no log');
@@ -141,9 +141,12 @@ export class Proposals {
     for (const waiter of this.#waiting.values()) if (waiter.aimedAt !== HELD) this.#fail(waiter, 'unknown');
   }
 
-  /** Ends commands that waited too long. `led`: a leader is known. */
-  expire(nowMs: number, led: boolean): void {
+  /** Ends commands that waited too long, but for those `underWay`: their outcome is sure to come. `led`: a leader is known. */
+  expire(nowMs: number, led: boolean, underWay: readonly OriginatedCommand[] = []): void {
+    const spared = new Set<number>();
+    for (const { origin } of underWay) if (this.#isOurs(origin)) spared.add(origin.seq);
     for (const waiter of this.#waiting.values()) {
+      if (spared.has(waiter.seq)) continue;
       const held = waiter.aimedAt === HELD;
       if (held && nowMs - waiter.heldSinceMs >= this.#holdMs) this.#fail(waiter, led ? 'overloaded' : 'noLeader');
       else if (nowMs >= waiter.deadlineMs) this.#fail(waiter, held && !led ? 'noLeader' : 'timedOut');
@@ -157,6 +160,10 @@ export class Proposals {
     for (const waiter of this.#waiting.values())
       this.#fail(waiter, why !== 'stopped' && waiter.aimedAt !== HELD ? 'unknown' : why);
     this.#held = [];
+  }
+
+  #isOurs({ member, boot, seq }: Origin): boolean {
+    return member === this.#member && boot === this.#boot && seq !== 0;
   }
 
   #hold(waiter: Waiter, nowMs: number): void {

@@ -59,8 +59,8 @@ export class Machine {
   readonly #queues: readonly ImageQueue[];
   readonly #sums: readonly RecordSum[];
   readonly #parts: StateParts;
-  /** An entry is applied in part. */
-  #applies = false;
+  /** The commands of an entry that is applied in part; none until they are read. */
+  underWay: readonly OriginatedCommand[] | undefined;
   #appliedIndex: Index = 0;
   #appliedTerm: Term = 0;
   #configuration: Uint8Array = emptyBytes;
@@ -86,7 +86,7 @@ export class Machine {
 
   /** Whether no entry is applied in part. */
   get isWhole(): boolean {
-    return !this.#applies;
+    return this.underWay === undefined;
   }
 
   get appliedTerm(): Term {
@@ -269,10 +269,11 @@ export class Machine {
     const applied: AppliedCommand[] = [];
     if (entry.kind === 'configuration') this.#configuration = applyMemberList(this.#parts, entry.payload);
     else if (entry.kind === 'commands') {
-      this.#applies = true;
+      this.underWay = commands ?? [];
       const { index, changesPerStep } = this.#kv;
       let pausedAt = index.work;
-      for (const each of commands ?? (yield* unpacking(entry.payload))) {
+      if (commands === undefined) this.underWay = yield* unpacking(entry.payload);
+      for (const each of this.underWay) {
         // Commands that do not concern keys are work too.
         if (++index.work - pausedAt > changesPerStep) {
           pausedAt = index.work;
@@ -282,7 +283,7 @@ export class Machine {
         const outcome = this.#outcome('type' in result ? result : yield* result, observer);
         applied.push({ origin: each.origin, command: each.command, outcome });
       }
-      this.#applies = false;
+      this.underWay = undefined;
     }
     this.#appliedIndex = entry.index;
     this.#appliedTerm = entry.term;
@@ -293,8 +294,7 @@ export class Machine {
     endWithoutKeys(this.lessor, observer);
     this.#revisions.close();
     const { revision } = this;
-    return result.type === 'refused'
-      ? { ok: false, revision, refusal: result.refusal }
-      : { ok: true, revision, result };
+    if (result.type === 'refused') return { ok: false, revision, refusal: result.refusal };
+    return { ok: true, revision, result };
   }
 }
