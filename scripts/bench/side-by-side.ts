@@ -5,7 +5,7 @@ import type { Measured } from './load/meter.ts';
 import type { Part } from './load/part.ts';
 import { progress } from './row.ts';
 
-export type Shape = Pick<Part, 'kind' | 'connections' | 'clients' | 'window' | 'tls'>;
+export type Shape = Pick<Part, 'kind' | 'connections' | 'clients' | 'window' | 'keys' | 'valueBytes' | 'tls'>;
 
 interface Means {
   readonly perSecond: number;

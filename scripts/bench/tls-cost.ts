@@ -33,6 +33,11 @@ const loads: readonly Load[] = [
     shape: { kind: 'rangeSerializable', connections: 100, clients: 100 },
     timesMax: 1.6,
   },
+  {
+    name: 'list of 20 MB',
+    shape: { kind: 'list', connections: 1, clients: 1, keys: 20_000, valueBytes: 1_000 },
+    timesMax: 1.6,
+  },
 ];
 const timesPlain = 'times the CPU of plain clients';
 const connectionCount = 1_000;

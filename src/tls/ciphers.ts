@@ -1,4 +1,5 @@
 /** Cipher suites by the names of etcd's --cipher-suites, which are Go's, with those of OpenSSL. */
+import { DEFAULT_CIPHERS } from 'node:tls';
 
 const named: ReadonlyMap<string, string> = new Map([
   ['TLS_RSA_WITH_AES_128_CBC_SHA', 'AES128-SHA'],
@@ -24,6 +25,12 @@ const named: ReadonlyMap<string, string> = new Map([
 
 /** Suites of TLS 1.3. All are always offered, as in Go. */
 const newest: readonly string[] = ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'];
+
+/** Node's list, led by the suite that Go prefers: it costs least, in handshakes and in records. */
+export function usualCipherList(): string {
+  const suites = DEFAULT_CIPHERS.split(':');
+  return suites.sort((a, b) => Number(b === newest[0]) - Number(a === newest[0])).join(':');
+}
 
 /** OpenSSL's list for Go's names, or the first name that is unknown. */
 export function cipherList(names: readonly string[]): { readonly list: string } | { readonly unknown: string } {

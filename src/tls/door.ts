@@ -55,7 +55,7 @@ export class TlsDoor {
       // Checked in `#opened`, which can say why.
       rejectUnauthorized: false,
       // Clients of gRPC offer h2 alone. Browsers and curl offer both, and want pages.
-      ALPNCallback: ({ protocols }) => ['http/1.1', 'h2'].find((each) => protocols.includes(each)),
+      ALPNProtocols: ['http/1.1', 'h2'],
     });
     this.#server.on('secureConnection', (secure: TLSSocket) => this.#opened(secure));
     this.#server.on('tlsClientError', (error: Error, secure: TLSSocket) =>

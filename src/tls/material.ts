@@ -7,6 +7,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type ConnectionOptions, createSecureContext, type SecureContextOptions } from 'node:tls';
 import { selfSigned } from './authority.ts';
+import { usualCipherList } from './ciphers.ts';
 import { revokedSerials } from './revoked.ts';
 import { TlsMistake, type TlsSettings } from './settings.ts';
 
@@ -59,7 +60,7 @@ export async function readMaterial(settings: TlsSettings, last?: TlsMaterial): P
     // Tickets cost a fifth of a handshake, and clients of gRPC do not use them.
     secureOptions: constants.SSL_OP_NO_TICKET,
     ...(ca === undefined ? {} : { ca }),
-    ...(ciphers === undefined ? {} : { ciphers }),
+    ciphers: ciphers ?? usualCipherList(),
   };
   const calling: ConnectionOptions = {
     ...context,

@@ -111,6 +111,17 @@ test('others stay out, and the log says why', async () => {
   expect(await health(make('stranger.example', 'client'))).toBe('');
 });
 
+test.each([
+  { offered: ['h2'], chosen: 'h2' },
+  { offered: ['h2', 'http/1.1'], chosen: 'http/1.1' },
+])('a client that offers $offered gets $chosen, and the suite that Go prefers', async ({ offered, chosen }) => {
+  await start();
+  const socket = connect({ host: '127.0.0.1', port: fixture.port, ca: ca.cert, ...client, ALPNProtocols: offered });
+  await once(socket, 'secureConnect');
+  expect([socket.alpnProtocol, socket.getCipher().name]).toEqual([chosen, 'TLS_AES_128_GCM_SHA256']);
+  socket.destroy();
+});
+
 test('no session is resumed: each connection shows its certificate', async () => {
   await start();
   const open = (session?: Buffer): TLSSocket =>

@@ -48,9 +48,12 @@ export class FrameWriter {
 
   flush(socket: Socket): void {
     if (this.#used === 0) return;
-    socket.write(this.#out.subarray(0, this.#used));
+    const written = this.#out.subarray(0, this.#used);
+    // TLS holds every write until the next turn, and a copy costs less than a new buffer each time.
+    const isCopied = 'encrypted' in socket;
+    socket.write(isCopied ? Buffer.from(written) : written);
     // If the socket still holds the buffer, writing continues in a new one.
-    if (socket.writableLength > 0) this.#out = Buffer.allocUnsafeSlow(this.#out.length);
+    if (!isCopied && socket.writableLength > 0) this.#out = Buffer.allocUnsafeSlow(this.#out.length);
     this.#used = 0;
   }
 

@@ -7,14 +7,13 @@ import { type Load, Loop, wrong } from './loop.ts';
 import { paths } from './messages.ts';
 import type { Told } from './meter.ts';
 
-const valueBytes = 256;
-
 /** Puts the keys. One client lists on each connection. */
 export async function listLoad(
   meter: Told,
   connections: readonly Connection[],
   prefix: string,
   keys = 10_000,
+  valueBytes = 256,
 ): Promise<Load> {
   await fill(connections, { prefix, keys, valueBytes, text: 'v' });
   return new Lists(meter, connections, largeRequests.list(spanOf(prefix)), keys * valueBytes);

@@ -78,7 +78,7 @@ export async function measure(part: Part): Promise<Measured> {
             clients: part.clients,
           })
         : part.kind === 'list'
-          ? await listLoad(meter, connections, prefix, part.keys)
+          ? await listLoad(meter, connections, prefix, part.keys, part.valueBytes)
           : loadOf(part, meter, connections, asked);
     load.start();
     await waitMs(part.warmSeconds * 1_000);
