@@ -126,7 +126,7 @@ export class HttpCall implements CallContext, Outgoing {
       // Parts are sent even above the budget, or an answer might never end.
       const mayKeep = this.#options.connections.mayKeep(this.request, part.length);
       if (!this.#push(part) || !mayKeep) await this.whenWritable(mayKeep ? undefined : 0);
-      await readTurns.take(this.peer);
+      await readTurns.goOn(this.peer);
       if (this.#over) return;
     }
     this.#torn = false;

@@ -51,7 +51,7 @@ async function sendParts(answer: Answer, to: Receiver, stream: Stream): Promise<
     const bytesMax = to.mayKeep(next.value.length) ? waitingBytesMax : 0;
     stream.framed(next.value);
     if (stream.waitingBytes > bytesMax) await taken(to, stream, bytesMax / 2);
-    await readTurns.take(to.peer);
+    await readTurns.goOn(to.peer);
   }
   to.torn = to.over;
 }

@@ -48,6 +48,11 @@ export class Clients {
     return this.#refusing !== undefined;
   }
 
+  /** Some request waits for the log or for other members. */
+  get waiting(): boolean {
+    return this.proposals.count + this.reads.count + this.leaseQueries.count > 0;
+  }
+
   /** `current`: no member knows a newer state than `machine` (`LeaderDuties.isCurrent`). */
   take(input: ClientInput, machine: Machine, current: boolean, nowMs: number): void {
     if (input.type === 'leaseQueries') this.leaseQueries.take(input, this.#refusing, nowMs);

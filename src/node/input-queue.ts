@@ -24,6 +24,10 @@ export class InputQueue {
     return this.#inputs.length;
   }
 
+  get hasMoreThanTicks(): boolean {
+    return this.#inputs.some(({ type }) => type !== 'tick');
+  }
+
   push(input: Input): void {
     this.#inputs.push(input);
   }

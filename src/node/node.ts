@@ -102,6 +102,11 @@ export class Node {
     return this.#queue.length;
   }
 
+  /** Whether requests wait for a turn, for the log or for other members. */
+  get callsWait(): boolean {
+    return this.#clients.waiting || this.#queue.hasMoreThanTicks;
+  }
+
   /** Runs one turn. `monoMs`: this host's monotonic clock, which may freeze but never goes back. */
   turn(monoMs: number): void {
     const { busy } = this.#applier;
@@ -138,14 +143,8 @@ export class Node {
   #finish(applied: boolean, nowMs: number): void {
     this.#answer(nowMs);
     if (!this.#installer.installing) this.#imageWriter.flush(this.#machine, nowMs, this.#clients.space.diskLow);
-    if (
-      this.#queue.length > 0 ||
-      this.#arrivals.entryCheck.waits ||
-      this.#duties.pressed ||
-      this.#installer.loading ||
-      (applied && this.#mayGoOn())
-    )
-      this.#wake();
+    const hasInput = this.#queue.length > 0 || this.#arrivals.entryCheck.waits;
+    if (hasInput || this.#duties.pressed || this.#installer.loading || (applied && this.#mayGoOn())) this.#wake();
     else this.#duties.sleep(this.#ports);
   }
 

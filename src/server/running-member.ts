@@ -20,6 +20,7 @@ import { Logins } from '../services/auth/logins.ts';
 import { ownReport } from '../services/look.ts';
 import { NO_MEMBER } from '../store/entry.ts';
 import { decodeMembership, listNumberOf } from '../store/membership.ts';
+import { readTurns } from '../wire/read-turns.ts';
 import { appliedNews } from './applied-news.ts';
 import { autoCompactor } from './auto-compactor.ts';
 import { CatchingUp } from './catching-up.ts';
@@ -146,6 +147,7 @@ export class RunningMember {
       recentLines: () => parts.recent.lines,
       reportOf: (id) => peerPort.peers.look(id),
     });
+    readTurns.rightOfWay.callsWait = () => this.#node.callsWait;
     this.#every(200, lostNews(this.#member, log.part('lease')));
     const onBug = (error: unknown): void => this.#fatal(error instanceof Error ? error : new Error(String(error)));
     const port = {

@@ -71,7 +71,7 @@ async function streamed(
     if (bytes.length < bytesWanted / 2) keys *= 2;
     else if (bytes.length > bytesWanted * 2) keys = Math.max(1, keys >> 1);
     from = to;
-    await readTurns.take(ctx.peer);
+    await readTurns.goOn(ctx.peer);
   }
 }
 

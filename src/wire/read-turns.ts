@@ -5,11 +5,13 @@
  */
 import { answerBytesPerTurnMax, readsPerTurnMax } from '../base/limits.ts';
 import { type Steps, stepsMsMax } from '../base/steps.ts';
+import { RightOfWay } from './right-of-way.ts';
 
 /** A step takes about a millisecond, as encoding so many bytes does. */
 const stepBytes = answerBytesPerTurnMax / 4;
 
 export class ReadTurns {
+  readonly rightOfWay = new RightOfWay();
   /** Waiting reads by caller; the first caller is next. */
   readonly #waiting = new Map<string, (() => void)[]>();
   readonly #bytesMax: number;
@@ -44,7 +46,12 @@ export class ReadTurns {
   /** Resolves when the caller may do the next step of long work, which counts like encoding some bytes. */
   async step(caller: string): Promise<void> {
     this.spent(stepBytes);
-    await this.take(caller);
+    await this.goOn(caller);
+  }
+
+  /** Resolves when the caller may go on with a long answer, behind small calls. */
+  goOn(caller: string): Promise<void> {
+    return this.rightOfWay.pause()?.then(() => this.take(caller)) ?? this.take(caller);
   }
 
   /** Does long work, in turns with other callers. */

@@ -3,6 +3,8 @@ import { inputsPerTurnMax } from '../../src/base/limits.ts';
 import type { Input } from '../../src/node/input.ts';
 import { InputQueue } from '../../src/node/input-queue.ts';
 import { ClientLeaseQuery, LeaseQueryBatch } from '../../src/node/lease-query.ts';
+import { put } from '../state/commands.ts';
+import { LoneNode } from './lone-node.ts';
 
 const tick: Input = { type: 'tick' };
 
@@ -31,4 +33,15 @@ test('questions that came together count each; one lot larger than the limit is 
   expect(queue.take()).toEqual([lots[2]]);
   queue.push(tick);
   expect(queue.take()).toEqual([lots[3], tick]);
+});
+
+test('calls wait from their arrival to their answer, and ticks are none', () => {
+  const lone = new LoneNode().lead().ack();
+  const { node } = lone;
+  node.enqueue({ type: 'tick' });
+  expect(node.callsWait).toBe(false);
+  node.enqueue({ type: 'barrier', timeoutMs: 5_000, reply: () => {} });
+  expect([node.callsWait, lone.turn().node.callsWait, lone.echo().node.callsWait]).toEqual([true, true, false]);
+  expect([lone.propose(put('a', 'b')).node.callsWait, lone.ack().node.callsWait]).toEqual([true, false]);
+  expect([lone.ask('keepAlive', 7n).node.callsWait, lone.echo().node.callsWait]).toEqual([true, false]);
 });

@@ -80,6 +80,9 @@ describe('lists', () => {
     expect(misses(ours, { ...ours, small: { ...small, callMsLongest: 59 } })).toEqual([
       'the longest small call took 140 ms on the same connection, with etcd 59.0',
     ]);
+    expect(misses({ ...ours, apart: { ...small, callMsMedian: 3 } }, ours)).toEqual([
+      'the median small call took 3.0 ms on another connection, with etcd 1.3',
+    ]);
     const apart = { ...small, renewalMsLongest: 501, missed: 1, failed: 2 };
     expect(misses({ ...ours, failed: 3, apart }, undefined)).toEqual([
       '3 lists failed',

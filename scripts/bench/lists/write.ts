@@ -13,7 +13,7 @@ export interface Found extends Listed {
 
 const renewalMsMax = 500;
 /** Waits of the same length differ by this much from run to run. */
-const noise = { factor: 1.5, ms: 50 };
+const noise = { median: { factor: 1.2, ms: 1 }, longest: { factor: 1.5, ms: 50 } };
 
 const nameWidth = 12;
 const widths = [15, 15, 15, 15, 8, 8, 8, 8];
@@ -58,11 +58,11 @@ export function misses(ours: Found, etcd: Found | undefined): readonly string[] 
     if (mine.renewalMsLongest > renewalMsMax)
       found.push(`a renewal took ${short(mine.renewalMsLongest)} ms ${where}, above ${renewalMsMax}`);
     if (theirs === undefined) continue;
-    for (const [which, ms, etcdMs] of [
-      ['the median small call', mine.callMsMedian, theirs.callMsMedian],
-      ['the longest small call', mine.callMsLongest, theirs.callMsLongest],
+    for (const [which, ms, etcdMs, allowed] of [
+      ['the median small call', mine.callMsMedian, theirs.callMsMedian, noise.median],
+      ['the longest small call', mine.callMsLongest, theirs.callMsLongest, noise.longest],
     ] as const)
-      if (ms > noise.factor * etcdMs + noise.ms)
+      if (ms > allowed.factor * etcdMs + allowed.ms)
         found.push(`${which} took ${short(ms)} ms ${where}, with etcd ${short(etcdMs)}`);
   }
   return found;

@@ -1,0 +1,45 @@
+/**
+ * Lets small calls pass long answers. A write or a renewal needs several turns of this member and of others, and would wait for a part of
+ * the answer in each, and for a processor where they share few. So long answers pause until it is answered, for half of their time at most.
+ * Calls that follow each other without a gap get one pause: more would slow the answers and help few.
+ */
+
+/** A pause ends after this long. */
+const pauseMsMax = 8;
+const lookEveryMs = 1;
+
+export class RightOfWay {
+  /** Whether calls wait for the disk or for other members. */
+  callsWait: () => boolean = () => false;
+  /** Time without a pause that no pause has used up. */
+  #earnedMs = 0;
+  #countedMs = 0;
+  /** Those that wait now have had their pause. */
+  #hasPaused = false;
+  #pause: Promise<void> | undefined;
+
+  /** Returns the pause that a long answer has to make now, if any. */
+  pause(): Promise<void> | undefined {
+    if (this.#pause !== undefined) return this.#pause;
+    if (!this.callsWait()) this.#hasPaused = false;
+    else if (!this.#hasPaused) this.#begin(performance.now());
+    return this.#pause;
+  }
+
+  #begin(nowMs: number): void {
+    this.#earnedMs = Math.min(4 * pauseMsMax, this.#earnedMs + nowMs - this.#countedMs);
+    this.#countedMs = nowMs;
+    if (this.#earnedMs < pauseMsMax) return;
+    this.#pause = new Promise((resolve) => {
+      const looking = setInterval(() => {
+        this.#countedMs = performance.now();
+        this.#hasPaused = this.callsWait();
+        if (this.#hasPaused && this.#countedMs - nowMs < pauseMsMax) return;
+        clearInterval(looking);
+        this.#earnedMs -= this.#countedMs - nowMs;
+        this.#pause = undefined;
+        resolve();
+      }, lookEveryMs);
+    });
+  }
+}
