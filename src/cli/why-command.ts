@@ -84,7 +84,7 @@ async function witnessOf(context: Context, { id, name, endpoint }: MemberAsked, 
   try {
     const client = await context.clientOf([endpoint]);
     const told = await client.core.calls.call('explain', { id: lease }, { kind: 'read', withoutLeader: true });
-    return { ...who, told };
+    return { ...who, told, toldAtMs: Date.now() };
   } catch (error) {
     if (!(error instanceof LeaseError)) throw error;
     if (error.code === 'permission_denied') throw new Exit(exitCodes.error, errorText(error));

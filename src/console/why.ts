@@ -73,7 +73,7 @@ async function witnessOf(member: MemberLook, isAnswering: boolean, lease: bigint
   try {
     const told = await ask<JsonExplained>('/v1/lease/explain', { id: String(BigInt.asIntN(64, lease)) }, { origin });
     // From here its address may be another member's.
-    return told.header.member_id === member.id ? { ...who, told: explainedOf(told) } : unreached;
+    return told.header.member_id === member.id ? { ...who, told: explainedOf(told), toldAtMs: Date.now() } : unreached;
   } catch (error) {
     if (!(error instanceof Refusal) || error.asksWho || error.status === 403) throw error;
     return error.status === 404 ? { ...who, silence: 'is of a release that cannot tell' } : unreached;

@@ -55,7 +55,7 @@ export class TlsDoor {
       // Checked in `#opened`, which can say why.
       rejectUnauthorized: false,
       // Clients of gRPC offer h2 alone. Browsers and curl offer both, and want pages.
-      ALPNProtocols: ['http/1.1', 'h2'],
+      ALPNProtocols: ['http/1.1', 'h2', 'http/1.0'],
     });
     this.#server.on('secureConnection', (secure: TLSSocket) => this.#opened(secure));
     this.#server.on('tlsClientError', (error: Error, secure: TLSSocket) =>

@@ -2,13 +2,15 @@
  * What all members together know of a lease: each tells what it saw itself. Times are milliseconds before now, as their clocks differ. A
  * member that was started again has forgotten, and one that does not answer may know more.
  */
-import type { Explained } from './explained.ts';
+import { aged, type Explained } from './explained.ts';
 
 /** A member, and its answer or why there is none. */
 export interface Witness {
   readonly id?: bigint;
   readonly name: string;
   readonly told?: Explained;
+  /** When its answer came, by `Date.now`. */
+  readonly toldAtMs?: number;
   readonly silence?: string;
 }
 
@@ -80,13 +82,17 @@ export interface Account {
   readonly remembersMs: number;
 }
 
-/** A lease may go on for so many times its TTL after its last renewal, when leaders change. */
+/** A lease may go on for so many times its TTL after its last renewal, when leaders change, and for so long beyond that. */
 const livesOnMax = 2.5;
+const changeMs = 1_000;
 /** A member that stood still for so long may have missed that there was no leader. */
 const stallMsMin = 1_000n;
 
-export function accountOf(witnesses: readonly Witness[]): Account {
-  const told = witnesses.flatMap((each) => (each.told === undefined ? [] : [{ ...each, told: each.told }]));
+/** Its times count back from `nowMs`. */
+export function accountOf(witnesses: readonly Witness[], nowMs = 0): Account {
+  const told = witnesses.flatMap(({ told, toldAtMs = nowMs, ...who }) =>
+    told === undefined ? [] : [{ ...who, told: aged(told, nowMs - toldAtMs) }],
+  );
   const lives = told.flatMap(({ told: { life } }) => life ?? []);
   const living = lives.find(({ leftMs }) => leftMs > 0n);
   const end = living === undefined ? endOf(told.map(({ told }) => told)) : undefined;
@@ -95,11 +101,11 @@ export function accountOf(witnesses: readonly Witness[]): Account {
   const nameOf = (id: bigint): string => witnesses.find((each) => each.id === id)?.name ?? id.toString(16);
   const { agoMs: toAgoMs = 0, grantedMs = 0 } = end ?? {};
   const freezes = freezesOf(told);
-  const earliestAgoMs = before(toAgoMs, livesOnMax * grantedMs, freezes);
+  const earliestAgoMs = before(toAgoMs, livesOnMax * grantedMs + changeMs, freezes);
   const renewal = renewalOf(told, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
   const lastTtlAgoMs = before(toAgoMs, end?.grantedMs ?? Number(life?.grantedMs ?? 0n), freezes);
   // What happened in a long freeze well before the last renewal did the lease no harm.
-  const fromAgoMs = Math.min(earliestAgoMs, (renewal?.agoMs ?? earliestAgoMs) + livesOnMax * grantedMs);
+  const fromAgoMs = Math.min(earliestAgoMs, (renewal?.agoMs ?? earliestAgoMs) + livesOnMax * grantedMs + changeMs);
   const views = (end === undefined ? [] : told).map((each) => {
     const leads = leadsOf(each, nameOf, fromAgoMs, toAgoMs);
     return {
@@ -115,8 +121,12 @@ export function accountOf(witnesses: readonly Witness[]): Account {
     (a, b) => Number(a.isBlind) - Number(b.isBlind) || lengthOf(a) - lengthOf(b) || b.leads.length - a.leads.length,
   );
   const silent = witnesses.flatMap(({ name, silence }) => (silence === undefined ? [] : [{ name, why: silence }]));
+  const leads = best?.leads ?? [];
+  // Who led and was started later has forgotten that, even if the lease went on for a while.
+  const neededMs = (name: string): number =>
+    Math.max(lastTtlAgoMs, ...leads.flatMap(({ agoMs }, at) => (leads[at - 1]?.leader === name ? [agoMs] : [])));
   const forgetful = told.flatMap(({ name, told: { remembersMs } }) =>
-    end !== undefined && Number(remembersMs) < lastTtlAgoMs ? [{ name, why: 'was started again since' }] : [],
+    end !== undefined && Number(remembersMs) < neededMs(name) ? [{ name, why: 'was started again since' }] : [],
   );
   return {
     life: life && {
@@ -128,7 +138,7 @@ export function accountOf(witnesses: readonly Witness[]): Account {
     end,
     renewal,
     backAgoMs: Math.max(0, ...told.map(({ told: { renewals } }) => Number(renewals?.backAgoMs ?? 0n))),
-    leads: best?.leads ?? [],
+    leads,
     leaderless: best?.gap,
     apart: views.find(({ name }) => name === renewal?.through)?.gap,
     freezes:
@@ -200,13 +210,13 @@ export function longest(gaps: readonly Gap[]): Gap | undefined {
   return [...gaps].sort((a, b) => b.fromAgoMs - b.toAgoMs - (a.fromAgoMs - a.toAgoMs))[0];
 }
 
-/** It was started after the lease's last TTL had begun, or stood still meanwhile. */
+/** It was started after the lease's last TTL, or a change of leaders before that, had begun, or stood still meanwhile. */
 function isBlind({ remembersMs, incidents }: Explained, { fromAgoMs, toAgoMs }: Gap, lastTtlAgoMs: number): boolean {
   const stood = incidents.some(({ kind, agoMs, lastedMs }) => {
     const wokeAgoMs = Number(agoMs);
     return kind === kinds.stalled && lastedMs >= stallMsMin && wokeAgoMs <= fromAgoMs && wokeAgoMs >= toAgoMs;
   });
-  return stood || Number(remembersMs) < lastTtlAgoMs;
+  return stood || Number(remembersMs) < lastTtlAgoMs + changeMs;
 }
 
 /** Who led between these two moments, as one member saw it, and who led when they began. */

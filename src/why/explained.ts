@@ -30,3 +30,20 @@ export interface Explained {
   readonly renewals: Renewals | null | undefined;
   readonly incidents: readonly Incident[];
 }
+
+/** The same answer as it would be `ms` later. Members answer up to seconds apart, as some wait for a sign of the client. */
+export function aged({ remembersMs, life, end, renewals, incidents }: Explained, ms: number): Explained {
+  const later = (agoMs: bigint): bigint => agoMs + BigInt(Math.max(0, Math.round(ms)));
+  const unlessNever = (agoMs: bigint): bigint => (agoMs === 0n ? 0n : later(agoMs));
+  return {
+    remembersMs: later(remembersMs),
+    life,
+    end: end && { ...end, agoMs: later(end.agoMs) },
+    renewals: renewals && {
+      ...renewals,
+      lastAgoMs: unlessNever(renewals.lastAgoMs),
+      backAgoMs: unlessNever(renewals.backAgoMs),
+    },
+    incidents: incidents.map((incident) => ({ ...incident, agoMs: later(incident.agoMs) })),
+  };
+}

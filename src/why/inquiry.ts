@@ -6,8 +6,8 @@ import { clockText, holderRows, type Row, storyOf } from './story.ts';
 
 /** Former holders that are shown. */
 const pastMax = 3;
-/** As leases are printed: up to 16 hexadecimal digits. */
-const isLease = /^[0-9a-f]{1,16}$/i;
+/** As leases are printed: up to 16 hexadecimal digits, by the library with `0x`. */
+const leaseText = /^(?:0x)?([0-9a-f]{1,16})$/i;
 
 export interface Sources<W extends Witness> {
   /** One for each member. */
@@ -35,7 +35,8 @@ type Finding<W extends Witness> = { readonly rows: readonly Row[] } & (
 );
 
 export async function inquire<W extends Witness>(name: string, sources: Sources<W>): Promise<Finding<W>> {
-  const lease = isLease.test(name) ? await tell(sources, BigInt(`0x${name}`)) : undefined;
+  const digits = leaseText.exec(name)?.[1];
+  const lease = digits === undefined ? undefined : await tell(sources, BigInt(`0x${digits}`));
   if (lease !== undefined && (lease.account.life ?? lease.account.end) !== undefined)
     return { type: 'lease', told: lease, rows: lease.rows };
   const { past, pastCount, present, waiting } = await sources.pastOf(name, pastMax);
@@ -58,10 +59,10 @@ export async function inquire<W extends Witness>(name: string, sources: Sources<
 }
 
 async function tell<W extends Witness>(sources: Sources<W>, lease: bigint): Promise<Told<W>> {
+  const witnesses = await sources.witnessesOf(lease);
   const nowMs = Date.now();
   const clock: Clock = (agoMs) => clockText(nowMs - agoMs, nowMs);
-  const witnesses = await sources.witnessesOf(lease);
-  const account = accountOf(witnesses);
+  const account = accountOf(witnesses, nowMs);
   const so = account.life === undefined ? because(account, clock) : '';
   return { lease, witnesses, account, so, rows: storyOf(lease, account, so, clock) };
 }

@@ -8,6 +8,8 @@ export type Clock = (agoMs: number) => string;
 const leaderlessPart = 0.6;
 /** Without a change of leader a lease ends its TTL after the last renewal, and little later. */
 const punctualPart = 1.2;
+/** A shorter lease may not outlast a change of leaders. */
+const outlastsMs = 2_000;
 
 export function because(account: Account, clock: Clock): string {
   const { end } = account;
@@ -16,13 +18,26 @@ export function because(account: Account, clock: Clock): string {
   if (end.cause === 'emptied') return 'it was to end with its last key, which was deleted or got another lease';
   if (end.cause === 'unknown') return 'the members do not say how it ended';
   const { renewal, leaderless, apart } = account;
-  const isLong = (gap: Gap): boolean => gap.fromAgoMs - gap.toAgoMs >= leaderlessPart * end.grantedMs;
+  // A client that still renewed a TTL later has outlived it.
+  const harmed = (agoMs: number): boolean => renewal === undefined || renewal.agoMs > agoMs - end.grantedMs;
+  const isLong = ({ fromAgoMs, toAgoMs }: Gap): boolean =>
+    fromAgoMs - toAgoMs >= leaderlessPart * end.grantedMs && harmed(toAgoMs);
+  const dead = deadLeader(account);
+  const died = dead && `the leader died: ${dead.name} led until ${clock(dead.agoMs)} and ${dead.why}`;
   const span = ({ fromAgoMs, toAgoMs }: Gap): string => `from ${clock(fromAgoMs)} to ${clock(toAgoMs)}`;
   if (leaderless !== undefined && isLong(leaderless))
-    return `no member led ${span(leaderless)}, so nobody could renew it`;
-  if (renewal === undefined || isOld(renewal, end, account)) return unseen(account, clock);
+    return `${died === undefined ? 'no' : `${died}. No`} member led ${span(leaderless)}, so nobody could renew it`;
+  const isShort = end.grantedMs < outlastsMs;
+  const tooShort = 'gave up a lease that is shorter than a change of leaders may take';
+  if (renewal === undefined || isOld(renewal, end, account)) {
+    if (dead === undefined) return unseen(account);
+    const client = `${isShort ? `${tooShort}, ` : ''}knew only ${dead.name}, or stopped with it`;
+    return `${died}. No renewal reached another member after that: the client ${client}`;
+  }
   if (apart !== undefined && isLong(apart))
     return `${renewal.through}, which the client asked, was cut off from the others ${span(apart)}; another member would have renewed it`;
+  if (dead !== undefined && isShort && harmed(dead.agoMs) && !renewal.isGrant && renewal.client === 'there')
+    return `${died}. The client was there, and ${tooShort}`;
   return seen(renewal, account.backAgoMs, clock);
 }
 
@@ -49,7 +64,7 @@ function seen({ client, through, isGrant }: Renewal, backAgoMs: number, clock: C
         return `nobody renewed it, though the client that made it was there, as it answered ${through} at once`;
       return `the client was there, as it answered ${through} at once, but it renewed no longer: it gave the lease up, or was too late`;
     case 'stopped':
-      return `the client stood still: its host took what ${through} sent, the process did not answer${back}`;
+      return `the client stood still: its host took what ${through} sent, the process did not answer${back}. A proxy between them that stops looks the same`;
     case 'cut':
       return `the client was cut off: nothing that ${through} sent arrived at its host, or the host was down${back}`;
     case 'silent':
@@ -61,22 +76,21 @@ function seen({ client, through, isGrant }: Renewal, backAgoMs: number, clock: C
   }
 }
 
-/** No member that answers had the last renewal. */
-function unseen({ leads, missing, end }: Account, clock: Clock): string {
+/** The last member that lost the lead meanwhile, and is gone or was started since. */
+function deadLeader({ leads, missing }: Account): (Account['missing'][number] & { agoMs: number }) | undefined {
   const gone = leads.flatMap(({ leader }, at) => {
     const lost = missing.find(({ name }) => name === leader);
     const next = leads[at + 1];
     return lost === undefined || next === undefined ? [] : [{ ...lost, agoMs: next.agoMs }];
   });
-  const leader = gone.at(-1);
-  if (leader !== undefined) {
-    const { name, agoMs, why } = leader;
-    const others = `No renewal reached another member after that: the client knew only ${name}, or stopped with it`;
-    return `the leader died: ${name} led until ${clock(agoMs)} and ${why}. ${others}`;
-  }
-  const [first] = missing;
+  return gone.at(-1);
+}
+
+/** No member that answers had the last renewal, and no leader died. */
+function unseen({ missing: [first], end }: Account): string {
   if (first === undefined) return `nobody renewed it${end?.isOlder === true ? ', as far as members remember' : ''}`;
-  return `${first.name} ${first.why}, and no other member had a renewal: the client lost its member and found no other, or stopped with it`;
+  const { name, why } = first;
+  return `${name} ${why}, and no other member had a renewal. If ${name} ran at that time, its log says what became of the client; if not, the client found no other member`;
 }
 
 /** Later renewals must have come through a member that does not tell. */

@@ -70,6 +70,9 @@ export function holderRows(
     const how = cause === 'expired' ? 'expired' : 'was revoked';
     return [[key, `${held}, when its lease ${how}; members have been started since and know no more`]];
   }
+  // A holder that no longer believes in its lease deletes its key, if it can.
+  if (account?.end?.cause === 'expired')
+    return [[key, `${held}, when a client deleted or replaced it; its lease expired later`], ...indented];
   const isKnown = cause !== undefined || lease === 0n || account?.life !== undefined;
   return [
     [key, `${held}, when ${isKnown ? 'a client deleted or replaced it' : 'it was deleted; nobody remembers why'}`],

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { accountOf, type Witness } from '../../src/why/account.ts';
 import type { Explained } from '../../src/why/explained.ts';
 import { HoldingReader } from '../../src/why/holdings.ts';
+import { inquire } from '../../src/why/inquiry.ts';
 import { because } from '../../src/why/sentence.ts';
 import { clockText, holderRows, spanText, storyOf } from '../../src/why/story.ts';
 
@@ -52,8 +53,8 @@ const steady = [[1, 90_000]] as const;
 const says = (witnesses: readonly Witness[]): string => because(accountOf(witnesses), clock);
 
 test.each([
-  ['stopped', 4_000, /^the client stood still: its host took what n2 sent.*heard again at -4$/],
-  ['stopped', 0, /has not been heard since$/],
+  ['stopped', 4_000, /^the client stood still: its host took what n2 sent.*heard again at -4\./],
+  ['stopped', 0, /has not been heard since\. A proxy between them that stops looks the same$/],
   ['cut', 0, /^the client was cut off: nothing that n2 sent arrived at its host/],
   ['closed', 0, /^the client closed its connection to n2, or its process ended/],
   ['there', 0, /^the client was there.*it gave the lease up, or was too late$/],
@@ -82,6 +83,42 @@ test('a leader that died, with a client that knew no other member', () => {
   // Somebody else had the last word of the client.
   const heard = told(3, after, { end: expired, renewals: renewed(30_500, 'stopped') });
   expect(says([dead(1), told(2, after, { end: expired }), heard])).toMatch(/^the client stood still/);
+});
+
+test('a lease that is shorter than the change after the death of a leader', () => {
+  const end = { ...expired, grantedMs: 150n };
+  const change = (gapMs: number) => [[1, 90_000] as const, [0, 20_650] as const, [2, 20_650 - gapMs] as const];
+  const saysOf = (gapMs: number, renewals: Renewals | null, first = dead(1)): string =>
+    says([first, told(2, change(gapMs), { end, renewals })]);
+  const died = 'the leader died: n1 led until -20.65 and does not answer. ';
+  expect(saysOf(25, null)).toContain(`${died}No renewal reached another member after that: the client gave up a lease`);
+  expect(saysOf(25, renewed(20_640, 'there'))).toContain(`${died}The client was there, and gave up a lease`);
+  expect(saysOf(200, renewed(20_640, 'there'))).toContain(`${died}No member led from -20.65 to -20.45`);
+  const again = told(1, [[2, 20_300]], { end, remembersMs: 20_300n });
+  expect(saysOf(25, null, again)).toContain('the leader died: n1 led until -20.65 and was started again since');
+  // These went on renewing after it.
+  expect(saysOf(200, renewed(20_160, 'stopped'))).toMatch(/^the client stood still/);
+  expect(saysOf(25, renewed(20_160, 'there'))).toMatch(/^the client was there/);
+});
+
+test('answers that come seconds apart tell of the same times', () => {
+  const early = { ...told(1, steady, { end: { ...expired, agoMs: 17_000n } }), toldAtMs: 1_000 };
+  const late = { ...told(2, steady, { renewals: renewed(30_100, 'stopped') }), toldAtMs: 4_000 };
+  const { end, renewal, backAgoMs } = accountOf([early, late], 5_000);
+  expect([end?.agoMs, renewal?.agoMs, backAgoMs]).toEqual([21_000, 31_100, 0]);
+});
+
+test('a holder that deleted its key when it gave its lease up; ids as the library prints them', async () => {
+  const past = [{ key: 'lock/a/1', lease: 0xabn, from: 2n, to: 3n, cause: 'deleted' as const }];
+  const witness = told(1, steady, { end: { ...expired, revision: 0n }, renewals: renewed(30_100, 'cut') });
+  const sources = {
+    witnessesOf: async (lease: bigint) => [lease === 0xabn ? witness : told(1, steady)],
+    pastOf: async () => ({ past, pastCount: 1, present: [], waiting: [] }),
+  };
+  const { rows } = await inquire('lock/a', sources);
+  expect(rows[0]?.[1]).toMatch(/when a client deleted or replaced it; its lease expired later$/);
+  expect(rows.at(-1)).toEqual(['  so', expect.stringMatching(/^the client was cut off/)]);
+  expect([(await inquire('ab', sources)).type, (await inquire('0xab', sources)).type]).toEqual(['lease', 'lease']);
 });
 
 test('a cluster without a leader, a dead follower, a revoke, and what nobody knows', () => {
@@ -141,7 +178,7 @@ test('a member that was cut off from the others, and a client that came back els
   );
   const stopped = told(2, steady, { end: expired, renewals: renewed(30_100, 'stopped') });
   expect(says([stopped, told(3, steady, { end: expired, renewals: renewed(0, 'unknown', 5_000) })])).toMatch(
-    /^the client stood still.*heard again at -5$/,
+    /^the client stood still.*heard again at -5\./,
   );
   const waits = told(2, steady, { life: { grantedMs: 0n, leftMs: 0n, keyCount: 0n, key: new Uint8Array() } });
   expect(storyOf(5n, accountOf([waits, dead(1)]), '', clock)[0]?.[1]).toBe(

@@ -113,6 +113,7 @@ test('others stay out, and the log says why', async () => {
 
 test.each([
   { offered: ['h2'], chosen: 'h2' },
+  { offered: ['http/1.0'], chosen: 'http/1.0' },
   { offered: ['h2', 'http/1.1'], chosen: 'http/1.1' },
 ])('a client that offers $offered gets $chosen, and the suite that Go prefers', async ({ offered, chosen }) => {
   await start();
