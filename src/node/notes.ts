@@ -10,7 +10,7 @@ import type { LeaseEnd } from '../state/lease.ts';
 import { type Index, type MemberId, NO_MEMBER } from '../store/entry.ts';
 
 /** Some 3 MB when full. */
-const endsMax = 65_536;
+export const endsMax = 65_536;
 const incidentsMax = 1_000;
 /** Shorter stalls are everyday life. */
 const stallMsMin = 100;
@@ -106,9 +106,17 @@ export class Notes {
     return number >= this.count || number < this.count - endsMax ? undefined : this.#at(number % endsMax);
   }
 
-  /** The same of a lease that expired. Others cost nothing. */
-  expiredAt(number: number): NotedEnd | undefined {
-    return causes[this.#causes.get(number % endsMax)] === 'expired' ? this.endAt(number) : undefined;
+  /** Only the id, if that end is still known, and was an expiry that happened since the start. */
+  expiredAt(number: number): LeaseId | undefined {
+    const at = number % endsMax;
+    const expired = causes[this.#causes.get(at)] === 'expired' && this.#atMs.get(at) !== 0;
+    return expired && number >= this.count - endsMax ? this.#ids.at(at) : undefined;
+  }
+
+  /** The number of the last end of a lease with this id; -1 if none is known. */
+  numberOf(id: LeaseId): number {
+    const at = this.#ids.placeOf(id);
+    return at < 0 ? -1 : this.count - 1 - ((this.count - 1 - at) % endsMax);
   }
 
   /** The oldest first. */

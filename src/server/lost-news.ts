@@ -28,11 +28,10 @@ export function lostNews(member: Pick<Member, 'lostLeases' | 'state' | 'clock'>,
       if (unsaid > 0) log.info('more leases expired that clients had renewed', { count: unsaid });
       [sinceMs, lines, unsaid] = [nowMs, 0, 0];
     }
-    for (const lost of lostLeases.takeTold()) {
-      if (lines < linesPerSecond) log.info('a lease expired that a client had renewed', fieldsOf(member, lost));
-      if (lines < linesPerSecond) lines++;
-      else unsaid++;
-    }
+    const { told, more } = lostLeases.takeTold(linesPerSecond - lines);
+    for (const lost of told) log.info('a lease expired that a client had renewed', fieldsOf(member, lost));
+    lines += told.length;
+    unsaid += more;
   };
 }
 

@@ -4,7 +4,7 @@
  */
 import { RecentIds } from '../base/recent-ids.ts';
 import type { LeaseId } from '../state/command.ts';
-import { int64From } from '../wire/proto-fields.ts';
+import { halvesOf } from '../wire/proto-fields.ts';
 import type { CallContext, Line } from '../wire/transport.ts';
 
 /** A power of two. Two leases may share a place, so that with many some are forgotten. */
@@ -50,14 +50,16 @@ export class LeaseCallers {
   }
 
   granted(id: LeaseId, caller: LeaseCaller, atMs: number): void {
-    this.renews(Number(BigInt.asIntN(32, id >> 32n)), Number(BigInt.asIntN(32, id)), caller, atMs);
+    const { hi, lo } = halvesOf(id);
+    this.renews(hi, lo, caller, atMs);
   }
 
   /** Or its grant. */
   lastRenewalOf(id: LeaseId): LastRenewal | undefined {
-    const at = placeOf(Number(BigInt.asIntN(32, id >> 32n)), Number(BigInt.asIntN(32, id)));
+    const { hi, lo } = halvesOf(id);
+    const at = placeOf(hi, lo);
     const caller = this.#callers[at];
-    if (caller === undefined || int64From(this.#his[at] as number, this.#los[at] as number) !== id) return undefined;
+    if (caller === undefined || this.#his[at] !== hi || this.#los[at] !== lo) return undefined;
     return { atMs: this.#atMs[at] as number, caller };
   }
 

@@ -3,7 +3,7 @@
  * asked for a sign of life at once, as later it may run again. A stopped process and a cut line are both silent, but the host of the first
  * still acknowledges what is sent to it.
  */
-import type { NotedEnd, Notes } from '../node/notes.ts';
+import { endsMax, type NotedEnd, type Notes } from '../node/notes.ts';
 import type { LeaseId } from '../state/command.ts';
 import type { Line } from '../wire/transport.ts';
 import type { HostClock } from './host-clock.ts';
@@ -34,7 +34,6 @@ export interface LostLease {
 const answerMsMax = 1_000;
 /** Then the kernel is asked, which answers once a second. */
 const toldMsMax = 3 * answerMsMax;
-const lostMax = 10_000;
 /** Ends looked at in one step, and signs waited for. */
 const endsPerLook = 10_000;
 const signsMax = 10_000;
@@ -44,16 +43,16 @@ export class LostLeases {
   readonly #callers: LeaseCallers;
   readonly #clock: HostClock;
   readonly #arrives: (ports: NonNullable<Line['ports']>) => Promise<boolean | undefined>;
-  readonly #lost = new Map<LeaseId, LostLease>();
-  /** Leases that were only granted: a cache has so many that they would push out the others. */
-  readonly #unrenewed = new Map<LeaseId, LostLease>();
+  /** Rings beside that of the ends in `Notes`, so that a mass of them costs little. */
+  readonly #renewals: (LastRenewal | undefined)[] = [];
+  readonly #signsOfEnds: (Sign | undefined)[] = [];
   /** Those to be heard of, the oldest first. */
   #signs: Sign[] = [];
-  /** Those that `takeTold` has not given yet, the oldest first. */
-  #untold: LostLease[] = [];
   /** The last of each connection. */
   readonly #ofLine = new WeakMap<Line, Sign>();
+  /** Numbers of the next end to look at, and of the next one for `takeTold`. */
   #next = 0;
+  #nextUntold = 0;
 
   constructor(
     notes: Notes,
@@ -77,14 +76,24 @@ export class LostLeases {
   }
 
   of(id: LeaseId): LostLease | undefined {
-    return this.#lost.get(id) ?? this.#unrenewed.get(id);
+    return this.#lostAt(this.#notes.numberOf(id));
   }
 
-  /** Those of whose clients all is known that will be known soon; each once. */
-  takeTold(): readonly LostLease[] {
+  /** Renewed ones of whose clients all is known that will be known soon, each once: up to `countMax`, and the number of the others. */
+  takeTold(countMax: number): { readonly told: readonly LostLease[]; readonly more: number } {
     const nowMs = this.#clock.nowMs();
-    const waits = this.#untold.findIndex(({ sign }) => this.#mayTell(sign, nowMs));
-    return this.#untold.splice(0, waits < 0 ? this.#untold.length : waits);
+    const told: LostLease[] = [];
+    let more = 0;
+    this.#nextUntold = Math.max(this.#nextUntold, this.#next - endsMax);
+    for (; this.#nextUntold < this.#next; this.#nextUntold++) {
+      const at = this.#nextUntold % endsMax;
+      if (this.#renewals[at]?.caller.grants !== false) continue;
+      if (this.#mayTell(this.#signsOfEnds[at] as Sign, nowMs)) break;
+      const lost = told.length < countMax ? this.#lostAt(this.#nextUntold) : undefined;
+      if (lost === undefined) more++;
+      else told.push(lost);
+    }
+    return { told, more };
   }
 
   /** Resolves when the client's state is known, or will not be soon. */
@@ -101,21 +110,18 @@ export class LostLeases {
   }
 
   #lookAt(number: number, nowMs: number): void {
-    const end = this.#notes.expiredAt(number);
-    if (end === undefined || end.atMs === 0) return;
-    const renewal = this.#callers.lastRenewalOf(end.id);
-    const endedMs = nowMs - (this.#notes.nowMs - end.atMs);
-    if (renewal === undefined) return;
-    const { grants } = renewal.caller;
-    const known = grants ? this.#unrenewed : this.#lost;
-    const [oldest] = known.size < lostMax ? [] : known.keys();
-    if (oldest !== undefined) known.delete(oldest);
-    const sign = this.#signOf(renewal.caller.line, nowMs);
-    const lost = { end, endedMs, renewal, sign };
-    // The id may have had another life.
-    this.#lost.delete(end.id);
-    known.set(end.id, lost);
-    if (!grants && this.#untold.length < lostMax) this.#untold.push(lost);
+    const id = this.#notes.expiredAt(number);
+    const renewal = id === undefined ? undefined : this.#callers.lastRenewalOf(id);
+    this.#renewals[number % endsMax] = renewal;
+    this.#signsOfEnds[number % endsMax] = renewal && this.#signOf(renewal.caller.line, nowMs);
+  }
+
+  #lostAt(number: number): LostLease | undefined {
+    if (number < 0 || number >= this.#next) return undefined;
+    const end = this.#notes.endAt(number);
+    const [renewal, sign] = [this.#renewals[number % endsMax], this.#signsOfEnds[number % endsMax]];
+    if (end === undefined || renewal === undefined || sign === undefined) return undefined;
+    return { end, endedMs: this.#clock.nowMs() - (this.#notes.nowMs - end.atMs), renewal, sign };
   }
 
   #signOf(line: Line | undefined, nowMs: number): Sign {

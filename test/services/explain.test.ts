@@ -1,5 +1,6 @@
 /** What a member tells of a lease: that it lives, how it ended, who renewed it, and what became of that client. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { endsMax, Notes } from '../../src/node/notes.ts';
 import { explainWire } from '../../src/services/explain.ts';
 import { LeaseCallers } from '../../src/services/lease-callers.ts';
 import { LostLeases } from '../../src/services/lost-leases.ts';
@@ -156,4 +157,27 @@ test('a client that ran out is asked for a sign of life, and the kernel whether 
   fifth.closedMs = nowMs;
   await loses(6n, fifth);
   expect([stateOf(5n), stateOf(6n), fifth.pings]).toEqual(['there', 'closed', 0]);
+});
+
+test('of a mass of expired leases as many are known as are noted, and each is told or counted', () => {
+  const { clock } = new FakeMember();
+  const [notes, callers] = [new Notes(), new LeaseCallers()];
+  const lost = new LostLeases(notes, callers, clock, async () => undefined);
+  notes.look(1n, { hostMs: 1_000, stalledMs: 0 });
+  const count = endsMax + 5_000;
+  let told = 0;
+  for (let id = 1; id <= count; id++) {
+    callers.renews(0, id, { address: `c:${id}`, user: '', line: undefined, grants: id % 2 === 0 }, 1);
+    notes.ended(BigInt(id), 2_000, { cause: 'expired', keyCount: 0, revision: 0 }, id, 0);
+    if (id % 1_000 !== 0 && id < count) continue;
+    lost.look();
+    const taken = lost.takeTold(3);
+    told += taken.told.length + taken.more;
+  }
+  expect(told).toBe(count / 2);
+  const addressOf = (id: number) => lost.of(BigInt(id))?.renewal.caller.address;
+  expect([5_000, 5_001, endsMax, count].map(addressOf)).toEqual([undefined, 'c:5001', `c:${endsMax}`, `c:${count}`]);
+  // The id has another life, whose end is not looked at yet.
+  notes.ended(BigInt(count), 2_000, { cause: 'revoked', keyCount: 0, revision: 0 }, count + 1, 0);
+  expect(addressOf(count)).toBeUndefined();
 });
