@@ -10,6 +10,7 @@ const leaderlessPart = 0.6;
 const punctualPart = 1.2;
 /** A shorter lease may not outlast a change of leaders. */
 const outlastsMs = 2_000;
+const proxyToo = 'A proxy between them that stops looks the same';
 
 export function because(account: Account, clock: Clock): string {
   const { end } = account;
@@ -64,7 +65,7 @@ function seen({ client, through, isGrant }: Renewal, backAgoMs: number, clock: C
         return `nobody renewed it, though the client that made it was there, as it answered ${through} at once`;
       return `the client was there, as it answered ${through} at once, but it renewed no longer: it gave the lease up, or was too late`;
     case 'stopped':
-      return `the client stood still: its host took what ${through} sent, the process did not answer${back}. A proxy between them that stops looks the same`;
+      return `the client stood still: its host took what ${through} sent, the process did not answer${back}. ${proxyToo}`;
     case 'cut':
       return `the client was cut off: nothing that ${through} sent arrived at its host, or the host was down${back}`;
     case 'silent':
@@ -90,7 +91,8 @@ function deadLeader({ leads, missing }: Account): (Account['missing'][number] & 
 function unseen({ missing: [first], end }: Account): string {
   if (first === undefined) return `nobody renewed it${end?.isOlder === true ? ', as far as members remember' : ''}`;
   const { name, why } = first;
-  return `${name} ${why}, and no other member had a renewal. If ${name} ran at that time, its log says what became of the client; if not, the client found no other member`;
+  const either = `If ${name} ran at that time, its log says what became of the client; if not, the client found no other member`;
+  return `${name} ${why}, and no other member had a renewal. ${either}`;
 }
 
 /** Later renewals must have come through a member that does not tell. */
