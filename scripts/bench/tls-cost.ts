@@ -42,8 +42,6 @@ const loads: readonly Load[] = [
 const timesPlain = 'times the CPU of plain clients';
 const connectionCount = 1_000;
 const connectionMsMax = 2.1;
-/** Node's TLS with its defaults takes 2.6 times as long when it checks a client's certificate: OpenSSL 3.0 is slow to read one. */
-const shownMsMax = 5.5;
 /** With fewer, a quarter of the time is that of V8's compilers. They stay open, so that the next ones take new memory. */
 const warmConnections = 3_000;
 const settleMs = 3_000;
@@ -65,7 +63,7 @@ export async function tlsConnections(
   found({
     road: `tls: a connection with one call, ${shows ? 'with' : 'without'} a client's certificate`,
     figures: figuresOf(costs),
-    checks: atMost(shows ? shownMsMax : connectionMsMax, 'ms of CPU for a connection', costs.tls.cpuMs),
+    checks: atMost(connectionMsMax, 'ms of CPU for a connection', costs.tls.cpuMs),
   });
 }
 

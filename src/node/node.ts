@@ -102,7 +102,7 @@ export class Node {
     return this.#queue.length;
   }
 
-  /** Whether requests wait for a turn, for the log or for other members. */
+  /** Whether clients wait for the log or for other members, or input for a turn: a message may be part of another member's call. */
   get callsWait(): boolean {
     return this.#clients.waiting || this.#queue.hasMoreThanTicks;
   }

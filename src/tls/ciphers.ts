@@ -26,7 +26,7 @@ const named: ReadonlyMap<string, string> = new Map([
 /** Suites of TLS 1.3. All are always offered, as in Go. */
 const newest: readonly string[] = ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'];
 
-/** Node's list, led by the suite that Go prefers: it costs least, in handshakes and in records. */
+/** Node's list, led by the suite that Go, and so etcd, prefers. */
 export function usualCipherList(): string {
   const suites = DEFAULT_CIPHERS.split(':');
   return suites.sort((a, b) => Number(b === newest[0]) - Number(a === newest[0])).join(':');

@@ -54,7 +54,7 @@ export class TlsDoor {
       requestCert: settings.asksForCertificate,
       // Checked in `#opened`, which can say why.
       rejectUnauthorized: false,
-      // Clients of gRPC offer h2 alone. Browsers and curl offer both, and want pages.
+      // Clients of gRPC offer h2 alone. Browsers and curl offer http/1.1 too, and want pages, so that comes first.
       ALPNProtocols: ['http/1.1', 'h2', 'http/1.0'],
     });
     this.#server.on('secureConnection', (secure: TLSSocket) => this.#opened(secure));
