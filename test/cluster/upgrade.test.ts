@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { addMember, ChangingCluster, insist } from '../../cluster/changing-cluster.ts';
+import { addMember, ChangingCluster, insist, listMembers } from '../../cluster/changing-cluster.ts';
 import { freePorts, peerUrl } from '../../cluster/layout.ts';
 import { type MemberProcess, ourProgram } from '../../cluster/member-process.ts';
 import { release as ourRelease } from '../../src/base/data-format.ts';
@@ -52,6 +52,8 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
         await expect(add()).rejects.toThrow('a member runs a release that cannot read this change; upgrade it first');
         await changeProgram(cluster.first, last, ourProgram);
         await insist(add);
+        // A majority is enough for the change, and the data of a member that lacks it are still of the old format.
+        expect(await listMembers(last)).toHaveLength(4);
         await last.stop('SIGTERM');
         const data = join(last.dataDir, 'member');
         const before = bytesOf(data);
