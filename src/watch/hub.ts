@@ -280,7 +280,7 @@ export class Hub {
 const noEvents = (next: number): Read => ({ events: [], next });
 
 /** Approximate size of an event on the wire; only used to bound a pull. */
-function eventBytes({ kv, prevKv }: EventView): number {
+export function eventBytes({ kv, prevKv }: EventView): number {
   const prevBytes = prevKv === undefined ? 0 : prevKv.key.length + prevKv.value.length + 32;
   return kv.key.length + kv.value.length + 48 + prevBytes;
 }

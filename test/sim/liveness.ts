@@ -32,9 +32,14 @@ export function coreOf({ schedule, members, scorched }: World): readonly SimMemb
   return undefined;
 }
 
-/** V1: a leader that serves within ten election timeouts. */
+/** V1: a leader that serves within ten election timeouts. One of an older term than another's has only not heard yet that it is deposed. */
 export function settle(world: World, core: readonly SimMember[]): void {
-  const leads = (): boolean => core.some(({ node }) => node?.raft.role === 'leader' && node.raft.ownTermCommitted);
+  const leads = (): boolean => {
+    const term = Math.max(...core.map(({ node }) => node?.raft.term ?? 0));
+    return core.some(
+      ({ node }) => node?.raft.role === 'leader' && node.raft.term === term && node.raft.ownTermCommitted,
+    );
+  };
   if (!world.runUntil(leads, electionTimeoutsMax * world.electionTimeoutMs))
     throw new Violation('V1', `no leader of the core within ${electionTimeoutsMax} election timeouts`);
 }

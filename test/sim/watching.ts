@@ -4,6 +4,7 @@
  */
 import { finish } from '../../src/base/steps.ts';
 import { type EventView, viewsOf } from '../../src/state/events.ts';
+import { eventBytes } from '../../src/watch/hub.ts';
 import type { Watcher } from '../../src/watch/watcher.ts';
 import type { WatchRecord } from './history.ts';
 import type { SimMember } from './member.ts';
@@ -134,8 +135,8 @@ class Watching {
     });
   }
 
-  /** Pulls once, sends what came over the link, and goes on while there is more. */
-  #read(member: SimMember, boot: number, connection: number): void {
+  /** Pulls, sends what came over the link, and goes on while there is more: at once while `roomBytes` last, as a stream does. */
+  #read(member: SimMember, boot: number, connection: number, roomBytes = pullBytesMax): void {
     const watcher = this.#watcher;
     const { node } = member;
     if (node === undefined || watcher === undefined || connection !== this.#connection) return;
@@ -159,7 +160,10 @@ class Watching {
     }
     const events = pulled.type === 'long' ? viewsOf(finish(pulled.reading)) : pulled.events;
     this.#take(member, pulled.revision, events);
-    if (!node.hub.synced(watcher)) this.#readLater(member, boot, connection);
+    if (node.hub.synced(watcher)) return;
+    const leftBytes = events.reduce((left, event) => left - eventBytes(event), roomBytes);
+    if (leftBytes > 0) this.#read(member, boot, connection, leftBytes);
+    else this.#readLater(member, boot, connection);
   }
 
   #take(member: SimMember, revision: number, events: readonly EventView[]): void {
