@@ -24,7 +24,7 @@ export interface Reign {
   pending: { readonly atMs: number; readonly dueMs: number };
   /** Turns up to this time give no credit: their expires met a freeze in the log, or were not decided because of it (L17). */
   frozenMs: number;
-  /** The longest from proposal to its own application, in lessor time. */
+  /** The longest from proposal to its own application, by either lessor time: after a stall `dueMs` counts the same wait fivefold. */
   latency: number;
 }
 
@@ -136,7 +136,8 @@ export class Reigns {
   }
 
   #took(reign: Reign, { time }: Proposed): void {
-    reign.latency = Math.max(reign.latency, this.#times.of(reign.member).nowMs - time.nowMs);
+    const { nowMs, dueMs } = this.#times.of(reign.member);
+    reign.latency = Math.max(reign.latency, nowMs - time.nowMs, dueMs - time.dueMs);
   }
 
   #begin(id: MemberId, term: Term, nowMs: number): void {
