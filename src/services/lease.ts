@@ -3,13 +3,16 @@
  * id for a lease without one. TTLs are whole seconds on the wire, milliseconds inside.
  */
 
+import type { Steps } from '../base/steps.ts';
 import type { ClientLeaseReply } from '../node/answer.ts';
+import type { LeaseId } from '../state/command.ts';
 import { grantAnswer, timeToLiveAnswer } from '../wire/answer-encode.ts';
 import { unavailableError } from '../wire/errors.ts';
 import { bigintOf, numberOf } from '../wire/int64.ts';
 import { leasesAnswer, withKeys } from '../wire/lease-answers.ts';
 import { wire } from '../wire/messages.ts';
 import { readTurns } from '../wire/read-turns.ts';
+import type { CallContext } from '../wire/transport.ts';
 import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
 import { keepAlives } from './keep-alive.ts';
@@ -47,18 +50,16 @@ export function leaseService(member: Member, observer: LeaseObserver, keepAlives
     '/etcdserverpb.Lease/LeaseTimeToLive': hotUnary(wire.LeaseTimeToLiveRequest, async (message, ctx) => {
       const id = bigintOf(message.ID);
       // The leader knows the time, this member's state the keys. The barrier makes sure that it knows all attached ones.
-      const [told] = await Promise.all([member.timeToLive(id, ctx), message.keys ? member.barrier(ctx) : undefined]);
-      const alive = livingOrNot(told);
+      const told = member.timeToLive(id, ctx);
+      if (message.keys) await member.barrier(ctx);
+      const alive = livingOrNot(await told);
       const header = headers.field().bytes;
       if (alive === undefined) return timeToLiveAnswer(header, id, -1, 0);
       const ttlSeconds = Math.trunc(alive.remainingMs / 1000);
       const answer = timeToLiveAnswer(header, id, ttlSeconds, wholeSeconds(alive.grantedMs));
       if (!message.keys) return answer;
       await member.whole();
-      const keys = await readTurns.work(member.state.readingLeaseKeys(id), ctx.peer);
-      const { permits } = member.state;
-      if (permits.enabled) mustPass(await readTurns.work(permits.keysDenial(ctx.caller, keys), ctx.peer));
-      return readTurns.work(withKeys(answer, keys), ctx.peer);
+      return await readTurns.work(addingKeys(answer, member, id, ctx), ctx.peer);
     }),
     '/etcdserverpb.Lease/LeaseLeases': hotUnary(wire.LeaseLeasesRequest, async (_message, ctx) => {
       await member.barrier(ctx);
@@ -70,6 +71,14 @@ export function leaseService(member: Member, observer: LeaseObserver, keepAlives
       return readTurns.work(leasesAnswer(header, ids), ctx.peer);
     }),
   };
+}
+
+/** Adds a lease's keys to an answer, if the caller may read them. */
+function* addingKeys(answer: Uint8Array, member: Member, id: LeaseId, { caller }: CallContext): Steps<Uint8Array> {
+  const keys = yield* member.state.readingLeaseKeys(id);
+  const { permits } = member.state;
+  if (permits.enabled) mustPass(yield* permits.keysDenial(caller, keys));
+  return yield* withKeys(answer, keys);
 }
 
 /** Times of a living lease; undefined if there is none. Throws the client's error if the member cannot tell. */

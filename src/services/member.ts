@@ -17,6 +17,7 @@ import type { Users } from '../state/auth/users.ts';
 import type { Command, LeaseId, Range, Txn } from '../state/command.ts';
 import type { KvHash } from '../state/hash-kv.ts';
 import type { History } from '../state/history.ts';
+import type { KeyVersion } from '../state/key-version.ts';
 import type { Refused } from '../state/kv.ts';
 import type { FoundLeases, LeaseSearch } from '../state/lease-search.ts';
 import type { Numbers } from '../state/numbers.ts';
@@ -67,7 +68,7 @@ export interface MemberState {
   /** Ascending. */
   readingLeases(): Steps<Sequence<LeaseId>>;
   /** In byte order; empty for an unknown lease. */
-  readingLeaseKeys(id: LeaseId): Steps<Sequence<{ readonly key: ByteString }>>;
+  readingLeaseKeys(id: LeaseId): Steps<Sequence<KeyVersion>>;
   /** A page of leases. */
   findingLeases(search: LeaseSearch): Steps<FoundLeases>;
   /** Hash of all key versions up to `revision`; 0 means the newest. */

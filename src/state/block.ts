@@ -25,6 +25,7 @@ export const HEAD_WORDS = 5;
 export const FIRST_WORD = 2;
 
 export class Block {
+  readonly memory: SharedArrayBuffer;
   readonly bytes: Buffer;
   readonly words: Uint32Array;
   readonly view: DataView;
@@ -38,6 +39,7 @@ export class Block {
 
   constructor(byteCount: number) {
     const buffer = roomFor(byteCount);
+    this.memory = buffer;
     this.bytes = Buffer.from(buffer, 0, byteCount);
     this.words = new Uint32Array(buffer, 0, byteCount >>> 2);
     this.view = new DataView(buffer, 0, byteCount);
@@ -97,5 +99,13 @@ export function copyBytes(from: Uint8Array, start: number, end: number, to: Buff
   if (length <= loopBytesMax) for (let i = 0; i < length; i++) to[at + i] = from[start + i] as number;
   // `set` and `copy` move shared memory byte by byte, which takes seven times as long.
   else to.fill(length === from.length ? from : from.subarray(start, end), at, at + length);
+  return at + length;
+}
+
+/** The same out of a block, in half the time: `subarray` asks native code for the memory and its length. */
+export function copyOut(block: Block, start: number, end: number, to: Buffer, at: number): number {
+  const length = end - start;
+  if (length <= loopBytesMax) return copyBytes(block.bytes, start, end, to, at);
+  to.fill(new Uint8Array(block.memory, start, length), at, at + length);
   return at + length;
 }

@@ -9,6 +9,7 @@ import {
   CAUSE_MAX,
   CAUSE_SHIFT,
   copyBytes,
+  copyOut,
   FIRST_WORD,
   FLAG,
   HEAD_WORDS,
@@ -138,13 +139,14 @@ export class KeyVersion {
   /** Copies a part of the key; returns the end of the copy. */
   copyKey(to: Buffer, at: number, start = 0, end = this.keyLength): number {
     const first = this.#keyStart();
-    return copyBytes(this.block.bytes, first + start, first + end, to, at);
+    return copyOut(this.block, first + start, first + end, to, at);
   }
 
   /** The same for the value. */
   copyValue(to: Buffer, at: number, start = 0, end = this.valueLength): number {
+    if ((this.#flags() & FLAG.apart) !== 0) return copyBytes(this.#valueHome(), start, end, to, at);
     const first = this.#valueStart();
-    return copyBytes(this.#valueHome(), first + start, first + end, to, at);
+    return copyOut(this.block, first + start, first + end, to, at);
   }
 
   /** Order of the values: negative, zero or positive. */

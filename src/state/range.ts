@@ -77,13 +77,14 @@ export function* selecting(keys: Keys, range: Range, revision = range.revision):
   }
   let rest: Interval | undefined = interval;
   const collected = collectorOf(range);
+  const filters = isFiltered(range);
   let counted = 0;
   while (rest !== undefined) {
     const page: Page = isPresent()
       ? index.livePage(rest, Math.min(keysPerStep, collected.wanted))
       : index.pageAt(rest, revision, keysPerStep);
     counted += page.versions.length;
-    for (const version of page.versions) if (passes(range, version)) collected.add(version);
+    for (const version of page.versions) if (!filters || passes(range, version)) collected.add(version);
     rest = page.rest;
     if (countLive !== undefined && collected.wanted <= 0) break;
     if (rest !== undefined) yield true;

@@ -3,6 +3,7 @@
 import type { ByteString } from '../base/bytes.ts';
 import type { Sequence } from '../base/pages.ts';
 import { Pauses, type Steps } from '../base/steps.ts';
+import type { KeyVersion } from '../state/key-version.ts';
 import {
   halvesFieldSize,
   halvesOf,
@@ -73,19 +74,18 @@ export function* listAnswer(header: Uint8Array, leases: readonly ListedLease[], 
 }
 
 /** The keys of a LeaseTimeToLiveResponse, behind its other fields. */
-export function* withKeys(answer: Uint8Array, keys: Sequence<{ readonly key: ByteString }>): Steps<Uint8Array> {
+export function* withKeys(answer: Uint8Array, keys: Sequence<KeyVersion>): Steps<Uint8Array> {
   if (keys.length === 0) return answer;
   const pauses = new Pauses(itemsPerStep);
   let size = answer.length;
-  for (const { key } of keys) {
-    size += lengthFieldSize(key.length);
+  for (const { keyLength } of keys) {
+    size += lengthFieldSize(keyLength);
     if (pauses.due()) yield false;
   }
   const bytes = Buffer.allocUnsafe(size);
   let at = putCopy(bytes, 0, answer);
-  for (const { key } of keys) {
-    at = putLength(bytes, at, 5, key.length);
-    at += bytes.write(key, at, 'latin1');
+  for (const version of keys) {
+    at = version.copyKey(bytes, putLength(bytes, at, 5, version.keyLength));
     if (pauses.due()) yield false;
   }
   return bytes;

@@ -10,6 +10,8 @@ import { RightOfWay } from './right-of-way.ts';
 /** A step takes about a millisecond, as encoding so many bytes does. */
 const stepBytes = answerBytesPerTurnMax / 4;
 
+const now = Promise.resolve();
+
 export class ReadTurns {
   readonly rightOfWay = new RightOfWay();
   /** Waiting reads by caller; the first caller is next. */
@@ -28,14 +30,14 @@ export class ReadTurns {
   }
 
   /** Resolves when it is the caller's turn. `caller` may be any name. */
-  async take(caller: string): Promise<void> {
+  take(caller: string): Promise<void> {
     if (this.#spentBytes < this.#bytesMax && this.#taken < readsPerTurnMax && this.#waiting.size === 0) {
       // Counted at once, as many reads may ask before the first answer is made.
       if (this.#taken++ === 0) this.#beganMs = performance.now();
       this.#schedule();
-      return;
+      return now;
     }
-    await new Promise<void>((resolve) => {
+    return new Promise<void>((resolve) => {
       const before = this.#waiting.get(caller);
       if (before === undefined) this.#waiting.set(caller, [resolve]);
       else before.push(resolve);
@@ -44,9 +46,9 @@ export class ReadTurns {
   }
 
   /** Resolves when the caller may do the next step of long work, which counts like encoding some bytes. */
-  async step(caller: string): Promise<void> {
+  step(caller: string): Promise<void> {
     this.spent(stepBytes);
-    await this.goOn(caller);
+    return this.goOn(caller);
   }
 
   /** Resolves when the caller may go on with a long answer, behind small calls. */

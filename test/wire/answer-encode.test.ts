@@ -1,9 +1,9 @@
 /** Answers by hand against protobufjs: the same bytes. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { byteString } from '../../src/base/bytes.ts';
 import { finish } from '../../src/base/steps.ts';
 import { Headers } from '../../src/services/header.ts';
+import { loneVersion } from '../../src/state/key-version.ts';
 import type { KeyValue, TxnOpResult, TxnResult } from '../../src/state/outcome.ts';
 import {
   deleteRangeAnswer,
@@ -56,7 +56,8 @@ const txnResults: fc.Arbitrary<TxnResult> = fc.record({
   responses: fc.array<TxnOpResult>(fc.oneof(putResults, rangeResults, deleteResults), { maxLength: 4 }),
 });
 
-const keyOf = (key: Uint8Array) => ({ key: byteString(key) });
+const keyOf = (key: Uint8Array) =>
+  loneVersion({ key, modRevision: 2, sub: 0, createRevision: 2, version: 1, value: key, lease: 0n });
 
 test('answers are the bytes of protobufjs', () => {
   const headers = new Headers(new FakeMember());

@@ -17,7 +17,10 @@ import { FakeMember } from '../services/fake-member.ts';
 
 const texts = fc.oneof(
   fc.uint8Array({ maxLength: 30 }),
-  fc.constantFrom(0, 127, 128, answerPartBytes, 150_000).map((length) => new Uint8Array(length).fill(length)),
+  // Lengths at which a text is copied in another way, or just fits a part.
+  fc
+    .constantFrom(0, 64, 65, 127, 128, 255, 256, 257, answerPartBytes - 40, answerPartBytes, 150_000)
+    .map((length) => new Uint8Array(length).map((_, at) => at % 251)),
 );
 const numbers = fc.oneof(fc.constant(0), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 const contents = fc.record({
