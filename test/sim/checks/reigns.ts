@@ -24,7 +24,7 @@ export interface Reign {
   pending: { readonly atMs: number; readonly dueMs: number };
   /** Turns up to this time give no credit: their expires met a freeze in the log, or were not decided because of it (L17). */
   frozenMs: number;
-  /** The longest from proposal to its own application, by either lessor time: after a stall `dueMs` counts the same wait fivefold. */
+  /** The longest from proposal to its own application, in lessor time. */
   latency: number;
 }
 
@@ -33,6 +33,8 @@ export interface Proposed {
   readonly term: Term;
   readonly atMs: number;
   readonly time: LessorTime;
+  /** How far `dueMs` has caught up after a stall while older entries waited. Leases named in those could not be decided about. */
+  readonly caughtUpMs: number;
 }
 
 /** What these checks need of a member. */
@@ -54,6 +56,8 @@ export class Reigns {
   readonly #until = new Map<Term, ReadonlyMap<Life, number>>();
   readonly #proposed: (Proposed | undefined)[] = [];
   readonly #applied = new Map<MemberId, Index>();
+  /** The same as of the end of the last turn: a turn decides before it applies. */
+  readonly #appliedBefore = new Map<MemberId, Index>();
   readonly #lastIndex = new Map<MemberId, { term: Term; index: Index }>();
 
   constructor(times: LessorTimes, known: TimeKnown, graceMs: number) {
@@ -99,6 +103,7 @@ export class Reigns {
       if (!this.#byTerm.has(dutyTerm)) this.#begin(id, dutyTerm, nowMs);
     }
     if (leads) this.#notes(id, raft, nowMs);
+    this.#appliedBefore.set(id, this.#applied.get(id) ?? 0);
   }
 
   /** The first entry of a term was applied, for the first time anywhere, behind the entry `before` of `term`. */
@@ -113,7 +118,7 @@ export class Reigns {
     if (reign === undefined || proposed?.term !== term) return;
     if (proposed.atMs > reign.pending.atMs) {
       if (reign.pending.dueMs > reign.frozenMs) reign.creditMs = Math.max(reign.creditMs, reign.pending.dueMs);
-      reign.pending = { atMs: proposed.atMs, dueMs: proposed.time.dueMs };
+      reign.pending = { atMs: proposed.atMs, dueMs: proposed.time.dueMs - proposed.caughtUpMs };
     }
     // What the leader itself has not applied yet holds up what it may decide.
     const oldest = this.#proposed[(this.#applied.get(reign.member) ?? 0) + 1];
@@ -136,8 +141,7 @@ export class Reigns {
   }
 
   #took(reign: Reign, { time }: Proposed): void {
-    const { nowMs, dueMs } = this.#times.of(reign.member);
-    reign.latency = Math.max(reign.latency, nowMs - time.nowMs, dueMs - time.dueMs);
+    reign.latency = Math.max(reign.latency, this.#times.of(reign.member).nowMs - time.nowMs);
   }
 
   #begin(id: MemberId, term: Term, nowMs: number): void {
@@ -163,7 +167,14 @@ export class Reigns {
     const from = known?.term === term ? known.index : lastIndex - 1;
     if (lastIndex === known?.index && known.term === term) return;
     const time = this.#times.of(id);
-    for (let index = from + 1; index <= lastIndex; index++) this.#proposed[index] = { term, atMs: nowMs, time };
+    const oldest = this.#proposed[(this.#appliedBefore.get(id) ?? 0) + 1];
+    const caughtUpMs = oldest?.term === term ? Math.max(0, lagOf(oldest.time) - lagOf(time)) : 0;
+    for (let index = from + 1; index <= lastIndex; index++)
+      this.#proposed[index] = { term, atMs: nowMs, time, caughtUpMs };
     this.#lastIndex.set(id, { term, index: lastIndex });
   }
+}
+
+function lagOf({ nowMs, dueMs }: LessorTime): number {
+  return nowMs - dueMs;
 }
