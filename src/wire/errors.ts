@@ -45,13 +45,16 @@ export class RpcError extends Error {
   }
 }
 
-/** Why the node has no outcome for a request. */
+/** Why the node has no outcome for a request. Carries no stack either: thousands may time out in one turn. */
 export class UnavailableError extends Error {
   override readonly name = 'UnavailableError';
   readonly why: Unavailable;
 
   constructor(why: Unavailable) {
+    const depth = Error.stackTraceLimit;
+    Error.stackTraceLimit = 0;
     super(why);
+    Error.stackTraceLimit = depth;
     this.why = why;
   }
 }
