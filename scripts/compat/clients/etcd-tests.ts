@@ -28,7 +28,7 @@ const suites: readonly Suite[] = [
     name: 'etcd-tests-guarded',
     what: "etcd's own tests of users and certificates (tests/e2e)",
     folder: 'e2e',
-    // Others there read etcd's data files and log, or listen beyond loopback.
+    // Others there read etcd's data files and log (`TestEtcdPeer…Auth` wait for a text of Go's TLS), or listen beyond loopback.
     run: '^Test(Ctl|Curl)V3.*(Auth|Cert|CRL|Cipher)',
     // Wants 400 starts of etcdctl within 40 s; where it fails, the tests behind it skip themselves.
     skip: 'ConcurrentOperation$',
