@@ -41,7 +41,6 @@ const loads: readonly Load[] = [
 ];
 const timesPlain = 'times the CPU of plain clients';
 const connectionCount = 1_000;
-/** Without a client's certificate. What one adds is OpenSSL's work of reading and checking it, and has no target. */
 const connectionMsMax = 2.1;
 /** With fewer, a quarter of the time is that of V8's compilers. They stay open, so that the next ones take new memory. */
 const warmConnections = 3_000;
@@ -64,7 +63,7 @@ export async function tlsConnections(
   found({
     road: `tls: a connection with one call, ${shows ? 'with' : 'without'} a client's certificate`,
     figures: figuresOf(costs),
-    checks: atMost(shows ? undefined : connectionMsMax, 'ms of CPU for a connection', costs.tls.cpuMs),
+    checks: atMost(connectionMsMax, 'ms of CPU for a connection', costs.tls.cpuMs),
   });
 }
 

@@ -2,7 +2,7 @@
  * What a list says of a version, read from its block in one go: the getters of `KeyVersion` look at the flags again for each field, which
  * is most of the time of a long list. One object serves one version after the other. `block.ts` has the layout.
  */
-import { FLAG, HEAD_WORDS } from './block.ts';
+import { FLAG, HEAD_WORDS, keyStartAt } from './block.ts';
 import type { KeyVersion } from './key-version.ts';
 
 const HIGH = 2 ** 32;
@@ -19,7 +19,8 @@ export class VersionFields {
   /** Where the key begins in the block's bytes. The value follows it, unless it is so large that it is kept apart. */
   keyStart = 0;
 
-  read({ block: { words, view }, at }: KeyVersion): this {
+  read({ block, at }: KeyVersion): this {
+    const { words, view } = block;
     const third = words[at + 2] as number;
     const flags = third >>> 24;
     const isPut = (flags & FLAG.deletion) === 0;
@@ -38,7 +39,7 @@ export class VersionFields {
       this.createRevision = joined(words[countsAt] as number, words[countsAt + 1] as number);
       this.version = joined(words[countsAt + 2] as number, words[countsAt + 3] as number);
     }
-    this.keyStart = (countsAt + (flags & FLAG.counted) + ((flags & FLAG.apart) === 0 ? 0 : 1)) * 4;
+    this.keyStart = keyStartAt(block, at);
     return this;
   }
 }

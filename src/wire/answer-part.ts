@@ -17,7 +17,7 @@ export const piecesPerPartMax = 2_048;
 const smallMessageBytesMax = 2_048;
 /** Tag, length, numbers and lease of a KeyValue: all but its key and value. */
 export const versionHeadBytesMax = 80;
-/** Above this length a loop over words is slower than a call into native code. */
+/** Above this length a loop over words is slower than a call into native code. Values that are kept apart are far longer. */
 const wordsBytesMax = 256;
 
 /** Of the version that is being measured or written. Not kept over a pause. */

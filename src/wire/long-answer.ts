@@ -112,11 +112,10 @@ export class LongAnswer {
         part.at = putLength(part.buffer, part.at, piece.field, piece.size);
         this.#put(piece.pieces, part);
       } else if ('made' in piece) for (let i = 0; i < piece.count; i++) this.#put([innerAt(piece, i)], part);
-      else
-        assert(
-          putVersions(part, piece, 0) === piece.found.versions.length,
-          'an answer has the size it was measured at',
-        );
+      else {
+        const written = putVersions(part, piece, 0);
+        assert(written === piece.found.versions.length, 'an answer has the size it was measured at');
+      }
     }
   }
 

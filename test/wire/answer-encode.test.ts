@@ -57,7 +57,7 @@ const txnResults: fc.Arbitrary<TxnResult> = fc.record({
 });
 
 const keyOf = (key: Uint8Array) =>
-  loneVersion({ key, modRevision: 2, sub: 0, createRevision: 2, version: 1, value: key, lease: 0n });
+  loneVersion({ key, modRevision: 2, sub: 0, createRevision: 2, version: 1, value: Uint8Array.of(7), lease: 0n });
 
 test('answers are the bytes of protobufjs', () => {
   const headers = new Headers(new FakeMember());
