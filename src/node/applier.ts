@@ -14,6 +14,9 @@ export class Applier {
   #entries: readonly Entry[] = [];
   #next = 0;
   #steps: Steps<void> | undefined;
+  /** The entry that was applied in part at the last tick, and when that was. */
+  #stepsAtTick: Steps<void> | undefined;
+  #tickMs = 0;
 
   /** `applying` applies one entry with all that follows from it. `sizes` as in `NodeOptions`. */
   constructor(applying: (entry: Entry) => Steps<void>, sizes?: StepSizes) {
@@ -30,6 +33,14 @@ export class Applier {
   /** Some entry is not applied, or only in part. */
   get busy(): boolean {
     return this.#next < this.#entries.length;
+  }
+
+  /** Call at each tick. Returns the time since the one before if a single entry has taken all of it, else 0. */
+  tick(nowMs: number): number {
+    const longMs = this.#steps !== undefined && this.#steps === this.#stepsAtTick ? nowMs - this.#tickMs : 0;
+    this.#stepsAtTick = this.#steps;
+    this.#tickMs = nowMs;
+    return longMs;
   }
 
   /** Adds entries once all earlier ones are applied. */

@@ -116,11 +116,19 @@ export class Clients {
   }
 
   /** Ends requests that waited too long. `led`: a leader is known; `lossy`: it is another member, so messages may be lost. */
-  expire(nowMs: number, led: boolean, lossy: boolean, machine: Machine): void {
-    this.proposals.expire(nowMs, led, machine.underWay);
+  expire(nowMs: number, led: boolean, lossy: boolean): void {
+    this.proposals.expire(nowMs, led);
     this.reads.expire(nowMs, led);
     this.leaseQueries.expire(nowMs, led, lossy);
     this.swept.expire(nowMs);
+  }
+
+  /** A long command has held all requests for so long. That time does not count against them: they go on once it is applied. */
+  postpone(ms: number): void {
+    this.proposals.postpone(ms);
+    this.reads.postpone(ms);
+    this.leaseQueries.postpone(ms);
+    this.swept.postpone(ms);
   }
 
   /** Ends all waiting requests and refuses new ones. A shutdown is final. */

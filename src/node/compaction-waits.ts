@@ -9,7 +9,7 @@ import type { BarrierAnswer, Refusing } from './answer.ts';
 
 interface Waiter {
   readonly revision: number;
-  readonly deadlineMs: number;
+  deadlineMs: number;
   readonly reply: (answer: BarrierAnswer) => void;
   /** Applied index when memory was found swept; the image must reach it. */
   index: Index | undefined;
@@ -34,6 +34,10 @@ export class CompactionWaits {
         waiter.index = machine.appliedIndex;
       return waiter.index !== undefined && waiter.index <= imageIndex ? { type: 'reached' } : undefined;
     });
+  }
+
+  postpone(ms: number): void {
+    for (const waiter of this.#waiting) waiter.deadlineMs += ms;
   }
 
   expire(nowMs: number): void {

@@ -147,6 +147,13 @@ export class LeaseQueries {
     this.#held.sort((a, b) => a.seq - b.seq);
   }
 
+  postpone(ms: number): void {
+    for (const query of this.#open.values()) {
+      query.deadlineMs += ms;
+      query.sinceMs += ms;
+    }
+  }
+
   end(why: Refusing): void {
     for (const query of this.#open.values()) this.#fail(query, why);
     this.#held = [];

@@ -231,7 +231,9 @@ export class Node {
     if (++this.#ticks % this.options.ticksPerRaftTick !== 0) return;
     this.raft.tick();
     if (!this.#applier.busy) this.agreement.tick(this.#machine, nowMs);
-    this.#clients.expire(nowMs, this.raft.leader !== NO_MEMBER, this.#duties.leading === undefined, this.#machine);
+    const longMs = this.#applier.tick(nowMs);
+    if (longMs > 0) this.#clients.postpone(longMs);
+    else this.#clients.expire(nowMs, this.raft.leader !== NO_MEMBER, this.#duties.leading === undefined);
   }
 
   /** Adjusts duties to the current role, term and leader, and redirects queries sent to another leader. */

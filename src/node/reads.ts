@@ -8,7 +8,7 @@ import type { BarrierAnswer, Refusing } from './answer.ts';
 
 interface Barrier {
   readonly reply: (answer: BarrierAnswer) => void;
-  readonly deadlineMs: number;
+  deadlineMs: number;
   heldSinceMs: number;
 }
 interface AskedBarriers {
@@ -81,6 +81,13 @@ export class Reads {
     for (const group of reached) for (const barrier of group.barriers) this.#end(barrier, { type: 'reached' });
   }
 
+  postpone(ms: number): void {
+    for (const barrier of this.#all()) {
+      barrier.deadlineMs += ms;
+      barrier.heldSinceMs += ms;
+    }
+  }
+
   expire(nowMs: number, led: boolean): void {
     const late = (barrier: Barrier): boolean => {
       if (nowMs < barrier.deadlineMs) return false;
@@ -99,11 +106,14 @@ export class Reads {
   }
 
   end(why: Refusing): void {
-    const all = [...this.#confirmed, ...this.#asked].flatMap((group) => group.barriers);
-    for (const barrier of [...all, ...this.#held]) this.#end(barrier, { type: 'unavailable', why });
+    for (const barrier of this.#all()) this.#end(barrier, { type: 'unavailable', why });
     this.#held = [];
     this.#asked = [];
     this.#confirmed = [];
+  }
+
+  #all(): readonly Barrier[] {
+    return [...this.#confirmed, ...this.#asked].flatMap((group) => group.barriers).concat(this.#held);
   }
 
   #end(barrier: Barrier, answer: BarrierAnswer): void {

@@ -59,8 +59,7 @@ export class Machine {
   readonly #queues: readonly ImageQueue[];
   readonly #sums: readonly RecordSum[];
   readonly #parts: StateParts;
-  /** The commands of an entry that is applied in part; none until they are read. */
-  underWay: readonly OriginatedCommand[] | undefined;
+  #isWhole = true;
   #appliedIndex: Index = 0;
   #appliedTerm: Term = 0;
   #configuration: Uint8Array = emptyBytes;
@@ -86,7 +85,7 @@ export class Machine {
 
   /** Whether no entry is applied in part. */
   get isWhole(): boolean {
-    return this.underWay === undefined;
+    return this.#isWhole;
   }
 
   get appliedTerm(): Term {
@@ -269,11 +268,10 @@ export class Machine {
     const applied: AppliedCommand[] = [];
     if (entry.kind === 'configuration') this.#configuration = applyMemberList(this.#parts, entry.payload);
     else if (entry.kind === 'commands') {
-      this.underWay = commands ?? [];
+      this.#isWhole = false;
       const { index, changesPerStep } = this.#kv;
       let pausedAt = index.work;
-      if (commands === undefined) this.underWay = yield* unpacking(entry.payload);
-      for (const each of this.underWay) {
+      for (const each of commands ?? (yield* unpacking(entry.payload))) {
         // Commands that do not concern keys are work too.
         if (++index.work - pausedAt > changesPerStep) {
           pausedAt = index.work;
@@ -283,7 +281,7 @@ export class Machine {
         const outcome = this.#outcome('type' in result ? result : yield* result, observer);
         applied.push({ origin: each.origin, command: each.command, outcome });
       }
-      this.underWay = undefined;
+      this.#isWhole = true;
     }
     this.#appliedIndex = entry.index;
     this.#appliedTerm = entry.term;

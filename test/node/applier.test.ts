@@ -19,21 +19,41 @@ test.each([
   expect([made, applier.busy]).toEqual([steps, true]);
 });
 
-test('V3: a command that is being applied gets its outcome after its deadline, and one behind it times out', () => {
+/** A leader whose deletion is committed, and for 8 s applied in part. A command, a read and a question wait behind it, each for 5 s. */
+function behindLongCommand(): LoneNode {
   const lone = new LoneNode({ steps: { size: 1, perTurn: () => 1 } }).lead().ack();
   for (let n = 0; n < 200; n++) lone.propose(put(`key/${n}`, 'value')).ack();
   lone.said();
   lone.propose(del('key/', 'key0'));
-  const deletion = lone.node.raft.lastIndex;
-  lone.propose(put('other', 'value'));
   const { node } = lone;
+  const match = node.raft.lastIndex;
+  lone.propose(put('other', 'value')).barrier().ask('timeToLive', 7n);
   const reply = { from: 2n, to: 1n, term: node.raft.term, hintIndex: 0, hintTerm: 0, needsSnapshot: false, round: 0 };
-  node.enqueue({ type: 'message', message: { type: 'appendReply', ...reply, accepted: true, match: deletion } });
   // Time passes in short steps, which are no stall.
-  for (let ms = 0; ms < 5_100; ms += 100) node.turn(lone.nowMs + ms);
-  lone.nowMs += 5_100;
-  expect(node.machine.isWhole).toBe(false);
-  lone.tick();
-  expect(lone.said()).toEqual(['timedOut', 'outcome']);
-  expect(node.machine.appliedIndex).toBe(deletion);
+  for (let ms = 0; ms < 8_000; ms += 100) {
+    node.enqueue({ type: 'message', message: { type: 'appendReply', ...reply, accepted: true, match } });
+    node.enqueue({ type: 'tick' });
+    lone.nowMs += 100;
+    node.turn(lone.nowMs);
+  }
+  expect([node.machine.isWhole, lone.said()]).toEqual([false, []]);
+  return lone;
+}
+
+test('V3: neither a long command nor the calls behind it time out while it is applied', () => {
+  const lone = behindLongCommand().tick();
+  expect(lone.said()).toEqual(['outcome']);
+  // The question needs a round of its own.
+  expect(lone.ack().echo().tick().echo().said().sort()).toEqual(['gone', 'outcome', 'reached']);
+});
+
+test('V3: after a long command those calls have the time that they had before it', () => {
+  const lone = behindLongCommand().tick();
+  const match = lone.node.machine.appliedIndex;
+  const pass = (ms: number): unknown[] => {
+    for (const endMs = lone.nowMs + ms; lone.nowMs < endMs; ) lone.ack(match).tick();
+    return lone.said();
+  };
+  expect(pass(4_700)).toEqual(['outcome']);
+  expect(pass(300)).toEqual(['timedOut', 'timedOut', 'timedOut']);
 });
