@@ -14,6 +14,7 @@ import {
 } from '../base/limits.ts';
 import { clientConnectionsRoom } from '../ops/open-files.ts';
 import type { TlsDoor } from '../tls/door.ts';
+import { Endings } from './endings.ts';
 import type { AcceptedConnection, ProtocolServer } from './protocol-server.ts';
 import { type Keeper, SendBudget } from './send-budget.ts';
 import { type Protocol, whenSpoken } from './spoken.ts';
@@ -107,6 +108,7 @@ export class ClientListener {
   readonly #firstRequestMs: number;
   readonly #sendBudget: SendBudget;
   readonly #sweeper: NodeJS.Timeout;
+  readonly #endings = new Endings();
   readonly #turnedAway = new TurnedAway();
   /** Connections of all listeners in this process, which share its limit of open files. */
   static #inProcess = 0;
@@ -217,7 +219,7 @@ export class ClientListener {
     const { socket } = connection;
     const { tls, servers } = this.#options;
     socket.once('end', () => {
-      if (connection.protocol !== 'http1') socket.end();
+      if (connection.protocol !== 'http1') this.#endings.add(socket);
     });
     whenSpoken(socket, (spoken) => {
       if (spoken === 'tls' && tls !== undefined && !isSecure)

@@ -8,7 +8,7 @@ import type { Socket } from 'node:net';
 const perTurnMax = 8;
 const perTurnMsMax = 2;
 /** Handshakes of one address at a time. Their clients' answers may arrive together, and take as long again. */
-const perAddressMax = 32;
+const perAddressMax = 16;
 
 interface Comer {
   readonly socket: Socket;

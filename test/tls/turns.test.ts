@@ -40,16 +40,16 @@ test('of one address some are on their way, and the next follow when they are ov
     for (let n = 0; n < 50; n++) await setImmediate();
   };
   await settle();
-  expect([ends.length, other]).toEqual([32, true]);
+  expect([ends.length, other]).toEqual([16, true]);
   for (const over of ends.slice(0, 10)) over();
   await settle();
-  expect(ends).toHaveLength(42);
+  expect(ends).toHaveLength(26);
   // One that waits, and one that is on its way.
-  sockets[42]?.destroy();
-  sockets[41]?.destroy();
+  sockets[26]?.destroy();
+  sockets[25]?.destroy();
   await settle();
-  expect(ends).toHaveLength(43);
+  expect(ends).toHaveLength(27);
   for (const socket of sockets) socket.destroy(undefined).on('error', none);
   await settle();
-  expect(ends).toHaveLength(43);
+  expect(ends).toHaveLength(27);
 });
