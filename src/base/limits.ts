@@ -262,8 +262,8 @@ export const walWriteBytesMax = 16 * 1024 * 1024;
 /** Messages the Raft core holds until a write is on disk; beyond it the oldest are dropped, as on a lossy network. */
 export const heldMessagesMax = 1_024;
 
-/** Records read from the image at a time; measured: larger reads are no faster and hold twice the memory. */
-export const imageScanRecordsMax = 1_000;
+/** Records read from the image at a time: LevelDB's binding makes their buffers in one step, at 3 to 10 µs a record. */
+export const imageScanRecordsMax = 250;
 /** Steps, of about a record each, that one turn takes to load the state of a received snapshot. */
 export const snapshotStepsPerTurnMax = 500;
 /** Pause after a failed snapshot transfer: each attempt opens the image. */

@@ -3,6 +3,7 @@
  * Consists of pieces, so growth copies nothing, and a dropped piece is free at once.
  */
 import { stateMemory } from './bytes.ts';
+import type { List } from './pages.ts';
 
 const PIECE_BITS = 12;
 const PIECE_MASK = (1 << PIECE_BITS) - 1;
@@ -10,6 +11,8 @@ const PIECE_LENGTH = 1 << PIECE_BITS;
 
 export class NumberQueue {
   #pieces: Uint32Array[] = [];
+  /** Pieces that a slice may read: they are copied before a number in them changes. */
+  readonly #lent = new WeakSet<Uint32Array>();
   /** Index of the first number in `#pieces`; a multiple of the length of a piece. */
   #origin = 0;
   #start = 0;
@@ -27,7 +30,7 @@ export class NumberQueue {
 
   push(number: number): void {
     const at = this.#end - this.#origin;
-    if (at >>> PIECE_BITS === this.#pieces.length) this.#pieces.push(new Uint32Array(stateMemory(4 * PIECE_LENGTH)));
+    if (at >>> PIECE_BITS === this.#pieces.length) this.#pieces.push(newPiece());
     (this.#pieces[at >>> PIECE_BITS] as Uint32Array)[at & PIECE_MASK] = number;
     this.#end += 1;
   }
@@ -40,20 +43,22 @@ export class NumberQueue {
 
   set(index: number, number: number): void {
     const at = index - this.#origin;
-    (this.#pieces[at >>> PIECE_BITS] as Uint32Array)[at & PIECE_MASK] = number;
+    let piece = this.#pieces[at >>> PIECE_BITS] as Uint32Array;
+    if (this.#lent.has(piece)) {
+      const lent = piece;
+      piece = newPiece();
+      piece.set(lent);
+      this.#pieces[at >>> PIECE_BITS] = piece;
+    }
+    piece[at & PIECE_MASK] = number;
   }
 
-  /** A copy of the numbers from index `from` up to, not including, `to`. */
-  slice(from: number, to: number): Uint32Array {
-    const copy = new Uint32Array(to - from);
-    for (let at = from; at < to; ) {
-      const inPiece = (at - this.#origin) & PIECE_MASK;
-      const count = Math.min(to - at, PIECE_LENGTH - inPiece);
-      const piece = this.#pieces[(at - this.#origin) >>> PIECE_BITS] as Uint32Array;
-      copy.set(piece.subarray(inPiece, inPiece + count), at - from);
-      at += count;
-    }
-    return copy;
+  /** The numbers from index `from` up to, not including, `to`, as they are now. Copies none: there may be millions. */
+  slice(from: number, to: number): List<number> {
+    const [first, end] = [from - this.#origin, to - this.#origin];
+    const pieces = this.#pieces.slice(first >>> PIECE_BITS, (end + PIECE_MASK) >>> PIECE_BITS);
+    for (const piece of pieces) this.#lent.add(piece);
+    return new Slice(pieces, first & PIECE_MASK, to - from);
   }
 
   /** Drops the numbers before `index`. */
@@ -64,4 +69,26 @@ export class NumberQueue {
     this.#pieces = this.#pieces.slice(unused);
     this.#origin += unused * PIECE_LENGTH;
   }
+}
+
+class Slice implements List<number> {
+  readonly #pieces: readonly Uint32Array[];
+  readonly #first: number;
+  readonly length: number;
+
+  /** `first`: where it begins in the first piece. */
+  constructor(pieces: readonly Uint32Array[], first: number, length: number) {
+    this.#pieces = pieces;
+    this.#first = first;
+    this.length = length;
+  }
+
+  at(index: number): number | undefined {
+    const at = this.#first + index;
+    return index < this.length ? this.#pieces[at >>> PIECE_BITS]?.[at & PIECE_MASK] : undefined;
+  }
+}
+
+function newPiece(): Uint32Array {
+  return new Uint32Array(stateMemory(4 * PIECE_LENGTH));
 }

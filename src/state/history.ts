@@ -11,7 +11,7 @@ import { Changes, type KvEvent, type RevisionChanges, VersionEvent } from './eve
 import type { KeyTable } from './key-table.ts';
 import type { KeyVersion, VersionContent } from './key-version.ts';
 import { isBefore, type Position, type Revisions } from './revision.ts';
-import { VersionList } from './version-list.ts';
+import { PlacedVersions } from './version-list.ts';
 
 /** Bytes of values that the cache of recent events may keep besides the store's own. */
 const RECENT_BYTES_MAX = 4 * 1024 * 1024;
@@ -123,7 +123,7 @@ export class History {
     if (count === 1) return [this.changeAt(revision, 0)];
     if (count <= fewChanges) return Array.from({ length: count }, (_, index) => this.changeAt(revision, index));
     const from = this.#indexOf(revision);
-    return new VersionList(this.keys.blocks.all(), this.#places.slice(from, from + count));
+    return new PlacedVersions(this.keys.blocks.all(), this.#places.slice(from, from + count));
   }
 
   /** Drops revisions below `revision`, which are swept. */

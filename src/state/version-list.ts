@@ -1,32 +1,23 @@
 /**
- * A long list of versions, four bytes each. It holds their blocks, so it stays readable after the store has moved on: answers and watchers
+ * Long lists of versions, four bytes each. They hold their blocks, so they stay readable after the store has moved on: answers and watchers
  * take their time.
  */
-import type { GrowingList } from '../base/pages.ts';
+import type { GrowingList, List, Sequence } from '../base/pages.ts';
 import type { Block } from './block.ts';
-import { numberOf, placeOf, wordOf } from './blocks.ts';
+import { numberOf, type Place, placeOf, wordOf } from './blocks.ts';
 import { KeyVersion } from './key-version.ts';
 
 const PAGE_BITS = 11;
 const PAGE_MASK = (1 << PAGE_BITS) - 1;
 
 export class VersionList<V extends KeyVersion | undefined = KeyVersion> implements GrowingList<V> {
-  /** By numbers of this list, or those of the store. */
-  readonly #blocks: (Block | undefined)[];
+  /** By numbers of this list. */
+  readonly #blocks: Block[] = [];
   readonly #numbers = new Map<Block, number>();
-  readonly #pages: Uint32Array[];
-  #length: number;
+  readonly #pages: Uint32Array[] = [];
+  #length = 0;
   #lastBlock: Block | undefined;
   #lastNumber = 0;
-
-  /** With arguments, versions at places of the store; nothing can be added to it then. */
-  constructor(blocks: readonly (Block | undefined)[] = [], places: Uint32Array = new Uint32Array(0)) {
-    this.#blocks = blocks as (Block | undefined)[];
-    this.#length = places.length;
-    this.#pages = [];
-    for (let from = 0; from < places.length; from += 1 << PAGE_BITS)
-      this.#pages.push(places.subarray(from, from + (1 << PAGE_BITS)));
-  }
 
   get length(): number {
     return this.#length;
@@ -67,6 +58,30 @@ export class VersionList<V extends KeyVersion | undefined = KeyVersion> implemen
     this.#lastBlock = block;
     this.#lastNumber = number;
     return number;
+  }
+}
+
+/** The versions at places of the store, with the store's blocks as they were then. */
+export class PlacedVersions implements Sequence<KeyVersion> {
+  readonly #blocks: readonly (Block | undefined)[];
+  readonly #places: List<Place>;
+
+  constructor(blocks: readonly (Block | undefined)[], places: List<Place>) {
+    this.#blocks = blocks;
+    this.#places = places;
+  }
+
+  get length(): number {
+    return this.#places.length;
+  }
+
+  at(index: number): KeyVersion | undefined {
+    const place = this.#places.at(index);
+    return place === undefined ? undefined : new KeyVersion(this.#blocks[numberOf(place)] as Block, wordOf(place));
+  }
+
+  *[Symbol.iterator](): Generator<KeyVersion> {
+    for (let i = 0; i < this.length; i++) yield this.at(i) as KeyVersion;
   }
 }
 

@@ -8,6 +8,9 @@ import type { Watcher } from './watcher.ts';
 
 /** Changes looked at between two pauses. */
 export const looksPerStep = 512;
+/** Looks that a change takes to be listed, and with its value before. */
+const looksPerChange = 2;
+const looksWithValueBefore = 6;
 
 /** Reads the changes from index `from` up to, not including, `to`. */
 export function* readingLong(
@@ -26,7 +29,7 @@ export function* readingLong(
       changes.push(change);
       if (prevKv) before.push(revision.valueBefore(at));
     }
-    if (pauses.due()) yield true;
+    if (pauses.due(prevKv ? looksWithValueBefore : looksPerChange)) yield true;
   }
   return { changes, before: prevKv ? before : undefined };
 }

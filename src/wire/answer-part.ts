@@ -13,7 +13,7 @@ import {
 } from './proto-fields.ts';
 
 /** A part ends after so many fields, as it may hold 30,000. Messages up to this size are written at once. */
-export const piecesPerPartMax = 2_048;
+export const piecesPerPartMax = 1_024;
 const smallMessageBytesMax = 2_048;
 /** Tag, length, numbers and lease of a KeyValue: all but its key and value. */
 export const versionHeadBytesMax = 80;

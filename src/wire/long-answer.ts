@@ -38,7 +38,7 @@ export interface Many {
 
 /** Versions and fields whose sizes are added up in one step. */
 const sizesPerStep = 256;
-const piecesPerStep = 512;
+const piecesPerStep = 256;
 
 export class LongAnswer {
   #pieces: readonly Piece[] = [];

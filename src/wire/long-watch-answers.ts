@@ -15,7 +15,7 @@ import { causeBytesMax, encodingCauses, noCauses } from './watch-causes.ts';
 import { eventsNumber, fragmentNumber, frameSize, type ResponseFrame } from './watch-encode.ts';
 
 /** Events measured between two pauses. */
-const eventsPerStep = 256;
+const eventsPerStep = 128;
 const deletes = numberField(1, 1);
 const isFragment = numberField(fragmentNumber, 1);
 

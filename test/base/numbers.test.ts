@@ -58,11 +58,37 @@ test('a row of numbers keeps the index of each while its start is dropped', () =
   expect([row.end, row.start]).toEqual([50_000, 49_994 - 9_000]);
   row.set(45_000, 1);
   expect([row.at(row.start), row.at(45_000), row.at(49_999)]).toEqual([row.start * 3, 1, 149_997]);
-  const slice = row.slice(row.start + 1, 50_000);
-  expect(slice.length).toBe(8_999 + 6);
-  expect([...slice.subarray(0, 2), slice[slice.length - 1]]).toEqual([
-    (row.start + 1) * 3,
-    (row.start + 2) * 3,
-    149_997,
-  ]);
+});
+
+test.each([
+  [0, 0],
+  [5, 4_096],
+  [4_096, 8_193],
+  [4_000, 20_000],
+])('a slice from %i to %i stays as it is while the row changes, grows and is dropped', (from, to) => {
+  const row = new NumberQueue();
+  for (let i = 0; i < 20_000; i++) row.push(i);
+  const slices = [0, 1, 2].map((round) => {
+    const slice = row.slice(from, to);
+    for (let i = 0; i < 20_000; i++) row.set(i, i + round + 1);
+    row.push(7);
+    return slice;
+  });
+  expect(row.at(from)).toBe(from + 3);
+  row.dropBelow(row.end);
+  for (const [round, slice] of slices.entries()) {
+    expect(Array.from({ length: slice.length }, (_, at) => (slice.at(at) as number) - at - round)).toEqual(
+      Array.from({ length: to - from }, () => from),
+    );
+    expect(slice.at(slice.length)).toBeUndefined();
+  }
+});
+
+test('slices copy no numbers: each watcher of a long revision takes one', () => {
+  const row = new NumberQueue();
+  for (let i = 0; i < 1_000_000; i++) row.push(i);
+  const before = process.memoryUsage().arrayBuffers;
+  const slices = Array.from({ length: 100 }, () => row.slice(0, row.end));
+  expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(4_000_000);
+  expect(slices[99]?.at(999_999)).toBe(999_999);
 });

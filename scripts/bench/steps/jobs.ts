@@ -5,7 +5,7 @@ import { handshakes, handshakesAtOnce, logins, loginsAtOnce } from './crowds.ts'
 import { leasePages, renewalsPerSecond } from './lease-pages.ts';
 import { queue } from './queue.ts';
 import type { Stage } from './stage.ts';
-import { watchedDelete } from './watches.ts';
+import { singleWatchers, watchedDelete } from './watches.ts';
 
 export interface Job {
   readonly name: string;
@@ -79,7 +79,7 @@ export const jobs: readonly Job[] = [
   },
   {
     name: 'watch',
-    title: 'delete all beside two watches of them, one of which wants the values before, in fragments',
+    title: `delete all beside ${singleWatchers.toLocaleString('en')} watches of one key and two of all, one of them with the values before, in fragments`,
     on: 'keys',
     run: watchedDelete,
   },

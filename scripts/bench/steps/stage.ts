@@ -60,6 +60,10 @@ export class Stage {
     await pause(settleMs);
   }
 
+  keyAt(n: number): Buffer {
+    return keyAt(prefix, n);
+  }
+
   /** Length of each key. */
   get keyBytes(): number {
     return keyAt(prefix, 0).length;
