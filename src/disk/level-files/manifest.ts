@@ -1,11 +1,15 @@
 /** Reads the list of tables from LevelDB's manifest (LevelDB doc/impl.md). */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Pauses } from '../../base/steps.ts';
 import { recordsOf } from './log-records.ts';
 import { VarintReader } from './varint-reader.ts';
 
 /** LevelDB ends each key with the kind of its entry and a sequence number. */
 export const keyTagBytes = 8;
+
+/** The manifest grows with every table that LevelDB writes. Others have a turn after so much of it. */
+const editBytesPerStep = 4 * 1024;
 
 export interface Table {
   readonly sizeBytes: number;
@@ -17,7 +21,11 @@ export interface Table {
 export async function tablesInUse(directory: string): Promise<Map<string, Table>> {
   const current = await readFile(join(directory, 'CURRENT'), 'latin1');
   const tables = new Map<string, Table>();
-  for (const edit of recordsOf(await readFile(join(directory, current.trim())))) applyEdit(edit, tables);
+  const pauses = new Pauses(editBytesPerStep);
+  for (const edit of recordsOf(await readFile(join(directory, current.trim())))) {
+    applyEdit(edit, tables);
+    if (pauses.due(edit.length)) await new Promise(setImmediate);
+  }
   return tables;
 }
 
