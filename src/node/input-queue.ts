@@ -9,12 +9,16 @@ import { isDigestMessage, isForward } from './peer-message.ts';
 /** A command or a read takes as long as so many renewals, and so does each operation of a txn. */
 const commandWork = 6;
 const operationWork = 6;
+/** Calls that waited for a long command count so many times, as all are answered together, by code that V8 has not run lately. */
+const waitedWeight = 5;
 
 export class InputQueue {
   readonly #perTurnMax: number;
   #inputs: Input[] = [];
   /** So many of the first are known to concern the state: a long command takes thousands of turns. */
   #passed = 0;
+  /** So many of the first have waited for a long command. */
+  #waited = 0;
 
   constructor(perTurnMax = inputsPerTurnMax) {
     this.#perTurnMax = perTurnMax;
@@ -32,6 +36,11 @@ export class InputQueue {
     this.#inputs.push(input);
   }
 
+  /** All that are here wait for a long command: later turns take their calls in smaller lots. */
+  heldUp(): void {
+    this.#waited = this.#inputs.length;
+  }
+
   /** Takes the turn's inputs: at least one, up to the limit of work; each query in a batch counts. */
   take(): readonly Input[] {
     const inputs = this.#inputs;
@@ -39,8 +48,9 @@ export class InputQueue {
     let end = 0;
     for (let left = this.#perTurnMax; end < inputs.length && left > 0; end++) {
       const input = inputs[end] as Input;
-      left -= workOf(input);
+      left -= workOf(input) * (end < this.#waited && input.type !== 'leaseQueries' ? waitedWeight : 1);
     }
+    this.#waited = Math.max(0, this.#waited - end);
     this.#inputs = end === inputs.length ? [] : inputs.slice(end);
     return end === inputs.length ? inputs : inputs.slice(0, end);
   }
@@ -57,6 +67,8 @@ export class InputQueue {
 function workOf(input: Input): number {
   if (input.type === 'leaseQueries') return input.count;
   if (input.type === 'barrier') return commandWork;
+  if (input.type === 'message' && input.message.type === 'forwardCommands')
+    return commandWork * input.message.commands.length;
   if (input.type !== 'propose') return 1;
   const { command } = input;
   return command.type === 'txn'

@@ -4,11 +4,10 @@
  */
 import { unreachable } from '../base/assert.ts';
 import { Prng } from '../base/prng.ts';
-import type { Steps } from '../base/steps.ts';
 import { LessorClock } from '../primary/clock.ts';
 import { Raft } from '../raft/raft.ts';
 import { Machine } from '../state/machine.ts';
-import { type Entry, type Index, NO_MEMBER, type Term } from '../store/entry.ts';
+import { type Index, NO_MEMBER, type Term } from '../store/entry.ts';
 import { Hub } from '../watch/hub.ts';
 import { Agreement } from './agreement.ts';
 import { Answers } from './answers.ts';
@@ -17,6 +16,7 @@ import { Arrivals } from './arrivals.ts';
 import { carryOut } from './carry-out.ts';
 import { Clients } from './clients.ts';
 import { CommitNotices } from './commit-notices.ts';
+import { applyingEntry, type Concerned } from './entry-effects.ts';
 import { Forwards } from './forwards.ts';
 import { ImageWriter } from './image-writer.ts';
 import type { Input } from './input.ts';
@@ -59,7 +59,7 @@ export class Node {
     const { member, boot } = options;
     this.raft = new Raft({ ...options, id: member, heartbeatTicks: 1, random: () => prng.unit() }, restored.raft);
     this.#commitNotices = new CommitNotices(this.raft, ports);
-    this.#applier = new Applier((entry) => this.#applying(entry), options.steps);
+    this.#applier = new Applier((entry) => applyingEntry(entry, this.#machine, this.#duties, concerned), options.steps);
     this.#machine = this.#applier.fit(restored.machine);
     this.hub = new Hub(this.#machine.history);
     if (options.steps !== undefined) this.hub.looksPerStep = options.steps.size;
@@ -80,6 +80,15 @@ export class Node {
       machine: () => this.#machine,
       follow: (nowMs) => this.#followLeadership(nowMs),
     });
+    const concerned: Concerned = {
+      options,
+      clock: this.#clock,
+      arrivals: this.#arrivals,
+      agreement: this.agreement,
+      submission: this.#submission,
+      clients: this.#clients,
+      hub: this.hub,
+    };
   }
 
   /** The applied state, for reads between turns. An installed snapshot replaces it: do not keep a reference. */
@@ -232,8 +241,11 @@ export class Node {
     this.raft.tick();
     if (!this.#applier.busy) this.agreement.tick(this.#machine, nowMs);
     const longMs = this.#applier.tick(nowMs);
-    if (longMs > 0) this.#clients.postpone(longMs);
-    else this.#clients.expire(nowMs, this.raft.leader !== NO_MEMBER, this.#duties.leading === undefined);
+    if (longMs === 0) this.#clients.expire(nowMs, this.raft.leader !== NO_MEMBER, this.#duties.leading === undefined);
+    else {
+      this.#clients.postpone(longMs);
+      this.#queue.heldUp();
+    }
   }
 
   /** Adjusts duties to the current role, term and leader, and redirects queries sent to another leader. */
@@ -241,30 +253,6 @@ export class Node {
     this.#answers.unavailable(this.#duties.follow(), this.raft.term, nowMs);
     if (this.#duties.leading === undefined) this.#forwards.clear();
     if (this.#clients.follow(this.raft, nowMs)) this.#forwards.clear();
-  }
-
-  *#applying(entry: Entry): Steps<void> {
-    const { appliedTerm: termBefore } = this.#machine;
-    const { nowMs: beganMs } = this.#clock;
-    const applied = yield* this.#machine.applying(
-      entry,
-      this.#duties.applyObserver,
-      this.#arrivals.entryCheck.take(entry),
-    );
-    const { nowMs } = this.#clock;
-    this.options.observe?.(entry, applied);
-    this.agreement.applied(this.#machine);
-    if (entry.term > termBefore) this.#clients.proposals.termApplied(entry.term, nowMs);
-    for (const { origin, command, outcome } of applied) {
-      this.#duties.commandApplied(command, outcome.ok && nowMs > beganMs);
-      this.#submission.applied(origin);
-      this.#clients.proposals.settle(origin, outcome);
-      if (outcome.ok) this.#clients.space.applied(command, this.#machine, nowMs);
-    }
-    if (entry.kind === 'configuration')
-      this.#submission.changes.applied(entry, this.#machine.revision, this.#clients.proposals);
-    this.#duties.entryApplied(entry, termBefore);
-    yield* this.hub.advancing();
   }
 
   /** Sends all replies possible in this step, with role and term read in the same step. */

@@ -45,3 +45,23 @@ test('calls wait from their arrival to their answer, and ticks are none', () => 
   expect([lone.propose(put('a', 'b')).node.callsWait, lone.ack().node.callsWait]).toEqual([true, false]);
   expect([lone.ask('keepAlive', 7n).node.callsWait, lone.echo().node.callsWait]).toEqual([true, false]);
 });
+
+test('calls that waited for a long command are taken in smaller lots, later ones as usual', () => {
+  const queue = new InputQueue(300);
+  const read: Input = { type: 'barrier', timeoutMs: 5_000, reply: () => {} };
+  for (let n = 0; n < 20; n++) queue.push(read);
+  queue.heldUp();
+  for (let n = 0; n < 60; n++) queue.push(read);
+  expect([0, 1, 2, 3].map(() => queue.take().length)).toEqual([10, 10, 50, 10]);
+});
+
+test('forwarded commands count like a member’s own', () => {
+  const queue = new InputQueue(300);
+  const commands = Array.from({ length: 25 }, () => new Uint8Array(1));
+  for (let batch = 1; batch <= 3; batch++)
+    queue.push({
+      type: 'message',
+      message: { type: 'forwardCommands', from: 2n, to: 1n, term: 1, boot: 1, batch, commands },
+    });
+  expect([queue.take().length, queue.take().length]).toEqual([2, 1]);
+});
