@@ -1,15 +1,17 @@
-/** A watcher of a stream, and whether its caller may have it. */
+/** The watchers of a stream, their ids, and whether its caller may have them. */
 import type { Watcher, WatchSpec } from '../watch/watcher.ts';
 import { goErrorText } from '../wire/errors.ts';
 import type { CallContext } from '../wire/transport.ts';
 import type { EventBytes, FieldBytes } from '../wire/watch-encode.ts';
 import type { Member } from './member.ts';
+import type { WatchChores } from './watch-chores.ts';
 import type { WatchTurns } from './watch-turns.ts';
 
 /** Shared by all watch streams of a member. */
 export interface WatchShared {
   readonly events: EventBytes;
   readonly turns: WatchTurns;
+  readonly chores: WatchChores;
   /** Called for each watcher that its caller may not have. */
   readonly denied: () => void;
 }
@@ -23,6 +25,28 @@ export interface StreamWatcher {
   readonly fragment: boolean;
   /** No event was sent since the last progress response. */
   quiet: boolean;
+}
+
+export class StreamWatchers {
+  readonly live = new Map<bigint, StreamWatcher>();
+  /** Ids of watchers ended by compaction. They stay taken until the caller cancels them too, as in etcd. */
+  readonly compacted = new Set<bigint>();
+  #nextId = 0n;
+
+  /** Ids that are taken. */
+  get count(): number {
+    return this.live.size + this.compacted.size;
+  }
+
+  isTaken(id: bigint): boolean {
+    return this.live.has(id) || this.compacted.has(id);
+  }
+
+  /** Generated ids count up and are not used twice. */
+  freeId(): bigint {
+    while (this.isTaken(this.#nextId)) this.#nextId++;
+    return this.#nextId++;
+  }
 }
 
 /** Why the caller may not watch this range, as etcd says it in `cancel_reason`. Asked before each pull too (A1). */

@@ -1,5 +1,5 @@
 /**
- * One watch stream: its watchers, their ids, and the order of its responses (etcd: v3rpc/watch.go). A watcher is a cursor, pulled only
+ * One watch stream: its watchers, and the order of its responses (etcd: v3rpc/watch.go). A watcher is a cursor, pulled only
  * while the caller takes what was sent, so a reader that stops costs a cursor per watcher and one bounded buffer (W12). The created
  * response comes before events, events of a revision go together (W4), and no header runs ahead of an undelivered event (W6): a watcher
  * that starts in the past is created with the revision before its start.
@@ -19,7 +19,8 @@ import { WatchResponses, watchIdField } from '../wire/watch-encode.ts';
 import { Headers } from './header.ts';
 import type { HostTimer } from './host-clock.ts';
 import type { Member } from './member.ts';
-import { type StreamWatcher, type WatchShared, watchDenial } from './stream-watcher.ts';
+import { type StreamWatcher, StreamWatchers, type WatchShared, watchDenial } from './stream-watcher.ts';
+import type { Chores } from './watch-chores.ts';
 import type { Sender } from './watch-turns.ts';
 
 /** Watch id in responses about a refused creation, or about all watchers. */
@@ -40,16 +41,14 @@ export class WatchStream implements Sender {
   readonly #incoming: Incoming;
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
-  readonly #watchers = new Map<bigint, StreamWatcher>();
-  /** Ids of watchers ended by compaction. They stay taken until the caller cancels them too, as in etcd. */
-  readonly #compacted = new Set<bigint>();
+  readonly #watchers = new StreamWatchers();
   /** Watchers with events to pull, in the order of their turns. While there are any, this stream is blocked or waits for its own turn. */
   readonly #lagging = new Set<StreamWatcher>();
   /** Pulled but not yet sent. */
   readonly #responses = new WatchResponses();
   readonly #progressTimer: HostTimer;
-  #nextId = 0n;
   #progressAsked = false;
+  #notesProgress = false;
   #blocked = false;
   /** Responses that wait for the end of a long one; undefined without one. */
   #held: Uint8Array[] | undefined;
@@ -71,7 +70,7 @@ export class WatchStream implements Sender {
     this.#incoming = incoming;
     this.#outgoing = outgoing;
     this.#ctx = ctx;
-    this.#progressTimer = member.clock.every(progressIntervalMs, () => this.#noteProgress());
+    this.#progressTimer = member.clock.every(progressIntervalMs, () => shared.chores.add(this.#notingProgress()));
     onceOver(ctx, () => this.#close());
     // A half-close changes nothing: events go on until the caller cancels, as in etcd.
     incoming.listen({ message: (bytes) => this.#receive(bytes), end: () => {} });
@@ -101,7 +100,7 @@ export class WatchStream implements Sender {
       this.#refuse(refusal);
       return;
     }
-    const id = asked === 0n ? this.#freeId() : asked;
+    const id = asked === 0n ? this.#watchers.freeId() : asked;
     const watchId = int64Of(id);
     const greeted = start === 0 ? hub.revision : Math.min(hub.revision, start - 1);
     this.#send({ header: this.#headers.at(greeted), watchId, created: true });
@@ -111,7 +110,7 @@ export class WatchStream implements Sender {
     }
     const { progressNotify, fragment } = message;
     entry = { id, idField: watchIdField(id), watcher: made, progressNotify, fragment, quiet: true };
-    this.#watchers.set(id, entry);
+    this.#watchers.live.set(id, entry);
     if (hub.synced(made)) return;
     this.#lagging.add(entry);
     this.#shared.turns.add(this);
@@ -120,11 +119,11 @@ export class WatchStream implements Sender {
   /** Reasons of this stream to refuse a watcher, in etcd's order, checked before the hub's. */
   #refusalOf(spec: WatchSpec, asked: bigint, start: number): Refused | undefined {
     if (rangeOf(spec) === undefined) return { type: 'emptyRange' };
-    if (asked !== 0n && this.#isTaken(asked)) return { type: 'duplicateId' };
+    if (asked !== 0n && this.#watchers.isTaken(asked)) return { type: 'duplicateId' };
     if (start < 0) return { type: 'negativeStart' };
     const denial = watchDenial(this.#member, this.#ctx, spec, this.#shared);
     if (denial !== undefined) return { type: 'denied', reason: denial };
-    return this.#watchers.size + this.#compacted.size >= watchersPerStreamMax ? { type: 'tooMany' } : undefined;
+    return this.#watchers.count >= watchersPerStreamMax ? { type: 'tooMany' } : undefined;
   }
 
   #refuse(reason: string): void {
@@ -132,22 +131,12 @@ export class WatchStream implements Sender {
     this.#send({ header, watchId: noWatchId, created: true, canceled: true, cancelReason: reason });
   }
 
-  /** Returns a free id. Generated ids count up and are not used twice. */
-  #freeId(): bigint {
-    while (this.#isTaken(this.#nextId)) this.#nextId++;
-    return this.#nextId++;
-  }
-
-  #isTaken(id: bigint): boolean {
-    return this.#watchers.has(id) || this.#compacted.has(id);
-  }
-
   /** Ignores an unknown id, as etcd does. */
   #cancel(watchId: Int): void {
     const id = bigintOf(watchId);
-    const entry = this.#watchers.get(id);
+    const entry = this.#watchers.live.get(id);
     if (entry !== undefined) this.#forget(entry);
-    else if (!this.#compacted.delete(id)) return;
+    else if (!this.#watchers.compacted.delete(id)) return;
     this.#send({ header: this.#headers.at(this.#member.hub.revision), watchId, canceled: true });
     // A progress response may have waited only for this watcher.
     this.#shared.turns.add(this);
@@ -155,13 +144,13 @@ export class WatchStream implements Sender {
 
   #forget(entry: StreamWatcher): void {
     this.#member.hub.cancel(entry.watcher);
-    this.#watchers.delete(entry.id);
+    this.#watchers.live.delete(entry.id);
     this.#lagging.delete(entry);
   }
 
   /** W9: the watcher gets nothing more, and its caller learns why. */
   #endCompacted(id: bigint, compactRevision: number): void {
-    this.#compacted.add(id);
+    this.#watchers.compacted.add(id);
     this.#send({ header: this.#headers.at(0), watchId: int64Of(id), canceled: true, compactRevision });
   }
 
@@ -279,21 +268,28 @@ export class WatchStream implements Sender {
   }
 
   /** Sends regular progress to watchers that asked for it, have seen everything, and got nothing since the last time. */
-  #noteProgress(): void {
-    if (this.#blocked || this.#over) return;
+  *#notingProgress(): Chores {
+    if (this.#notesProgress || this.#blocked) return;
+    this.#notesProgress = true;
     const { hub } = this.#member;
-    const header = this.#headers.at(hub.revision);
-    for (const entry of this.#watchers.values()) {
+    for (const entry of this.#watchers.live.values()) {
+      if (this.#over) break;
       if (!entry.progressNotify || !hub.synced(entry.watcher)) continue;
-      if (entry.quiet) this.#send({ header, watchId: int64Of(entry.id) });
+      if (entry.quiet) this.#send({ header: this.#headers.at(hub.revision), watchId: int64Of(entry.id) });
       entry.quiet = true;
+      yield;
     }
+    this.#notesProgress = false;
   }
 
   #close(): void {
     this.#over = true;
     this.#progressTimer.cancel();
     this.#shared.turns.remove(this);
-    for (const entry of [...this.#watchers.values()]) this.#forget(entry);
+    this.#shared.chores.add(this.#forgettingAll());
+  }
+
+  *#forgettingAll(): Chores {
+    for (const entry of this.#watchers.live.values()) yield this.#forget(entry);
   }
 }

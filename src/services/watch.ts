@@ -6,6 +6,7 @@ import type { Method } from '../wire/transport.ts';
 import { EventBytes } from '../wire/watch-encode.ts';
 import type { Member } from './member.ts';
 import type { Served } from './needs.ts';
+import { WatchChores } from './watch-chores.ts';
 import { WatchStream } from './watch-stream.ts';
 import { WatchTurns } from './watch-turns.ts';
 
@@ -25,13 +26,14 @@ export function watchTable(
   events: EventBytes,
   denied: () => void = () => undefined,
 ): Served {
-  const shared = { events, turns: new WatchTurns(), denied };
+  const shared = { events, turns: new WatchTurns(), chores: new WatchChores(), denied };
   const method = (withCauses: boolean): Method => ({
     kind: 'bidi',
     call: (incoming, outgoing, ctx) => {
       // Keeps streams from all sending progress at once.
       const jitterMs = member.clock.random() * progressIntervalMs * 0.1;
-      new WatchStream(member, shared, incoming, outgoing, ctx, progressIntervalMs + jitterMs, withCauses);
+      const requests = shared.chores.paced(incoming);
+      new WatchStream(member, shared, requests, outgoing, ctx, progressIntervalMs + jitterMs, withCauses);
     },
   });
   return { '/etcdserverpb.Watch/Watch': method(false), '/leasehold.v1.Watch/Watch': method(true) };

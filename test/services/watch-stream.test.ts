@@ -2,6 +2,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { watchPullBytesMax, watchPullsPerTurnMax } from '../../src/base/limits.ts';
 import { watchTable } from '../../src/services/watch.ts';
+import { watchChoresPerTurnMax } from '../../src/services/watch-chores.ts';
 import { looksPerStep } from '../../src/watch/long-revision.ts';
 import { numberOf } from '../../src/wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../../src/wire/messages.ts';
@@ -89,7 +90,11 @@ class Caller implements Outgoing {
 class Server {
   readonly member = new FakeMember();
   readonly events = new EventBytes();
-  readonly table = watchTable(this.member, 600_000, this.events);
+  readonly table: ReturnType<typeof watchTable>;
+
+  constructor(progressIntervalMs = 600_000) {
+    this.table = watchTable(this.member, progressIntervalMs, this.events);
+  }
 
   put(key: string, value = 'v'): void {
     const rest = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
@@ -255,4 +260,54 @@ test('W4, W6: a revision with very many events comes whole or in fragments, and 
   expect(of(4)).toMatchObject([{ created: true }]);
   // Progress is that of a stream that has sent everything.
   expect(responses.findLastIndex(({ events: some }) => some.length > 0)).toBeLessThan(responses.indexOf(of(-1)[0]!));
+});
+
+/** Creates so many watchers, as fast as the stream reads. Returns how many it made in each turn. */
+async function createMany(caller: Caller, count: number): Promise<number[]> {
+  const each: number[] = [];
+  for (let made = 0; made < count && each.length < count; await turns(1)) {
+    for (; made < count && !caller.paused; made++) caller.create(`k${made}`, { progressNotify: true });
+    each.push(caller.took().filter(({ created }) => created).length);
+  }
+  return each;
+}
+
+test('W12: of a thousand watchers some are created in each turn, and some cancelled when their stream ends', async () => {
+  const server = new Server();
+  const caller = new Caller(server);
+  const made = await createMany(caller, 1_000);
+  expect(Math.max(...made)).toBeLessThanOrEqual(watchChoresPerTurnMax);
+  const { hub } = server.member;
+  expect(hub.count).toBe(1_000);
+  await turns(1);
+  caller.leave();
+  expect(hub.count).toBe(1_000 - watchChoresPerTurnMax);
+  server.put('k999');
+  await turns(Math.ceil(1_000 / watchChoresPerTurnMax));
+  expect([hub.count, caller.took()]).toEqual([0, []]);
+});
+
+test('W12: their regular progress comes in turns too, to each of them', async () => {
+  const caller = new Caller(new Server(50));
+  await createMany(caller, 1_000);
+  const told = new Set<number>();
+  for (const endMs = Date.now() + 10_000; told.size < 1_000 && Date.now() < endMs; await turns(1)) {
+    const notes = caller.took();
+    // A timer and the turn that follows it.
+    expect(notes.length).toBeLessThanOrEqual(2 * watchChoresPerTurnMax);
+    for (const { watchId } of notes) told.add(numberOf(watchId));
+  }
+  expect(told.size).toBe(1_000);
+});
+
+test('a stream whose caller does not read stays paused when its turn for requests has come', async () => {
+  const caller = new Caller(new Server());
+  for (let made = 0; !caller.paused; made++) caller.create(`k${made}`);
+  caller.reads = false;
+  caller.create('late');
+  await turns(3);
+  expect(caller.paused).toBe(true);
+  caller.readOn();
+  await turns(1);
+  expect(caller.paused).toBe(false);
 });

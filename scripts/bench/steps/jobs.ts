@@ -79,7 +79,7 @@ export const jobs: readonly Job[] = [
   },
   {
     name: 'watch',
-    title: `delete all beside ${singleWatchers.toLocaleString('en')} watches of one key and two of all, one of them with the values before, in fragments`,
+    title: `delete all beside ${singleWatchers} watches of one key and two of all, one with the values before, in fragments`,
     on: 'keys',
     run: watchedDelete,
   },
