@@ -5,6 +5,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { stepsMsMax } from '../base/steps.ts';
 import { tablesInUse } from './level-files/manifest.ts';
 import type { LevelImage } from './level-image.ts';
 import { tableDamageSteps } from './table-check.ts';
@@ -47,7 +48,11 @@ async function whyUnreadable(path: string, sizeBytes: number): Promise<string | 
   // Checking a table takes some milliseconds, so this pauses to let the node take turns.
   const steps = tableDamageSteps(bytes);
   let step = steps.next();
-  for (; step.done !== true; step = steps.next()) await new Promise(setImmediate);
+  for (let beganMs = performance.now(); step.done !== true; step = steps.next()) {
+    if (performance.now() - beganMs <= stepsMsMax) continue;
+    await new Promise(setImmediate);
+    beganMs = performance.now();
+  }
   return step.value;
 }
 

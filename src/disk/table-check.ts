@@ -19,7 +19,7 @@ const magicHigh = 0xdb477524;
 const trailerBytes = 5;
 const crcMaskDelta = 0xa282ead8;
 /** Bytes to check in one step. */
-const stepBytes = 1024 * 1024;
+const stepBytes = 32 * 1024;
 
 /** The first damage found in the tables of a LevelDB directory, in one line, or undefined. */
 export async function damagedTable(directory: string): Promise<string | undefined> {
@@ -45,7 +45,7 @@ export function tableDamage(file: Buffer): string | undefined {
   return step.value;
 }
 
-/** The same in steps of about a megabyte, for callers that pause in between. */
+/** The same in steps of about a block, for callers that pause in between. */
 export function* tableDamageSteps(file: Buffer): Generator<undefined, string | undefined> {
   const end = file.length - footerBytes;
   if (end < 0) return undefined;

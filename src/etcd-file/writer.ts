@@ -88,16 +88,29 @@ export class TreeSize {
   }
 }
 
-/** First keys and numbers of a level's pages, in few bytes each: a large file has hundreds of thousands. */
+const pagesPerPart = 1_024;
+
+/** First keys and numbers of a level's pages. A large file has hundreds of thousands, so they are kept in parts: to move all takes long. */
 class Level {
+  readonly #parts: LevelPart[] = [];
+  length = 0;
+
+  add(key: Uint8Array, page: number): void {
+    if (this.length++ % pagesPerPart === 0) this.#parts.push(new LevelPart());
+    this.#parts.at(-1)?.add(key, page);
+  }
+
+  *items(): Generator<PageItem> {
+    for (const part of this.#parts) yield* part.items();
+  }
+}
+
+/** Some of them, in few bytes each. */
+class LevelPart {
   #keys = Buffer.alloc(1024);
   #keysEnd = 0;
   /** End of each key, and its page. */
   readonly #marks: number[] = [];
-
-  get length(): number {
-    return this.#marks.length / 2;
-  }
 
   add(key: Uint8Array, page: number): void {
     const end = this.#keysEnd + key.length;

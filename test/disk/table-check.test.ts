@@ -53,13 +53,15 @@ test('every flipped bit of a table is found, but in the bytes that make it a tab
   expect(tableDamage(file)).toBeUndefined();
 });
 
-test('a large table is checked in steps of a megabyte, to the same end', async () => {
+test('a large table is checked block by block, to the same end', async () => {
   const file = await table(8_000);
   const steps = tableDamageSteps(file);
   let count = 0;
   let step = steps.next();
   for (; step.done !== true; step = steps.next()) count++;
-  expect([count, step.value]).toEqual([Math.floor(file.length / 1024 ** 2), undefined]);
+  expect(step.value).toBeUndefined();
+  // A block ends with the record that fills 64 KiB.
+  expect(count).toBeGreaterThan(file.length / (66 * 1024));
   file[file.length >> 1] = (file[file.length >> 1] ?? 0) ^ 1;
   expect(tableDamage(file)).toMatch(/checksum of the block/);
 });
