@@ -1,10 +1,15 @@
 /** What TLS costs the members: the same load from plain clients and from those with TLS and certificates, in turn. */
+import { once } from 'node:events';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ClientCertificate } from '../../cluster/certificates.ts';
 import type { ProcessCluster } from '../../cluster/cluster.ts';
-import type { MemberProcess, PemFiles } from '../../cluster/member-process.ts';
+import type { PemFiles } from '../../cluster/member-process.ts';
+import type { EmptyServer, Listening } from './empty-tls-server.ts';
 import { mustAsk } from './load/ask.ts';
 import { Connection } from './load/connection.ts';
+import { dial } from './load/dial.ts';
+import { JobProcess } from './load/load.ts';
 import { paths, requests } from './load/messages.ts';
 import { anonymousMib, cpuSeconds } from './process-stats.ts';
 import { type Check, progress, type Row } from './row.ts';
@@ -46,25 +51,31 @@ const connectionMsMax = 2.1;
 const warmConnections = 3_000;
 const settleMs = 3_000;
 
-/** A row for new connections. `shows`: clients show a certificate, and members check it. */
+/** A row for new connections, beside those of an empty server. `shows`: clients show a certificate, and servers check it. */
 export async function tlsConnections(
   cluster: ProcessCluster,
   shows: boolean,
   found: (row: Row) => void,
 ): Promise<void> {
-  const { endpoint, pid } = await cluster.leader();
-  const all = cluster.certificate?.pem;
-  const pem = shows || all === undefined ? all : { ca: all.ca };
-  const costs = { plain: none, tls: none };
-  for (const [side, tls] of [['plain', undefined] as const, ['tls', pem] as const]) {
-    progress(`${connectionCount} connections: ${side}`);
-    costs[side] = await connectionCost({ endpoint, pid }, tls);
+  const { endpoint, pid, name } = await cluster.leader();
+  const { pem: all, paths: files } = cluster.certificate as ClientCertificate;
+  const pem = shows ? all : { ca: all.ca };
+  const server = new JobProcess<EmptyServer, Listening>(new URL('empty-tls-server.ts', import.meta.url));
+  try {
+    const empty = await server.run({ folder: join(files.ca, '..', '..', name), asksForCertificate: shows });
+    const costs = {
+      plain: await connectionCost('plain', pid, () => called(endpoint, undefined)),
+      tls: await connectionCost('tls', pid, () => called(endpoint, pem)),
+      emptyServer: await connectionCost('an empty server', empty.pid, () => echoed(empty.endpoint, pem)),
+    };
+    found({
+      road: `tls: a connection with one call, ${shows ? 'with' : 'without'} a client's certificate`,
+      figures: figuresOf(costs),
+      checks: atMost(connectionMsMax, 'ms of CPU for a connection', costs.tls.cpuMs),
+    });
+  } finally {
+    server.end();
   }
-  found({
-    road: `tls: a connection with one call, ${shows ? 'with' : 'without'} a client's certificate`,
-    figures: figuresOf(costs),
-    checks: atMost(connectionMsMax, 'ms of CPU for a connection', costs.tls.cpuMs),
-  });
 }
 
 /** A row for each load. */
@@ -85,30 +96,38 @@ interface ConnectionCost {
   readonly cpuMs: number;
   readonly kilobytes: number;
 }
-const none: ConnectionCost = { cpuMs: 0, kilobytes: 0 };
 
-/** What a connection costs the member that takes it, with the first call on it. */
-async function connectionCost(
-  member: Pick<MemberProcess, 'endpoint' | 'pid'>,
-  tls: Partial<PemFiles> | undefined,
-): Promise<ConnectionCost> {
-  const connections: Connection[] = [];
-  const open = async (): Promise<void> => {
-    const connection = new Connection(member.endpoint, { tls });
-    connections.push(connection);
-    await connection.ready;
-    await mustAsk(connection, paths.status, requests.status());
-  };
+/** Ends a connection. */
+type Close = () => void;
+
+async function called(endpoint: string, tls: Partial<PemFiles> | undefined): Promise<Close> {
+  const connection = new Connection(endpoint, { tls });
+  await connection.ready;
+  await mustAsk(connection, paths.status, requests.status());
+  return () => connection.close();
+}
+
+async function echoed(endpoint: string, tls: Partial<PemFiles>): Promise<Close> {
+  const socket = dial(endpoint, { tls });
+  socket.write('?');
+  await once(socket, 'data');
+  return () => socket.destroy();
+}
+
+/** What a connection costs the process that takes it, with the first call on it. */
+async function connectionCost(side: string, pid: number, open: () => Promise<Close>): Promise<ConnectionCost> {
+  progress(`${connectionCount} connections: ${side}`);
+  const closes: Close[] = [];
   try {
-    // Compilers and pools of the member.
-    for (let n = 0; n < warmConnections; n++) await open();
+    // Compilers and pools of the process.
+    for (let n = 0; n < warmConnections; n++) closes.push(await open());
     await pause(settleMs);
-    const [cpuBefore, mibBefore] = [cpuSeconds([member]), anonymousMib(member.pid)];
-    for (let n = 0; n < connectionCount; n++) await open();
-    const cpuMs = ((cpuSeconds([member]) - cpuBefore) * 1_000) / connectionCount;
+    const [cpuBefore, mibBefore] = [cpuSeconds([{ pid }]), anonymousMib(pid)];
+    for (let n = 0; n < connectionCount; n++) closes.push(await open());
+    const cpuMs = ((cpuSeconds([{ pid }]) - cpuBefore) * 1_000) / connectionCount;
     await pause(settleMs);
-    return { cpuMs, kilobytes: ((anonymousMib(member.pid) - mibBefore) * 1_024) / connectionCount };
+    return { cpuMs, kilobytes: ((anonymousMib(pid) - mibBefore) * 1_024) / connectionCount };
   } finally {
-    for (const connection of connections) connection.close();
+    for (const close of closes) close();
   }
 }
