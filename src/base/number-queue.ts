@@ -13,6 +13,8 @@ export class NumberQueue {
   #pieces: Uint32Array[] = [];
   /** Pieces that a slice may read: they are copied before a number in them changes. */
   readonly #lent = new WeakSet<Uint32Array>();
+  /** The last slice: thousands may ask for the same one. */
+  #last: { readonly from: number; readonly slice: Slice } | undefined;
   /** Index of the first number in `#pieces`; a multiple of the length of a piece. */
   #origin = 0;
   #start = 0;
@@ -45,6 +47,7 @@ export class NumberQueue {
     const at = index - this.#origin;
     let piece = this.#pieces[at >>> PIECE_BITS] as Uint32Array;
     if (this.#lent.has(piece)) {
+      this.#last = undefined;
       const lent = piece;
       piece = newPiece();
       piece.set(lent);
@@ -55,10 +58,12 @@ export class NumberQueue {
 
   /** The numbers from index `from` up to, not including, `to`, as they are now. Copies none: there may be millions. */
   slice(from: number, to: number): List<number> {
+    if (this.#last?.from === from && this.#last.slice.length === to - from) return this.#last.slice;
     const [first, end] = [from - this.#origin, to - this.#origin];
     const pieces = this.#pieces.slice(first >>> PIECE_BITS, (end + PIECE_MASK) >>> PIECE_BITS);
     for (const piece of pieces) this.#lent.add(piece);
-    return new Slice(pieces, first & PIECE_MASK, to - from);
+    this.#last = { from, slice: new Slice(pieces, first & PIECE_MASK, to - from) };
+    return this.#last.slice;
   }
 
   /** Drops the numbers before `index`. */
@@ -66,6 +71,7 @@ export class NumberQueue {
     this.#start = Math.max(this.#start, Math.min(index, this.#end));
     const unused = Math.floor((this.#start - this.#origin) / PIECE_LENGTH);
     if (unused === 0) return;
+    this.#last = undefined;
     this.#pieces = this.#pieces.slice(unused);
     this.#origin += unused * PIECE_LENGTH;
   }

@@ -4,7 +4,7 @@
  */
 import type { Incoming } from '../wire/transport.ts';
 
-export const watchChoresPerTurnMax = 64;
+export const watchChoresPerTurnMax = 32;
 
 /** Yields after each chore. */
 export type Chores = Iterator<void, void>;

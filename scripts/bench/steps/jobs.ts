@@ -4,7 +4,7 @@ import { framed, paths } from '../load/messages.ts';
 import { handshakes, handshakesAtOnce, logins, loginsAtOnce } from './crowds.ts';
 import { leasePages, renewalsPerSecond } from './lease-pages.ts';
 import { queue } from './queue.ts';
-import type { Stage } from './stage.ts';
+import { answeredKeysMax, type Stage } from './stage.ts';
 import { singleWatchers, watchedDelete } from './watches.ts';
 
 export interface Job {
@@ -75,7 +75,7 @@ export const jobs: readonly Job[] = [
     name: 'delete',
     title: 'delete all keys',
     on: 'keys',
-    run: (stage) => stage.delete(false),
+    run: (stage) => stage.delete(),
   },
   {
     name: 'watch',
@@ -85,9 +85,9 @@ export const jobs: readonly Job[] = [
   },
   {
     name: 'delete-prev',
-    title: 'delete all, and answer with them',
+    title: `delete up to ${answeredKeysMax.toLocaleString('en')} keys, and answer with them`,
     on: 'keys',
-    run: (stage) => stage.delete(true),
+    run: (stage) => stage.deleteAndRead(),
   },
   {
     name: 'revoke',

@@ -17,6 +17,8 @@ import type { Job } from './jobs.ts';
 import { firstListedLease, renewBefore } from './lease-pages.ts';
 
 export const valueBytes = 1_000;
+/** The answer to a write has 640 MiB at most. */
+export const answeredKeysMax = 500_000;
 const prefix = 'steps/keys/';
 const ttlSeconds = 36_000;
 const connectionCount = 4;
@@ -52,7 +54,7 @@ export class Stage {
     this.#leader = await this.#cluster.leader();
     if (this.#holds === 'history' && on === 'keys') await this.compact();
     if (this.#holds === 'nothing' && (on === 'keys' || on === 'history')) await this.#fill();
-    if (on === 'history' && this.#holds === 'keys') await this.delete(false);
+    if (on === 'history' && this.#holds === 'keys') await this.delete();
     if (name === 'lock') await this.#grant(this.callerLeases[0] as number, this.callerLeases.length);
     if (name === 'leases') await this.#grant(firstListedLease, this.keys).then(() => renewBefore(this));
     if (on === 'users') await this.#onLeader(async ([connection]) => this.#addUsers(connection as Connection));
@@ -75,8 +77,14 @@ export class Stage {
   }
 
   /** Deletes all keys. Their history stays. */
-  async delete(prevKv: boolean): Promise<void> {
-    await this.#clear(largePaths.deleteRange, largeRequests.deleteRange(this.span, prevKv));
+  async delete(): Promise<void> {
+    await this.#clear(largePaths.deleteRange, largeRequests.deleteRange(this.span, false));
+  }
+
+  /** Deletes the first `answeredKeysMax` keys, and has them sent back. */
+  async deleteAndRead(): Promise<void> {
+    const span = { ...this.span, end: this.keyAt(answeredKeysMax) };
+    await this.#clear(largePaths.deleteRange, largeRequests.deleteRange(span, true));
   }
 
   /** Ends the lease of all keys. */

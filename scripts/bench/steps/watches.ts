@@ -28,7 +28,7 @@ export async function watchedDelete(stage: Stage): Promise<void> {
       connection.flush();
     }
     await Promise.all(streams.map(({ seen }) => Promise.race([seen.created, seen.all])));
-    await stage.delete(false);
+    await stage.delete();
     await Promise.all(streams.map(({ seen }) => seen.all));
   } finally {
     for (const connection of connections) connection.close();
