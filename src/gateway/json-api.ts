@@ -148,13 +148,14 @@ export class JsonApi {
             if (found.type === 'more') break;
             take(found);
           }
+          // More is read only when no value waits.
           if (paused && !halfClosed) request.pause();
+          else request.resume();
         },
       );
     const resume = (): void => {
       if (!paused) return;
       paused = false;
-      request.resume();
       // Waiting values are read in a step of their own, not inside the call that wrote.
       setImmediate(pump);
     };

@@ -1,5 +1,6 @@
 /** Watch and keep-alive over HTTP/1.1: one line and one chunk a message, who ends what, and nothing left of who has gone. */
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { JsonBody } from '../../src/gateway/body.ts';
 import { Fixture, type FixtureOptions, until } from '../services/wire-client.ts';
 import { ask, base64, HttpStream } from './http-client.ts';
 
@@ -92,6 +93,17 @@ test('a watcher that is not read is paused, and all is there when it is', async 
     seen += JSON.parse(line).result.events.length;
   }
   expect(seen).toBe(200);
+  watch.destroy();
+});
+
+test('a body of very many requests is read as fast as they are answered', async () => {
+  const pushes = vi.spyOn(JsonBody.prototype, 'push');
+  onTestFinished(() => pushes.mockRestore());
+  const request = '{"progress_request":{}}';
+  const watch = HttpStream.post(fixture.port, '/v3/watch', request.repeat(200_000));
+  await until(() => watch.received.length > 300_000, 'some thousand are answered');
+  const readBytes = pushes.mock.calls.reduce((sum, [chunk]) => sum + chunk.length, 0);
+  expect(readBytes - watch.chunks.length * request.length).toBeLessThan(256 * 1024);
   watch.destroy();
 });
 
