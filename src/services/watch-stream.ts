@@ -108,6 +108,11 @@ export class WatchStream implements Sender {
       this.#endCompacted(id, made.type === 'compacted' ? made.compacted : 0);
       return;
     }
+    // A caller who takes nothing may have lost the stream with that response.
+    if (this.#over) {
+      hub.cancel(made);
+      return;
+    }
     const { progressNotify, fragment } = message;
     entry = { id, idField: watchIdField(id), watcher: made, progressNotify, fragment, quiet: true };
     this.#watchers.live.set(id, entry);

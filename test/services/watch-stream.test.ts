@@ -311,3 +311,14 @@ test('a stream whose caller does not read stays paused when its turn for request
   await turns(1);
   expect(caller.paused).toBe(false);
 });
+
+test('a stream that ends with the response to a creation keeps no watcher', () => {
+  const server = new Server();
+  const caller = new Caller(server);
+  caller.write = () => {
+    caller.leave();
+    return true;
+  };
+  caller.create('k');
+  expect(server.member.hub.count).toBe(0);
+});
