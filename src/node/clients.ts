@@ -116,8 +116,8 @@ export class Clients {
   }
 
   /** Ends requests that waited too long. `led`: a leader is known; `lossy`: it is another member, so messages may be lost. */
-  expire(nowMs: number, led: boolean, lossy: boolean): void {
-    this.proposals.expire(nowMs, led);
+  expire(nowMs: number, led: boolean, lossy: boolean, machine: Machine): void {
+    this.proposals.expire(nowMs, led, machine.underWay);
     this.reads.expire(nowMs, led);
     this.leaseQueries.expire(nowMs, led, lossy);
     this.swept.expire(nowMs);

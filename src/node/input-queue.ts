@@ -36,20 +36,30 @@ export class InputQueue {
     this.#inputs.push(input);
   }
 
-  /** All that are here wait for a long command: later turns take their calls in smaller lots. */
+  /** All that `takeStateless` has left wait for a long command: later turns take their calls in smaller lots. */
   heldUp(): void {
-    this.#waited = this.#inputs.length;
+    this.#waited = this.#passed;
+  }
+
+  /** Some of those are still here. */
+  get isHeldUp(): boolean {
+    return this.#waited > 0;
   }
 
   /** Takes the turn's inputs: at least one, up to the limit of work; each query in a batch counts. */
   take(): readonly Input[] {
+    // Ticks and what other members say wait for none of them.
+    return this.isHeldUp ? [...this.takeStateless(), ...this.#takeFirst()] : this.#takeFirst();
+  }
+
+  #takeFirst(): readonly Input[] {
     const inputs = this.#inputs;
-    this.#passed = 0;
     let end = 0;
     for (let left = this.#perTurnMax; end < inputs.length && left > 0; end++) {
       const input = inputs[end] as Input;
       left -= workOf(input) * (end < this.#waited && input.type !== 'leaseQueries' ? waitedWeight : 1);
     }
+    this.#passed = Math.max(0, this.#passed - end);
     this.#waited = Math.max(0, this.#waited - end);
     this.#inputs = end === inputs.length ? [] : inputs.slice(end);
     return end === inputs.length ? inputs : inputs.slice(0, end);

@@ -119,7 +119,8 @@ export class Node {
   /** Runs one turn. `monoMs`: this host's monotonic clock, which may freeze but never goes back. */
   turn(monoMs: number): void {
     const { busy } = this.#applier;
-    const nowMs = this.#clock.advance(monoMs, busy, this.#machine.numbers.get('frozenMs'));
+    const renewalsWait = busy || this.#queue.isHeldUp;
+    const nowMs = this.#clock.advance(monoMs, renewalsWait, this.#machine.numbers.get('frozenMs'));
     this.#awake = false;
     this.#arrivals.goOn(nowMs);
     for (const input of busy ? this.#queue.takeStateless() : this.#queue.take()) this.#take(input, nowMs);
@@ -241,11 +242,12 @@ export class Node {
     this.raft.tick();
     if (!this.#applier.busy) this.agreement.tick(this.#machine, nowMs);
     const longMs = this.#applier.tick(nowMs);
-    if (longMs === 0) this.#clients.expire(nowMs, this.raft.leader !== NO_MEMBER, this.#duties.leading === undefined);
-    else {
+    if (longMs > 0) {
       this.#clients.postpone(longMs);
       this.#queue.heldUp();
+      return;
     }
+    this.#clients.expire(nowMs, this.raft.leader !== NO_MEMBER, this.#duties.leading === undefined, this.#machine);
   }
 
   /** Adjusts duties to the current role, term and leader, and redirects queries sent to another leader. */

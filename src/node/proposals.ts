@@ -11,7 +11,7 @@ import { assert } from '../base/assert.ts';
 import { waitingBytesMax, waitingRequestsMax } from '../base/limits.ts';
 import type { Caller } from '../state/auth/caller.ts';
 import { encodeCommand } from '../state/codec.ts';
-import type { Command, Origin } from '../state/command.ts';
+import type { Command, Origin, OriginatedCommand } from '../state/command.ts';
 import type { Outcome } from '../state/outcome.ts';
 import type { MemberId, Term } from '../store/entry.ts';
 import type { Answer, Refusing, Unavailable } from './answer.ts';
@@ -148,9 +148,12 @@ export class Proposals {
     }
   }
 
-  /** Ends commands that waited too long. `led`: a leader is known. */
-  expire(nowMs: number, led: boolean): void {
+  /** Ends commands that waited too long, but for those `underWay`: their outcome is sure to come. `led`: a leader is known. */
+  expire(nowMs: number, led: boolean, underWay: readonly OriginatedCommand[] = []): void {
+    const spared = new Set<number>();
+    for (const { origin } of underWay) if (this.#isOurs(origin)) spared.add(origin.seq);
     for (const waiter of this.#waiting.values()) {
+      if (spared.has(waiter.seq)) continue;
       const held = waiter.aimedAt === HELD;
       if (held && nowMs - waiter.heldSinceMs >= this.#holdMs) this.#fail(waiter, led ? 'overloaded' : 'noLeader');
       else if (nowMs >= waiter.deadlineMs) this.#fail(waiter, held && !led ? 'noLeader' : 'timedOut');

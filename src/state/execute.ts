@@ -1,6 +1,6 @@
 /**
- * Executes a command on the state: finds who does, and which refusals come first. Commands that may concern many keys return steps. The
- * caller closes the revision.
+ * Executes a command on the state: finds who does, and which refusals come first. Commands that may concern many keys return steps.
+ * `outcomeOf` closes the revision.
  */
 import { unreachable } from '../base/assert.ts';
 import { extrasDataFormat } from '../base/data-format.ts';
@@ -17,11 +17,11 @@ import type { Lessor } from './lessor.ts';
 import type { Members } from './members.ts';
 import type { Numbers } from './numbers.ts';
 import type { OpenRead } from './open-read.ts';
-import type { DoneResult, Result } from './outcome.ts';
+import type { DoneResult, Outcome, Result } from './outcome.ts';
 import { refusingAnswer } from './reads.ts';
 import type { Position } from './revision.ts';
 import { applyingTxn } from './txn.ts';
-import { TxnLeases } from './txn-leases.ts';
+import { endWithoutKeys, TxnLeases } from './txn-leases.ts';
 
 /** The parts of the state that commands change. */
 export interface StateParts {
@@ -130,4 +130,13 @@ function* sweeping(kv: Kv, to: Position, openReads: ReadonlySet<OpenRead<unknown
 function* deleting(kv: Kv, command: DeleteRange): Steps<Result | Refused> {
   const refusal = yield* refusingAnswer(kv, [command], 0);
   return refusal === undefined ? yield* kv.deletingRange(command) : refused(refusal);
+}
+
+/** Completes a command that was executed. */
+export function outcomeOf({ lessor, kv }: StateParts, result: Result | Refused, observer?: LeaseObserver): Outcome {
+  endWithoutKeys(lessor, observer);
+  kv.revisions.close();
+  const revision = kv.revisions.current;
+  if (result.type === 'refused') return { ok: false, revision, refusal: result.refusal };
+  return { ok: true, revision, result };
 }

@@ -17,7 +17,7 @@ import { unpacking } from './codec.ts';
 import type { LeaseId, OriginatedCommand, Range, Txn } from './command.ts';
 import type { Compaction } from './compaction.ts';
 import { RecordSum } from './digest.ts';
-import { executeFor, type StateParts } from './execute.ts';
+import { executeFor, outcomeOf, type StateParts } from './execute.ts';
 import { hashKvAt, type KvHash } from './hash-kv.ts';
 import type { History } from './history.ts';
 import { type ImageMeta, metaRecord } from './image-meta.ts';
@@ -34,13 +34,12 @@ import { applyMemberList } from './member-list.ts';
 import { Members } from './members.ts';
 import { Numbers } from './numbers.ts';
 import { OpenRead } from './open-read.ts';
-import type { AppliedCommand, Outcome, RangeResult, Result, TxnResult } from './outcome.ts';
+import type { AppliedCommand, RangeResult, TxnResult } from './outcome.ts';
 import { read, reading } from './reads.ts';
 import { Recount } from './recount.ts';
 import { Revisions } from './revision.ts';
 import { type StateCounters, stateDigest } from './state-digest.ts';
 import { isReadOnly, readingTxn } from './txn.ts';
-import { endWithoutKeys } from './txn-leases.ts';
 
 export type { LeaseObserver } from './lease.ts';
 
@@ -59,7 +58,7 @@ export class Machine {
   readonly #queues: readonly ImageQueue[];
   readonly #sums: readonly RecordSum[];
   readonly #parts: StateParts;
-  #isWhole = true;
+  #underWay: readonly OriginatedCommand[] | undefined;
   #appliedIndex: Index = 0;
   #appliedTerm: Term = 0;
   #configuration: Uint8Array = emptyBytes;
@@ -85,7 +84,12 @@ export class Machine {
 
   /** Whether no entry is applied in part. */
   get isWhole(): boolean {
-    return this.#isWhole;
+    return this.#underWay === undefined;
+  }
+
+  /** The commands of an entry that is applied in part; none until they are read. */
+  get underWay(): readonly OriginatedCommand[] {
+    return this.#underWay ?? [];
   }
 
   get appliedTerm(): Term {
@@ -268,31 +272,24 @@ export class Machine {
     const applied: AppliedCommand[] = [];
     if (entry.kind === 'configuration') this.#configuration = applyMemberList(this.#parts, entry.payload);
     else if (entry.kind === 'commands') {
-      this.#isWhole = false;
+      this.#underWay = commands ?? [];
       const { index, changesPerStep } = this.#kv;
       let pausedAt = index.work;
-      for (const each of commands ?? (yield* unpacking(entry.payload))) {
+      if (commands === undefined) this.#underWay = yield* unpacking(entry.payload);
+      for (const each of this.#underWay) {
         // Commands that do not concern keys are work too.
         if (++index.work - pausedAt > changesPerStep) {
           pausedAt = index.work;
           yield true;
         }
         const result = executeFor(this.#parts, each, entry.term, observer);
-        const outcome = this.#outcome('type' in result ? result : yield* result, observer);
+        const outcome = outcomeOf(this.#parts, 'type' in result ? result : yield* result, observer);
         applied.push({ origin: each.origin, command: each.command, outcome });
       }
-      this.#isWhole = true;
+      this.#underWay = undefined;
     }
     this.#appliedIndex = entry.index;
     this.#appliedTerm = entry.term;
     return applied;
-  }
-
-  #outcome(result: Result | Refused, observer: LeaseObserver | undefined): Outcome {
-    endWithoutKeys(this.lessor, observer);
-    this.#revisions.close();
-    const { revision } = this;
-    if (result.type === 'refused') return { ok: false, revision, refusal: result.refusal };
-    return { ok: true, revision, result };
   }
 }

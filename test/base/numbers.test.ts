@@ -88,7 +88,7 @@ test('slices copy no numbers: each watcher of a long revision takes one', () => 
   const row = new NumberQueue();
   for (let i = 0; i < 1_000_000; i++) row.push(i);
   const before = process.memoryUsage().arrayBuffers;
-  const slices = Array.from({ length: 100 }, () => row.slice(0, row.end));
+  const slices = Array.from({ length: 100 }, (_, from) => row.slice(from, row.end));
   expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(4_000_000);
-  expect(slices[99]?.at(999_999)).toBe(999_999);
+  expect(slices[99]?.at(999_900)).toBe(999_999);
 });

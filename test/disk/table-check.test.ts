@@ -60,8 +60,8 @@ test('a large table is checked block by block, to the same end', async () => {
   let step = steps.next();
   for (; step.done !== true; step = steps.next()) count++;
   expect(step.value).toBeUndefined();
-  // A block ends with the record that fills 64 KiB.
-  expect(count).toBeGreaterThan(file.length / (66 * 1024));
+  // A block has 64 KiB, and the table its index and filter besides.
+  expect(count).toBeGreaterThan(file.length / (2 * 64 * 1024));
   file[file.length >> 1] = (file[file.length >> 1] ?? 0) ^ 1;
   expect(tableDamage(file)).toMatch(/checksum of the block/);
 });

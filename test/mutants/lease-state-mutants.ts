@@ -161,8 +161,8 @@ export const leaseStateMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/node/node.ts',
-        "this.#clock.advance(monoMs, busy, this.#machine.numbers.get('frozenMs'))",
-        "this.#clock.advance(monoMs, busy, this.raft.role === 'leader' ? this.#machine.numbers.get('frozenMs') : 0)",
+        "this.#clock.advance(monoMs, renewalsWait, this.#machine.numbers.get('frozenMs'))",
+        "this.#clock.advance(monoMs, renewalsWait, this.raft.role === 'leader' ? this.#machine.numbers.get('frozenMs') : 0)",
       ),
     ],
     caughtBy: ['L17'],

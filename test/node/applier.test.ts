@@ -19,23 +19,32 @@ test.each([
   expect([made, applier.busy]).toEqual([steps, true]);
 });
 
-/** A leader whose deletion is committed, and for 8 s applied in part. A command, a read and a question wait behind it, each for 5 s. */
-function behindLongCommand(): LoneNode {
+/** A leader that makes one step a turn, with keys whose deletion takes some hundred. */
+function leaderOfKeys(): LoneNode {
   const lone = new LoneNode({ steps: { size: 1, perTurn: () => 1 } }).lead().ack();
   for (let n = 0; n < 200; n++) lone.propose(put(`key/${n}`, 'value')).ack();
   lone.said();
-  lone.propose(del('key/', 'key0'));
+  return lone;
+}
+
+/** One turn with a tick, in which member 2 has the log up to `match`. Up to 100 ms are no stall. */
+function turnAfter(lone: LoneNode, ms: number, match: number): void {
   const { node } = lone;
-  const match = node.raft.lastIndex;
-  lone.propose(put('other', 'value')).barrier().ask('timeToLive', 7n);
   const reply = { from: 2n, to: 1n, term: node.raft.term, hintIndex: 0, hintTerm: 0, needsSnapshot: false, round: 0 };
-  // Time passes in short steps, which are no stall.
-  for (let ms = 0; ms < 8_000; ms += 100) {
-    node.enqueue({ type: 'message', message: { type: 'appendReply', ...reply, accepted: true, match } });
-    node.enqueue({ type: 'tick' });
-    lone.nowMs += 100;
-    node.turn(lone.nowMs);
-  }
+  node.enqueue({ type: 'message', message: { type: 'appendReply', ...reply, accepted: true, match } });
+  node.enqueue({ type: 'tick' });
+  lone.nowMs += ms;
+  node.turn(lone.nowMs);
+  lone.sync();
+}
+
+/** A leader whose deletion is committed, and for 8 s applied in part. A command, a read and a question wait behind it, each for 5 s. */
+function behindLongCommand(): LoneNode {
+  const lone = leaderOfKeys().propose(del('key/', 'key0'));
+  const { node } = lone;
+  const deletion = node.raft.lastIndex;
+  lone.propose(put('other', 'value')).barrier().ask('timeToLive', 7n);
+  for (let ms = 0; ms < 8_000; ms += 100) turnAfter(lone, 100, deletion);
   expect([node.machine.isWhole, lone.said()]).toEqual([false, []]);
   return lone;
 }
@@ -56,4 +65,42 @@ test('V3: after a long command those calls have the time that they had before it
   };
   expect(pass(4_700)).toEqual(['outcome']);
   expect(pass(300)).toEqual(['timedOut', 'timedOut', 'timedOut']);
+});
+
+test('V3: a command that begins to be applied at its deadline gets its outcome', () => {
+  const lone = leaderOfKeys().propose(del('key/', 'key0'));
+  const deletion = lone.node.raft.lastIndex;
+  for (const endMs = lone.nowMs + 4_980; lone.nowMs < endMs; ) lone.ack(deletion - 1).tick();
+  for (let ticks = 0; ticks < 3; ticks++) turnAfter(lone, ticks === 0 ? 10 : 100, deletion);
+  expect([lone.node.machine.isWhole, lone.said(), lone.tick().said()]).toEqual([false, [], ['outcome']]);
+});
+
+test('L12: a renewal behind many calls that waited for a long command keeps its lease, and heartbeats pass them all', () => {
+  const lone = leaderOfKeys().propose({ type: 'grant', id: 7n, ttlMs: 2_000 }).ack();
+  const { node } = lone;
+  for (const endMs = lone.nowMs + 1_400; lone.nowMs < endMs; ) lone.ack().tick();
+  lone.propose(del('key/', 'key0')).said();
+  const deletion = node.raft.lastIndex;
+  turnAfter(lone, 1, deletion);
+  for (let n = 0; n < 20_000; n++) node.enqueue({ type: 'barrier', timeoutMs: 5_000, reply: () => {} });
+  const renewals: string[] = [];
+  node.enqueue({
+    type: 'question',
+    kind: 'keepAlive',
+    id: 7n,
+    timeoutMs: 5_000,
+    reply: ({ type }) => renewals.push(type),
+  });
+  for (let turns = 0; turns < 1_000 && node.machine.appliedIndex < deletion; turns++) turnAfter(lone, 20, deletion);
+  let turns = 0;
+  for (; turns < 1_000 && node.queued > 1_000; turns++) {
+    lone.sent.length = 0;
+    turnAfter(lone, 5, node.raft.lastIndex);
+    expect(lone.last('heartbeat')).toBeDefined();
+  }
+  // In lots of the usual size there would be 60.
+  expect(turns).toBeGreaterThan(200);
+  // It waits for a round, and for the entry that takes a checkpoint back.
+  for (let rounds = 0; rounds < 3; rounds++) lone.tick().ack().echo();
+  expect(renewals).toEqual(['alive']);
 });

@@ -50,6 +50,7 @@ test('calls that waited for a long command are taken in smaller lots, later ones
   const queue = new InputQueue(300);
   const read: Input = { type: 'barrier', timeoutMs: 5_000, reply: () => {} };
   for (let n = 0; n < 20; n++) queue.push(read);
+  queue.takeStateless();
   queue.heldUp();
   for (let n = 0; n < 60; n++) queue.push(read);
   expect([0, 1, 2, 3].map(() => queue.take().length)).toEqual([10, 10, 50, 10]);
