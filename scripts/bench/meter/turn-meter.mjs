@@ -50,6 +50,8 @@ function measure(path) {
     for (const { name, tid, ts, tdur } of params.value)
       if (tid === process.pid && name.startsWith('V8.GC') && tdur > 0)
         collections.push({ atMs: ts / 1_000, cpuMs: tdur / 1_000 });
+    // Node hands over a full buffer of 65,000 events at any time. To read it takes 200 ms, which are the meter's and not the member's.
+    last = look();
   });
   session.on('NodeTracing.tracingComplete', () => {
     const noted = turns ?? [];
