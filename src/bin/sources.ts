@@ -1,6 +1,6 @@
 /**
  * Makes stack traces name the source files and lines, not those of the built file. Owns the format of traces. Reads the source map at the
- * first trace.
+ * first trace that somebody may look at, as that holds the process for a tenth of a second and more.
  */
 import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
@@ -30,6 +30,16 @@ export function showSources(file: string): void {
       return text;
     }
   };
-  Error.prepareStackTrace = (error, frames) =>
-    [String(error), ...frames.map((frame) => `    at ${named(frame)}`)].join('\n');
+  Error.prepareStackTrace = (error, frames) => {
+    const textOf = isReadByStream() ? String : named;
+    return [String(error), ...frames.map((frame) => `    at ${textOf(frame)}`)].join('\n');
+  };
+}
+
+/** Node's streams read the trace of each error, such as that of a write to a client who has left, and print none. */
+function isReadByStream(): boolean {
+  // While V8 formats one trace, it writes another one in its own way. Above the reader are this file's frames and one of Node's.
+  const frames = (new Error().stack ?? '').split('\n');
+  const reader = frames[frames.findIndex((frame) => frame.includes('node:internal/errors')) + 1];
+  return reader?.includes('node:internal/streams/') === true;
 }
