@@ -220,13 +220,13 @@ describe('a batch whose new records are written ahead', () => {
 
 test('whoever stops reading early leaves no memory behind', async () => {
   const image = await LevelImage.create(join(await scratchDirectory(), 'image'));
-  const value = Buffer.alloc(1024, 7);
-  const ops = Array.from({ length: 1_000 }, (_, n) => ({ key: Buffer.from(String(n)), value }));
+  const value = Buffer.alloc(4 * 1024, 7);
+  const ops = Array.from({ length: 250 }, (_, n) => ({ key: Buffer.from(String(n)), value }));
   await new Promise<void>((resolve) => image.write({ ops, appliedIndex: 1 }, () => resolve()));
   const beginning = async (): Promise<void> => {
     const snapshot = image.snapshot();
     for await (const chunk of snapshot.chunks()) {
-      expect(chunk.length).toBeGreaterThan(500);
+      expect(chunk.length * value.length).toBeGreaterThan(500 * 1024);
       break;
     }
     await snapshot.close();
