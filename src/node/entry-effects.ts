@@ -1,4 +1,4 @@
-/** Applies one entry, and tells all parts of the node that wait for it, in this order: duties, clients, watchers. */
+/** Applies one entry, and tells all parts of the node that wait for it. */
 import type { Steps } from '../base/steps.ts';
 import type { LessorClock } from '../primary/clock.ts';
 import type { Machine } from '../state/machine.ts';

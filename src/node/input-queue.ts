@@ -48,7 +48,7 @@ export class InputQueue {
 
   /** Takes the turn's inputs: at least one, up to the limit of work; each query in a batch counts. */
   take(): readonly Input[] {
-    // Ticks and what other members say wait for none of them.
+    // To take them all may last seconds, in which heartbeats must go on.
     return this.isHeldUp ? [...this.takeStateless(), ...this.#takeFirst()] : this.#takeFirst();
   }
 
