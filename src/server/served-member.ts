@@ -29,6 +29,7 @@ import { NO_MEMBER } from '../store/entry.ts';
 import { decodeMembership } from '../store/membership.ts';
 import type { Hub } from '../watch/hub.ts';
 import { UnavailableError } from '../wire/errors.ts';
+import { LargeWrites } from './large-writes.ts';
 import type { Upkeep } from './upkeep.ts';
 
 export interface ServedMemberOptions extends Omit<MemberOptions, 'newLeaseId' | 'minTtlSeconds' | 'minTtlMs'> {
@@ -60,6 +61,7 @@ export class ServedMember implements Member {
   readonly #clusterId: bigint;
   readonly #requestTimeoutMs: number;
   readonly #upkeep: ServedMemberOptions['upkeep'];
+  readonly #largeWrites: LargeWrites;
   readonly #onUnavailable: () => void;
   readonly #withheldListeners: (() => void)[] = [];
 
@@ -76,6 +78,7 @@ export class ServedMember implements Member {
       for (const listener of this.#withheldListeners) listener();
     };
     this.clock = options.clock ?? hostClock;
+    this.#largeWrites = new LargeWrites(this.clock, () => node.machine.pendingImageBytes);
     this.notes = node.notes;
     const unsent = new Unsent();
     this.lostLeases = new LostLeases(node.notes, this.leaseCallers, this.clock, (ports) => unsent.arrives(ports));
@@ -131,12 +134,19 @@ export class ServedMember implements Member {
   }
 
   propose(command: Command, patience: Patience): Promise<Outcome> {
+    const timeoutMs = this.#timeoutMs(patience);
+    const waited = this.#largeWrites.wait(command, timeoutMs);
+    if (waited === undefined) return this.#propose(command, patience, timeoutMs);
+    return waited.then((leftMs) => this.#propose(command, patience, leftMs));
+  }
+
+  #propose(command: Command, { caller }: Patience, timeoutMs: number): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       this.#node.enqueue({
         type: 'propose',
         command,
-        caller: patience.caller,
-        timeoutMs: this.#timeoutMs(patience),
+        caller,
+        timeoutMs,
         reply: (answer) => {
           if (answer.type === 'outcome') resolve(answer.outcome);
           else {
