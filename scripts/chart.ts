@@ -29,7 +29,18 @@ function run(command: string, args: readonly string[], env = process.env): strin
   return stdout;
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+const usage = `Usage: npm run chart
+
+Renders cluster/helm/leasehold to cluster/kubernetes/leasehold.yaml. Takes helm from the PATH, or builds one with Go.
+`;
+
+function main([first]: readonly string[]): void {
+  if (first !== undefined) {
+    if (first === '--help') process.stdout.write(usage);
+    else process.stderr.write(`chart takes no arguments, not ${JSON.stringify(first)}\n\n${usage}`);
+    process.exitCode = first === '--help' ? 0 : 2;
+    return;
+  }
   let helm = installedHelm();
   if (helm === undefined) {
     process.stdout.write('building helm, once\n');
@@ -38,3 +49,5 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   }
   writeFileSync(manifests, rendered(helm));
 }
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) main(process.argv.slice(2));
