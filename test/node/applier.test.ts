@@ -67,6 +67,13 @@ test('V3: after a long command those calls have the time that they had before it
   expect(pass(300)).toEqual(['timedOut', 'timedOut', 'timedOut']);
 });
 
+test('V3: a wait for a compaction does not time out behind a long command either', () => {
+  const lone = leaderOfKeys().swept(2).propose(del('key/', 'key0'));
+  const deletion = lone.node.raft.lastIndex;
+  for (let ms = 0; ms < 8_000; ms += 100) turnAfter(lone, 100, deletion);
+  expect(lone.tick(2).said()).toEqual(['outcome']);
+});
+
 test('V3: a command that begins to be applied at its deadline gets its outcome', () => {
   const lone = leaderOfKeys().propose(del('key/', 'key0'));
   const deletion = lone.node.raft.lastIndex;
