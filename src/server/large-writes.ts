@@ -7,7 +7,6 @@ import { entryPayloadBytesMax, waitingBytesMax } from '../base/limits.ts';
 import type { HostClock } from '../services/host-clock.ts';
 import type { Command } from '../state/command.ts';
 import { growthBytes } from '../state/growth.ts';
-import { UnavailableError } from '../wire/errors.ts';
 
 /** Bytes that wait for the next write of the image, from which on it is far behind. */
 export const backlogBytesMax = 16 * 1024 * 1024;
@@ -34,20 +33,20 @@ export class LargeWrites {
   }
 
   /**
-   * Undefined if the command may be proposed at once. Else resolves with what is left of `timeoutMs`, about half of it at least, so that an
-   * image that hangs fails no write. Rejects if too much waits.
+   * Undefined if the command may be proposed at once. Else resolves when it may, with the time that it has waited: about `msMax` at most,
+   * so that an image that hangs fails no write.
    */
-  wait(command: Command, timeoutMs: number): Promise<number> | undefined {
+  wait(command: Command, msMax: number): Promise<number> | 'overloaded' | undefined {
     if (this.#waiting.length === 0 && !this.#isBehind()) return undefined;
     const bytes = growthBytes(command);
     if (bytes < largeBytesMin) return undefined;
-    if (this.#waitingBytes >= waitingBytesMax) return Promise.reject(new UnavailableError('overloaded'));
+    if (this.#waitingBytes >= waitingBytesMax) return 'overloaded';
     const sinceMs = this.#clock.nowMs();
     return new Promise((resolve) => {
-      const go = (): void => resolve(timeoutMs - (this.#clock.nowMs() - sinceMs));
+      const go = (): void => resolve(this.#clock.nowMs() - sinceMs);
       const counted = Math.min(bytes, waitingBytesMax / 4);
       this.#waitingBytes += counted;
-      if (this.#waiting.push({ bytes: counted, untilMs: sinceMs + timeoutMs / 2, go }) === 1) this.#lookLater();
+      if (this.#waiting.push({ bytes: counted, untilMs: sinceMs + msMax, go }) === 1) this.#lookLater();
     });
   }
 

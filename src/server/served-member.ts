@@ -1,7 +1,7 @@
 /** The interface of the services to the node. The only place where callbacks become promises. Owns no rule. */
 import { randomBytes } from 'node:crypto';
 import type { Steps } from '../base/steps.ts';
-import type { BarrierAnswer, ClientLeaseReply } from '../node/answer.ts';
+import type { BarrierAnswer, ClientLeaseReply, Unavailable } from '../node/answer.ts';
 import { LeaseQueryBatch } from '../node/lease-query.ts';
 import type { Node } from '../node/node.ts';
 import type { Notes } from '../node/notes.ts';
@@ -134,28 +134,30 @@ export class ServedMember implements Member {
   }
 
   propose(command: Command, patience: Patience): Promise<Outcome> {
-    const timeoutMs = this.#timeoutMs(patience);
-    const waited = this.#largeWrites.wait(command, timeoutMs);
-    if (waited === undefined) return this.#propose(command, patience, timeoutMs);
-    return waited.then((leftMs) => this.#propose(command, patience, leftMs));
+    const waiting = this.#largeWrites.wait(command, this.#timeoutMs(patience) / 2);
+    if (waiting === undefined) return this.#propose(command, patience, 0);
+    if (waiting === 'overloaded') return Promise.reject(this.#failure(waiting));
+    return waiting.then((waitedMs) => this.#propose(command, patience, waitedMs));
   }
 
-  #propose(command: Command, { caller }: Patience, timeoutMs: number): Promise<Outcome> {
+  #propose(command: Command, patience: Patience, waitedMs: number): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       this.#node.enqueue({
         type: 'propose',
         command,
-        caller,
-        timeoutMs,
+        caller: patience.caller,
+        timeoutMs: this.#timeoutMs(patience, waitedMs),
         reply: (answer) => {
           if (answer.type === 'outcome') resolve(answer.outcome);
-          else {
-            this.#onUnavailable();
-            reject(new UnavailableError(answer.why));
-          }
+          else reject(this.#failure(answer.why));
         },
       });
     });
+  }
+
+  #failure(why: Unavailable): UnavailableError {
+    this.#onUnavailable();
+    return new UnavailableError(why);
   }
 
   barrier(patience: Patience): Promise<void> {
@@ -259,8 +261,9 @@ export class ServedMember implements Member {
     return this.#upkeep.snapshot(this.#timeoutMs(patience));
   }
 
-  #timeoutMs(patience: Patience): number {
-    return Math.min(patience.timeoutMs ?? this.#requestTimeoutMs, this.#requestTimeoutMs);
+  /** `waitedMs` counts against the caller's deadline only. */
+  #timeoutMs(patience: Patience, waitedMs = 0): number {
+    return Math.min((patience.timeoutMs ?? Number.POSITIVE_INFINITY) - waitedMs, this.#requestTimeoutMs);
   }
 }
 
