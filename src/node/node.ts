@@ -116,6 +116,11 @@ export class Node {
     return this.#clients.waiting || this.#queue.hasMoreThanTicks;
   }
 
+  /** This member is shutting down, or has no valid state. */
+  get refusesClients(): boolean {
+    return this.#clients.refusing;
+  }
+
   /** Runs one turn. `monoMs`: this host's monotonic clock, which may freeze but never goes back. */
   turn(monoMs: number): void {
     const { busy } = this.#applier;

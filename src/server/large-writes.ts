@@ -1,57 +1,66 @@
 /**
  * Slows large writes down to what the image takes. The log is written faster than the image, and all of it that the image lacks stays in
- * memory and is applied again at a start (V6). So while the image is far behind, this member's clients wait with large writes before they
- * propose them. Small ones never wait: locks and leases do not feel it.
+ * memory and is applied again at a start (V6). So while this member's image is far behind, its clients wait with large writes before they
+ * propose them. Small ones pass.
  */
 import { entryPayloadBytesMax, waitingBytesMax } from '../base/limits.ts';
+import type { Node } from '../node/node.ts';
+import { keptBy } from '../node/space.ts';
 import type { HostClock } from '../services/host-clock.ts';
+import { encodeCommand } from '../state/codec.ts';
 import type { Command } from '../state/command.ts';
 import { growthBytes } from '../state/growth.ts';
 
 /** Bytes that wait for the next write of the image, from which on it is far behind. */
 export const backlogBytesMax = 16 * 1024 * 1024;
-/** A write is large if it may add so much. */
+/** A write is large if it may add so much, as the quota counts it. */
 export const largeBytesMin = 16 * 1024;
 const lookEveryMs = 2;
+const anyOrigin = { member: 0n, boot: 0, seq: 0 };
+
+/** How long a write has waited, or why it is not to be proposed. */
+export type Waited = number | 'overloaded' | 'timedOut';
 
 interface Write {
   readonly bytes: number;
-  readonly untilMs: number;
-  readonly go: () => void;
+  readonly sinceMs: number;
+  readonly msMax: number;
+  readonly signal: AbortSignal;
+  readonly end: (waited: Waited) => void;
 }
 
 export class LargeWrites {
+  readonly #node: Pick<Node, 'machine' | 'refusesClients'>;
   readonly #clock: HostClock;
-  readonly #backlogBytes: () => number;
   /** In the order in which they came. */
-  #waiting: Write[] = [];
+  readonly #waiting = new Set<Write>();
   #waitingBytes = 0;
 
-  constructor(clock: HostClock, backlogBytes: () => number) {
+  constructor(node: Pick<Node, 'machine' | 'refusesClients'>, clock: HostClock) {
+    this.#node = node;
     this.#clock = clock;
-    this.#backlogBytes = backlogBytes;
   }
 
   /**
-   * Undefined if the command may be proposed at once. Else resolves when it may, with the time that it has waited: about `msMax` at most,
-   * so that an image that hangs fails no write.
+   * Undefined if the command may be proposed at once. After `msMax` it no longer waits for the image, which may hang. If its call ends
+   * first, it is dropped: it could overwrite what its caller has written since.
    */
-  wait(command: Command, msMax: number): Promise<number> | 'overloaded' | undefined {
-    if (this.#waiting.length === 0 && !this.#isBehind()) return undefined;
-    const bytes = growthBytes(command);
-    if (bytes < largeBytesMin) return undefined;
-    if (this.#waitingBytes >= waitingBytesMax) return 'overloaded';
+  wait(command: Command, msMax: number, call: { readonly signal: AbortSignal }): Promise<Waited> | undefined {
+    if (this.#waiting.size === 0 && !this.#isBehind()) return undefined;
+    const addedBytes = growthBytes(command) + keptBy(command, this.#node.machine);
+    if (addedBytes < largeBytesMin) return undefined;
+    if (this.#waitingBytes >= waitingBytesMax) return Promise.resolve('overloaded');
+    const ownBytes = encodeCommand({ origin: anyOrigin, command }).length;
+    const bytes = Math.min(Math.max(addedBytes, ownBytes), waitingBytesMax / 4);
+    if (this.#waiting.size === 0) this.#lookLater();
+    this.#waitingBytes += bytes;
     const sinceMs = this.#clock.nowMs();
-    return new Promise((resolve) => {
-      const go = (): void => resolve(this.#clock.nowMs() - sinceMs);
-      const counted = Math.min(bytes, waitingBytesMax / 4);
-      this.#waitingBytes += counted;
-      if (this.#waiting.push({ bytes: counted, untilMs: sinceMs + msMax, go }) === 1) this.#lookLater();
-    });
+    return new Promise((end) => this.#waiting.add({ bytes, sinceMs, msMax, signal: call.signal, end }));
   }
 
+  /** A refusal need not wait. */
   #isBehind(): boolean {
-    return this.#backlogBytes() >= backlogBytesMax;
+    return this.#node.machine.pendingImageBytes >= backlogBytesMax && !this.#node.refusesClients;
   }
 
   #lookLater(): void {
@@ -61,14 +70,21 @@ export class LargeWrites {
   /** Lets about one entry's worth go. */
   #look(): void {
     const [isBehind, nowMs] = [this.#isBehind(), this.#clock.nowMs()];
-    let bytes = 0;
-    this.#waiting = this.#waiting.filter((write) => {
-      if (bytes >= entryPayloadBytesMax || (isBehind && nowMs < write.untilMs)) return true;
-      bytes += write.bytes;
-      write.go();
-      return false;
-    });
-    this.#waitingBytes -= bytes;
-    if (this.#waiting.length > 0) this.#lookLater();
+    let goneBytes = 0;
+    for (const write of this.#waiting) {
+      const waitedMs = nowMs - write.sinceMs;
+      if (write.signal.aborted) this.#end(write, 'timedOut');
+      else if (goneBytes < entryPayloadBytesMax && (!isBehind || waitedMs >= write.msMax)) {
+        goneBytes += write.bytes;
+        this.#end(write, waitedMs);
+      }
+    }
+    if (this.#waiting.size > 0) this.#lookLater();
+  }
+
+  #end(write: Write, waited: Waited): void {
+    this.#waiting.delete(write);
+    this.#waitingBytes -= write.bytes;
+    write.end(waited);
   }
 }

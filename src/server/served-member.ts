@@ -78,7 +78,7 @@ export class ServedMember implements Member {
       for (const listener of this.#withheldListeners) listener();
     };
     this.clock = options.clock ?? hostClock;
-    this.#largeWrites = new LargeWrites(this.clock, () => node.machine.pendingImageBytes);
+    this.#largeWrites = new LargeWrites(node, this.clock);
     this.notes = node.notes;
     const unsent = new Unsent();
     this.lostLeases = new LostLeases(node.notes, this.leaseCallers, this.clock, (ports) => unsent.arrives(ports));
@@ -134,10 +134,12 @@ export class ServedMember implements Member {
   }
 
   propose(command: Command, patience: Patience): Promise<Outcome> {
-    const waiting = this.#largeWrites.wait(command, this.#timeoutMs(patience) / 2);
+    const waiting = this.#largeWrites.wait(command, this.#timeoutMs(patience) / 2, patience);
     if (waiting === undefined) return this.#propose(command, patience, 0);
-    if (waiting === 'overloaded') return Promise.reject(this.#failure(waiting));
-    return waiting.then((waitedMs) => this.#propose(command, patience, waitedMs));
+    return waiting.then((waited) => {
+      if (typeof waited === 'string') throw this.#failure(waited);
+      return this.#propose(command, patience, waited);
+    });
   }
 
   #propose(command: Command, patience: Patience, waitedMs: number): Promise<Outcome> {

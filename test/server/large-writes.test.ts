@@ -16,7 +16,7 @@ const unused = (): never => {
   throw new Error('no test asks for this');
 };
 
-function put(key: string, bytes: number): Command {
+function put(key: string, bytes: number): Extract<Command, { type: 'put' }> {
   const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
   return { type: 'put', key: Buffer.from(key), value: Buffer.alloc(bytes), lease: 0n, ...flags };
 }
@@ -42,8 +42,8 @@ class Scene {
     for (let n = 0; n <= backlog; n++) this.lone.propose(put('before', mebibyte)).ack();
   }
 
-  ask(name: string, command: Command, timeoutMs?: number): void {
-    this.#member.propose(command, { timeoutMs, signal: new AbortController().signal }).then(
+  ask(name: string, command: Command, timeoutMs?: number, { signal } = new AbortController()): void {
+    this.#member.propose(command, { timeoutMs, signal }).then(
       () => this.answered.push(name),
       (error: UnavailableError) => this.answered.push(`${name}: ${error.why}`),
     );
@@ -98,6 +98,39 @@ test('the wait counts against the deadline of a caller, not against the timeout 
   scene.ask('patient', put('b', mebibyte));
   await vi.advanceTimersByTimeAsync(requestTimeoutMs);
   expect(enqueue.mock.calls).toMatchObject([[{ timeoutMs: 500 }], [{ timeoutMs: requestTimeoutMs }]]);
+});
+
+test('a write whose caller has left is not done behind a later one of his', async () => {
+  const scene = new Scene();
+  const call = new AbortController();
+  scene.ask('cancelled', put('a', mebibyte), undefined, call);
+  call.abort();
+  scene.ask('later', put('a', 5));
+  expect(await scene.after(requestTimeoutMs)).toEqual(['cancelled: timedOut', 'later']);
+  expect(scene.lone.node.machine.valueBytes(Buffer.from('a'))).toBe(5);
+});
+
+test('a write that keeps a large value is large', async () => {
+  const scene = new Scene();
+  scene.ask('keeps', { ...put('before', 0), ignoreValue: true });
+  expect(await scene.after(10)).toEqual([]);
+});
+
+test('a member that stops refuses those that wait at once', async () => {
+  const scene = new Scene();
+  scene.ask('waits', put('a', mebibyte));
+  scene.lone.node.enqueue({ type: 'stop' });
+  scene.lone.turn();
+  expect(await scene.after(10)).toEqual(['waits: stopped']);
+});
+
+test('V6: all bytes of a waiting write count, also those that add nothing', async () => {
+  const scene = new Scene();
+  const large = { type: 'deleteRange', key: Buffer.alloc(mebibyte), rangeEnd: Buffer.alloc(0), prevKv: false } as const;
+  const txn: Command = { type: 'txn', compares: [], success: [put('a', largeBytesMin)], failure: [large] };
+  for (let n = 0; n < waitingBytesMax / mebibyte; n++) scene.ask('waits', txn);
+  scene.ask('one more', txn);
+  expect(await scene.after(0)).toEqual(['one more: overloaded']);
 });
 
 test('V6: writes beyond the bytes that may wait are refused, and there is room again when the others have gone', async () => {
