@@ -42,10 +42,10 @@ export class LargeWrites {
   }
 
   /**
-   * Undefined if the command may be proposed at once. After `msMax` it no longer waits for the image, which may hang. If its call ends
-   * first, it is dropped: it could overwrite what its caller has written since.
+   * Undefined if the command may be proposed at once. After half of its time it no longer waits for the image, which may hang. If its
+   * call ends first, it is dropped: it could overwrite what its caller has written since.
    */
-  wait(command: Command, msMax: number, call: { readonly signal: AbortSignal }): Promise<Waited> | undefined {
+  wait(command: Command, timeoutMs: number, call: { readonly signal: AbortSignal }): Promise<Waited> | undefined {
     if (this.#waiting.size === 0 && !this.#isBehind()) return undefined;
     const addedBytes = growthBytes(command) + keptBy(command, this.#node.machine);
     if (addedBytes < largeBytesMin) return undefined;
@@ -55,7 +55,7 @@ export class LargeWrites {
     if (this.#waiting.size === 0) this.#lookLater();
     this.#waitingBytes += bytes;
     const sinceMs = this.#clock.nowMs();
-    return new Promise((end) => this.#waiting.add({ bytes, sinceMs, msMax, signal: call.signal, end }));
+    return new Promise((end) => this.#waiting.add({ bytes, sinceMs, msMax: timeoutMs / 2, signal: call.signal, end }));
   }
 
   /** A refusal need not wait. */
@@ -67,7 +67,7 @@ export class LargeWrites {
     this.#clock.after(lookEveryMs, () => this.#look());
   }
 
-  /** Lets about one entry's worth go. */
+  /** About one entry's worth goes at a time: the backlog shows a write only once it is applied. */
   #look(): void {
     const [isBehind, nowMs] = [this.#isBehind(), this.#clock.nowMs()];
     let goneBytes = 0;

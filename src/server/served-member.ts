@@ -134,7 +134,7 @@ export class ServedMember implements Member {
   }
 
   propose(command: Command, patience: Patience): Promise<Outcome> {
-    const waiting = this.#largeWrites.wait(command, this.#timeoutMs(patience) / 2, patience);
+    const waiting = this.#largeWrites.wait(command, this.#timeoutMs(patience), patience);
     if (waiting === undefined) return this.#propose(command, patience, 0);
     return waiting.then((waited) => {
       if (typeof waited === 'string') throw this.#failure(waited);

@@ -114,6 +114,8 @@ test('a write that keeps a large value is large', async () => {
   const scene = new Scene();
   scene.ask('keeps', { ...put('before', 0), ignoreValue: true });
   expect(await scene.after(10)).toEqual([]);
+  scene.lone.imageWritten();
+  expect(await scene.after(10)).toEqual(['keeps']);
 });
 
 test('a member that stops refuses those that wait at once', async () => {
