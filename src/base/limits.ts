@@ -264,7 +264,7 @@ export const heldMessagesMax = 1_024;
 
 /** Records read from the image at a time: LevelDB's binding makes their buffers in one step, at 3 to 10 µs a record. */
 export const imageScanRecordsMax = 250;
-/** Steps, of about a record each, that one turn takes to load the state of a received snapshot. */
+/** Work, counted in small records, that one turn does to load the state of a received snapshot. */
 export const snapshotStepsPerTurnMax = 500;
 /** Pause after a failed snapshot transfer: each attempt opens the image. */
 export const snapshotRetryMs = 500;

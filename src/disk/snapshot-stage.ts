@@ -1,7 +1,7 @@
 /**
- * The receiving side of a snapshot: writes arriving records to the image directory of the next generation, then reads it all back and
- * checks it as at a start. Owns that directory until the install takes it over; before that it has no effect. An interrupted or damaged
- * stream leaves nothing behind. Invariants: S2, R11.
+ * The receiving side of a snapshot: checks arriving records, and writes them to the image directory of the next generation. The node loads
+ * its state from there, and so checks what the disk holds. Owns that directory until the install takes it over; before that it has no
+ * effect. An interrupted or damaged stream leaves nothing behind. Invariants: S2, R11.
  *
  * One snapshot at a time: first receiving, then staged, until the node installs or discards it. Calls are carried out one by one, in order.
  */
@@ -17,7 +17,6 @@ import { makeDirectory, removeTree, type StepSeam } from './durable.ts';
 import { createImage } from './image-directory.ts';
 import { snapshotMetaOfRecord } from './image-meta.ts';
 import type { LevelImage } from './level-image.ts';
-import { PackedRecords } from './packed-records.ts';
 
 /** The next generation. */
 export interface NextGeneration {
@@ -28,8 +27,11 @@ export interface NextGeneration {
 /** A complete, verified image, ready for `Input{snapshotStaged}`. */
 export interface StagedSnapshot {
   readonly head: SnapshotHead;
-  /** In key order. Views into packed memory: do not keep them. */
-  readonly records: PackedRecords;
+  readonly recordCount: number;
+  /** Bytes of their keys and values. */
+  readonly sizeBytes: number;
+  /** Reads them from disk, in key order. A discard ends the reading with an error. */
+  readonly chunks: AsyncIterable<readonly ImageRecord[]>;
 }
 
 /** A refused stream: damaged, interrupted, or late, as another snapshot is staged. The message says which; the member continues. */
@@ -51,8 +53,11 @@ interface Receiving {
   readonly head: SnapshotHead;
   readonly generation: NextGeneration;
   readonly image: LevelImage;
-  /** The first record has arrived in a known format. */
-  begun: boolean;
+  readonly verifier: ImageVerifier;
+  /** The first that was found. */
+  damage: ImageDamage | undefined;
+  recordCount: number;
+  sizeBytes: number;
   waiting: ImageOp[];
   waitingBytes: number;
 }
@@ -85,7 +90,17 @@ export class SnapshotStage {
       this.#seam('stage directory');
       await makeDirectory(generation.paths.directory);
       const image = await createImage(generation.paths.image, generation.owner);
-      this.#receiving = { head, generation, image, begun: false, waiting: [], waitingBytes: 0 };
+      this.#receiving = {
+        head,
+        generation,
+        image,
+        verifier: new ImageVerifier(),
+        damage: undefined,
+        recordCount: 0,
+        sizeBytes: 0,
+        waiting: [],
+        waitingBytes: 0,
+      };
     });
   }
 
@@ -94,21 +109,22 @@ export class SnapshotStage {
     return this.#inOrder(async () => {
       const receiving = this.#receiving;
       if (receiving === undefined) throw new SnapshotRefused('no snapshot is being received');
-      const first = receiving.begun ? undefined : records[0];
+      const first = receiving.recordCount > 0 ? undefined : records[0];
       if (first !== undefined) await this.#dropOnError(async () => refuseUnknown(first));
-      receiving.begun = true;
-      for (const { key, value } of records) {
-        receiving.waiting.push({ key, value });
-        receiving.waitingBytes += key.length + value.length;
+      for (const record of records) {
+        const read = receiving.damage ?? receiving.verifier.read(record);
+        if (read instanceof ImageDamage) receiving.damage = read;
+        const bytes = record.key.length + record.value.length;
+        receiving.recordCount += 1;
+        receiving.sizeBytes += bytes;
+        receiving.waiting.push(record);
+        receiving.waitingBytes += bytes;
         if (receiving.waitingBytes >= snapshotStageBytesMax) await this.#dropOnError(() => this.#flush(receiving));
       }
     });
   }
 
-  /**
-   * Ends the stream: reads everything back from disk, and checks each record, the digest, and that the image matches its head. If it does
-   * not, rejects and leaves nothing behind.
-   */
+  /** Ends the stream. Rejects and leaves nothing behind unless each record and the digest are good, and the image matches its head. */
   end(): Promise<StagedSnapshot> {
     return this.#inOrder(async () => {
       const receiving = this.#receiving;
@@ -116,11 +132,11 @@ export class SnapshotStage {
       return this.#dropOnError(async () => {
         await this.#flush(receiving);
         this.#seam('verify stage');
-        const { records, ...read } = await readBack(receiving);
-        const { head, generation, image } = receiving;
+        const read = verdictOn(receiving);
+        const { head, generation, image, recordCount, sizeBytes } = receiving;
         this.#receiving = undefined;
         this.#staged = { head, generation, image, ...read };
-        return { head, records };
+        return { head, recordCount, sizeBytes, chunks: image.scan() };
       });
     });
   }
@@ -217,26 +233,15 @@ async function remove(generation: NextGeneration, image: LevelImage): Promise<vo
   await removeTree(generation.paths.directory);
 }
 
-async function readBack(
-  receiving: Receiving,
-): Promise<Omit<TakenSnapshot, 'image'> & { readonly records: PackedRecords }> {
-  const verifier = new ImageVerifier();
-  const records = new PackedRecords();
-  for await (const chunk of receiving.image.scan()) {
-    for (const record of chunk) {
-      const read = verifier.read(record);
-      if (read instanceof ImageDamage) throw new SnapshotRefused(read.what);
-    }
-    records.add(chunk);
-  }
-  const meta = verifier.finish();
+function verdictOn({ head, verifier, damage }: Receiving): Omit<TakenSnapshot, 'image'> {
+  const meta = damage ?? verifier.finish();
   if (meta instanceof ImageDamage) throw new SnapshotRefused(meta.what);
   const membership = decodeMembership(meta.configuration);
   if (membership === undefined) throw new SnapshotRefused('its configuration cannot be read');
   const { appliedIndex, appliedTerm } = meta;
-  const { index, term } = receiving.head.meta;
+  const { index, term } = head.meta;
   if (appliedIndex !== index || appliedTerm !== term) {
     throw new SnapshotRefused(`the image is of (${appliedIndex}, ${appliedTerm}), its head said (${index}, ${term})`);
   }
-  return { records, format: verifier.format, dataFormat: verifier.dataFormat, membership };
+  return { format: verifier.format, dataFormat: verifier.dataFormat, membership };
 }

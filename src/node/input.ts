@@ -3,7 +3,7 @@ import type { SnapshotHead } from '../raft/message.ts';
 import type { Caller } from '../state/auth/caller.ts';
 import type { Command, LeaseId } from '../state/command.ts';
 import type { Index, MemberId } from '../store/entry.ts';
-import type { ImageRecord } from '../store/image.ts';
+import type { RecordsAsRead } from '../store/image.ts';
 import type { Answer, BarrierAnswer, ClientLeaseReply } from './answer.ts';
 import type { LeaseQueryBatch } from './lease-query.ts';
 import type { PeerMessage } from './peer-message.ts';
@@ -42,14 +42,16 @@ export type Input =
   | { readonly type: 'persisted' }
   | { readonly type: 'imageWritten'; readonly appliedIndex: Index }
   | { readonly type: 'snapshotSent'; readonly to: MemberId; readonly index: Index; readonly ok: boolean }
-  /** A complete image from `head.from` is staged and verified; `records` are its records in key order. */
+  /** A complete image from `head.from` is staged and verified. */
   | {
       readonly type: 'snapshotStaged';
       readonly head: SnapshotHead;
-      readonly records: Iterable<ImageRecord>;
+      readonly records: RecordsAsRead;
       /** Memory cannot hold both the current state and the new one. */
       readonly crowded?: boolean;
     }
+  /** Its records go on after a gap. */
+  | { readonly type: 'snapshotRead' }
   | { readonly type: 'snapshotInstalled' }
   /** Write the image soon; `reply` is called once the image on disk reflects everything applied so far. */
   | { readonly type: 'flushImage'; readonly reply: () => void }

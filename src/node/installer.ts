@@ -10,12 +10,14 @@ import type { ImageDamage } from '../state/image-verifier.ts';
 import { Machine } from '../state/machine.ts';
 import { loadingMachine } from '../state/machine-loader.ts';
 import type { Index } from '../store/entry.ts';
-import type { ImageRecord } from '../store/image.ts';
+import type { RecordsAsRead } from '../store/image.ts';
 import type { Ports } from './ports.ts';
 
 interface Loading {
   readonly head: SnapshotHead;
   readonly steps: ReturnType<typeof loadingMachine>;
+  /** For the disk: the host says when it has more. */
+  waits: boolean;
 }
 
 interface Staged {
@@ -45,14 +47,14 @@ export class Installer {
 
   /** A received image is still being loaded: more turns are needed. */
   get loading(): boolean {
-    return this.#loading !== undefined;
+    return this.#loading?.waits === false;
   }
 
   /** A complete image has arrived. */
-  staged(head: SnapshotHead, records: Iterable<ImageRecord>): void {
+  staged(head: SnapshotHead, records: RecordsAsRead): void {
     assert(this.#installing === undefined, 'R11: the host stages nothing while it installs');
     this.#staged = undefined;
-    this.#loading = { head, steps: loadingMachine(records, this.#seed) };
+    this.#loading = { head, steps: loadingMachine(records, this.#seed), waits: false };
   }
 
   /** Call once a turn. Installs only while neither image (`imageWriting`) nor log has an outstanding write. */
@@ -63,14 +65,18 @@ export class Installer {
 
   /** Loads a turn's share of the image, so that heartbeats do not wait for a million leases. */
   #loadSlice(): void {
-    if (this.#loading === undefined) return;
-    const { head, steps } = this.#loading;
-    for (let left = snapshotStepsPerTurnMax; left > 0; left--) {
-      const step = steps.next();
-      if (step.done !== true) continue;
-      this.#loading = undefined;
-      this.#loaded(head, step.value);
-      return;
+    const loading = this.#loading;
+    if (loading === undefined) return;
+    for (let left = snapshotStepsPerTurnMax; left > 0; ) {
+      const step = loading.steps.next();
+      if (step.done === true) {
+        this.#loading = undefined;
+        this.#loaded(loading.head, step.value);
+        return;
+      }
+      loading.waits = step.value === 0;
+      if (loading.waits) return;
+      left -= step.value;
     }
   }
 
@@ -95,11 +101,11 @@ export class Installer {
     return { machine: done.machine, index: done.head.meta.index };
   }
 
-  /** Refuses an image that does not load as a value, as it came from a peer. */
+  /** Refuses an image that does not load as a value, as it came from a peer, and by way of a disk. */
   #loaded(head: SnapshotHead, machine: Machine | ImageDamage): void {
     const { index, term } = head.meta;
     if (machine instanceof Machine && machine.appliedIndex === index && machine.appliedTerm === term)
       this.#staged = { head, machine };
-    else this.#ports.snapshots.discard();
+    else this.#ports.snapshots.discard(machine instanceof Machine ? 'its head names another entry' : machine.what);
   }
 }

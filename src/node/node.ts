@@ -222,6 +222,8 @@ export class Node {
         if (input.crowded === true) this.#makeRoom(input.head.meta.index, nowMs);
         this.#installer.staged(input.head, input.records);
         break;
+      case 'snapshotRead':
+        break;
       case 'snapshotInstalled':
         this.#installed(nowMs);
         break;

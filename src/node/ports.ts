@@ -69,6 +69,6 @@ export interface SnapshotsPort {
    * Completes with `Input{snapshotInstalled}`.
    */
   install(head: SnapshotHead, log: WriteGroup): void;
-  /** Discards the staged image, which was refused. */
-  discard(): void;
+  /** Discards the staged image, which was refused. `damage`: why it does not load, if that is the reason. */
+  discard(damage?: string): void;
 }

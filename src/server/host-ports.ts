@@ -4,6 +4,7 @@
  */
 import { snapshotRetryMs } from '../base/limits.ts';
 import type { MemberDisks } from '../disk/member-disks.ts';
+import { readAhead } from '../disk/read-ahead.ts';
 import { ImageUnreadable } from '../disk/snapshot-read.ts';
 import { SnapshotRefused } from '../disk/snapshot-stage.ts';
 import type { Input } from '../node/input.ts';
@@ -73,7 +74,10 @@ export function hostPorts(parts: HostPortsParts): Ports {
       install: (head, log) => {
         disks.install(head, log).then(() => enqueue({ type: 'snapshotInstalled' }), fatal);
       },
-      discard: () => void disks.stage.discard().catch(fatal),
+      discard: (why) => {
+        if (why !== undefined) parts.log.warn('a snapshot that arrived whole does not load; check the disk', { why });
+        disks.stage.discard().catch(fatal);
+      },
     },
     found: (finding) => tellFinding(parts.log, finding),
   };
@@ -125,8 +129,12 @@ export function snapshotReceiver(
     },
     chunk: (records) => stage().chunk(records),
     end: async () => {
-      const { head, records } = await stage().end();
-      const crowded = !holdsMore(records.sizeBytes + records.count * versionQuotaBytes);
+      const { head, recordCount, sizeBytes, chunks } = await stage().end();
+      const crowded = !holdsMore(sizeBytes + recordCount * versionQuotaBytes);
+      const records = readAhead(chunks, {
+        more: () => enqueue({ type: 'snapshotRead' }),
+        failed: (error) => log.warn('a snapshot cannot be read back from the disk', { why: String(error) }),
+      });
       enqueue({ type: 'snapshotStaged', head, records, crowded });
     },
     settled: () => stage().settled(),

@@ -250,12 +250,12 @@ export class Kv {
    * Completes the restore, with a step for each live key: attaches them to their leases. Returns false if a revision is missing, or a key
    * names a missing lease.
    */
-  *restored(sum: RecordSum): Generator<void, boolean> {
+  *restored(sum: RecordSum): Generator<number, boolean> {
     this.records.sum.addSum(sum);
     if (!this.history.isWhole) return false;
     if (!this.compaction.stands) return false;
     for (const version of this.#restoresLeases ? this.index.liveVersions() : []) {
-      yield;
+      yield 1;
       if (!version.hasLease) continue;
       const slot = this.#lessor.slotOf(version.lease);
       if (slot === NO_SLOT) return false;

@@ -4,10 +4,13 @@
  * state restores its own records.
  */
 import { assert } from '../base/assert.ts';
-import type { ImageRecord } from '../store/image.ts';
+import type { ImageRecord, RecordsAsRead } from '../store/image.ts';
 import type { MemberRecord } from './image-records.ts';
 import { ImageDamage, ImageVerifier } from './image-verifier.ts';
 import { Machine } from './machine.ts';
+
+/** So many bytes are as much work as a record of none. */
+const smallRecordBytes = 512;
 
 /** Loads one image. Useless after it has reported damage. */
 export class MachineLoader {
@@ -46,7 +49,7 @@ export class MachineLoader {
   }
 
   /** Completes the load after the last record, with a step for each key. */
-  *finishing(): Generator<void, Machine | ImageDamage> {
+  *finishing(): Generator<number, Machine | ImageDamage> {
     const machine = this.#machine;
     const meta = this.#verifier.finish();
     if (meta instanceof ImageDamage) return meta;
@@ -69,13 +72,16 @@ export class MachineLoader {
   }
 }
 
-/** Loads the state of an image, in steps of about a record. The caller may abandon it at any step. */
-export function* loadingMachine(records: Iterable<ImageRecord>, seed?: number): Generator<void, Machine | ImageDamage> {
+/**
+ * Loads the state of an image in steps. Each yields its work, counted in small records; 0 if the next record is not read yet. The caller
+ * may abandon it at any step.
+ */
+export function* loadingMachine(records: RecordsAsRead, seed?: number): Generator<number, Machine | ImageDamage> {
   const loader = new MachineLoader(seed);
   for (const record of records) {
-    const damage = loader.add(record);
+    const damage = record === undefined ? undefined : loader.add(record);
     if (damage !== undefined) return damage;
-    yield;
+    yield record === undefined ? 0 : 1 + Math.floor(record.value.length / smallRecordBytes);
   }
   return yield* loader.finishing();
 }

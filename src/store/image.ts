@@ -14,6 +14,9 @@ export interface ImageRecord {
   readonly value: Uint8Array;
 }
 
+/** Records in key order as a disk yields them: undefined stands where the next one is not read yet. */
+export type RecordsAsRead = Iterable<ImageRecord | undefined>;
+
 /** One change to a record; `value` undefined deletes it. Later operations of a batch win over earlier ones. */
 export interface ImageOp {
   readonly key: Uint8Array;

@@ -51,7 +51,9 @@ describe('installing a snapshot', () => {
     await stream(booted, recordsAt(index));
     const staged = await booted.disks.stage.end();
     expect(staged.head).toBe(head);
-    expect([...staged.records]).toHaveLength(recordsAt(index).length);
+    let readBack = 0;
+    for await (const chunk of staged.chunks) readBack += chunk.length;
+    expect([staged.recordCount, readBack]).toEqual([recordsAt(index).length, recordsAt(index).length]);
     await booted.disks.install(head, log);
     expect(booted.disks.identity).toEqual({ ...booted.identity, generation: 2 });
     expect((await readdir(paths.member)).sort()).toEqual(['IDENTITY', 'MARKS', 'MEMBERS', 'PEERS', 'gen-2']);

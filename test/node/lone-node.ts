@@ -28,6 +28,7 @@ export class LoneNode {
   /** In how many milliseconds it wanted to be woken. */
   readonly alarms: number[] = [];
   /** Whom an image was to be sent to. */
+  readonly discarded: (string | undefined)[] = [];
   readonly streams: MemberId[] = [];
   readonly findings: Finding[] = [];
   /** Whom the host was told to connect to. */
@@ -66,7 +67,7 @@ export class LoneNode {
         snapshots: {
           send: (to) => this.streams.push(to),
           install: () => this.node.enqueue({ type: 'snapshotInstalled' }),
-          discard: () => {},
+          discard: (damage) => this.discarded.push(damage),
         },
         found: (finding) => this.findings.push(finding),
       },

@@ -232,20 +232,8 @@ test('R11: an installed snapshot leaves what was aimed unknown, what is held ali
 
 test('R11: an image that has arrived becomes a state a slice a turn, and what comes meanwhile is answered', () => {
   const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
-  const ahead = new Machine();
-  for (const entry of restored(3).entries) ahead.apply(entry);
-  ahead.apply(empty(2, 2));
-  const keys = 4 * snapshotStepsPerTurnMax;
-  const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
-  for (let i = 0; i < keys; i++) {
-    const put: Command = { type: 'put', key: Buffer.from(`k${i}`), value: Buffer.alloc(1), lease: 0n, ...flags };
-    ahead.apply(commandEntry(3 + i, 2, put, 3n, i));
-  }
-  const image = new ImageDouble();
-  image.write(ahead.takeImageBatch() as ImageBatch);
-  const head = { from: 2n, to: 1n, term: 2, meta: { index: 2 + keys, term: 2, configuration: voters(3) } };
-
-  lone.node.enqueue({ type: 'snapshotStaged', head, records: image.records() });
+  const { ahead, head, records } = imageAhead(4 * snapshotStepsPerTurnMax, 1);
+  lone.node.enqueue({ type: 'snapshotStaged', head, records });
   let turns = 0;
   for (; lone.node.machine.keyCount === 0 && turns < 100; turns++) {
     lone.sent.length = 0;
@@ -256,6 +244,64 @@ test('R11: an image that has arrived becomes a state a slice a turn, and what co
   }
   expect(turns).toBeGreaterThan(4);
   expect(lone.node.machine.digest()).toBe(ahead.digest());
+});
+
+/** The image of a member that is ahead by so many puts, and its head. */
+function imageAhead(keys: number, valueBytes: number) {
+  const ahead = new Machine();
+  for (const entry of [...restored(3).entries, empty(2, 2)]) ahead.apply(entry);
+  const put = { type: 'put', value: Buffer.alloc(valueBytes), lease: 0n, prevKv: false } as const;
+  for (let i = 0; i < keys; i++) {
+    const command: Command = { ...put, key: Buffer.from(`k${i}`), ignoreValue: false, ignoreLease: false };
+    ahead.apply(commandEntry(3 + i, 2, command, 3n, i));
+  }
+  const image = new ImageDouble();
+  image.write(ahead.takeImageBatch() as ImageBatch);
+  const head = { from: 2n, to: 1n, term: 2, meta: { index: 2 + keys, term: 2, configuration: voters(3) } };
+  return { ahead, head, records: [...image.records()] };
+}
+
+test('R11: large records of an image count by their size in a turn’s slice', () => {
+  const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
+  const { head, records } = imageAhead(20, 100_000);
+  let taken = 0;
+  const counted = function* () {
+    for (const record of records) {
+      taken++;
+      yield record;
+    }
+  };
+  lone.node.enqueue({ type: 'snapshotStaged', head, records: counted() });
+  lone.node.turn(lone.nowMs);
+  expect(taken).toBeLessThan(6);
+});
+
+test('R11: a node rests while the disk reads the next records of an image, and goes on when it has', () => {
+  const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
+  const { ahead, head, records } = imageAhead(10, 1);
+  let isRead = false;
+  let looks = 0;
+  const slowly = function* () {
+    yield* records.slice(0, 5);
+    for (; !isRead && looks < 100; looks++) yield undefined;
+    yield* records.slice(5);
+  };
+  lone.node.enqueue({ type: 'snapshotStaged', head, records: slowly() });
+  lone.turn();
+  expect([looks, lone.node.machine.keyCount]).toEqual([0, 0]);
+  isRead = true;
+  lone.node.enqueue({ type: 'snapshotRead' });
+  lone.turn();
+  expect(lone.node.machine.digest()).toBe(ahead.digest());
+});
+
+test('S2: an image of which the disk returns only a part is discarded, with the reason, and the state stays', () => {
+  const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
+  const { head, records } = imageAhead(10, 1);
+  lone.node.enqueue({ type: 'snapshotStaged', head, records: records.slice(0, 5) });
+  lone.turn();
+  expect(lone.discarded).toEqual([expect.stringContaining('digest of the records')]);
+  expect(lone.node.machine.appliedIndex).toBe(2);
 });
 
 test('R11: of two images that arrive the later one is installed, though the first was whole', () => {
