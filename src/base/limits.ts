@@ -257,8 +257,8 @@ export const httpHeadBytesMax = 16 * 1024;
 
 /** Unanswered payload bytes to one follower; a single larger entry still goes alone. */
 export const appendBytesInFlightMax = 16 * 1024 * 1024;
-/** Entry payload bytes in one write of the log; the rest goes with the next one. */
-export const walWriteBytesMax = 16 * 1024 * 1024;
+/** Entry payload bytes in one write of the log, which one turn copies and sums up in some 4 ms; the rest goes with the next one. */
+export const walWriteBytesMax = 2 * 1024 * 1024;
 /** Messages the Raft core holds until a write is on disk; beyond it the oldest are dropped, as on a lossy network. */
 export const heldMessagesMax = 1_024;
 

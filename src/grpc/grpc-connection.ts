@@ -31,8 +31,8 @@ export interface GrpcHost {
   readonly room: StreamRoom;
   /** Calls `send` at the end of this turn. Asked once until then. */
   sendable(connection: GrpcConnection): void;
-  /** A socket has brought bytes. */
-  reading(): void;
+  /** A socket has brought bytes. Returns whether it may bring more in this turn. */
+  reading(bytes: number): boolean;
   called(connection: GrpcConnection, stream: Stream, head: RequestHead): void;
 }
 
@@ -72,10 +72,7 @@ export class GrpcConnection implements ConnectionHost, Peer {
 
   /** Starts reading. */
   listen(): void {
-    this.#socket.on('data', (chunk: Buffer) => {
-      this.#host.reading();
-      this.#read(chunk);
-    });
+    this.#socket.on('data', (chunk: Buffer) => this.#read(chunk, this.#host.reading(chunk.length)));
     this.#socket.on('drain', () => this.sendable());
     this.#socket.resume();
   }
@@ -220,15 +217,15 @@ export class GrpcConnection implements ConnectionHost, Peer {
   }
 
   /** Reads a chunk. One of thousands of frames takes several turns of the event loop. */
-  #read(chunk: Buffer): void {
+  #read(chunk: Buffer, mayGoOn = true): void {
     this.nowMs = performance.now();
     const read = this.#http2.read(chunk, this.nowMs, frameWorkMax);
-    if (read < chunk.length) {
+    if (read < chunk.length || !mayGoOn) {
       this.#socket.pause();
       setImmediate(() => {
         if (this.#socket.destroyed) return;
         this.#socket.resume();
-        this.#read(chunk.subarray(read));
+        if (read < chunk.length) this.#read(chunk.subarray(read));
       });
     }
     if (this.#asked.length > 0) this.#run();

@@ -38,6 +38,9 @@ export interface GrpcServerOptions extends CallOptions {
 /** Checks for pings and idleness within the shortest of their periods. */
 const sweepsPerPeriod = 10;
 const sweepMsMin = 5;
+/** Once a turn has read so much, connections that bring large chunks wait for the next one. Node reads up to 2 MiB of each in a row. */
+export const readBytesPerTurnMax = 512 * 1024;
+const largeChunkBytesMin = 16 * 1024;
 
 /** Serves the table on every connection it is given. */
 export class GrpcServer implements ProtocolServer, GrpcHost {
@@ -54,6 +57,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   #sendable: GrpcConnection[] = [];
   /** Sockets are being read. Output waits until all are: reads in a row, then writes in a row, keep TLS's code in the caches. */
   #reads = false;
+  #readBytes = 0;
   readonly #sweeper: NodeJS.Timeout;
 
   constructor(table: ServiceTable, options: GrpcServerOptions) {
@@ -103,13 +107,17 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     if (this.#sendable.push(connection) === 1 && !this.#reads) process.nextTick(() => this.#send());
   }
 
-  reading(): void {
-    if (this.#reads) return;
+  reading(bytes: number): boolean {
+    if (!this.#reads) setImmediate(() => this.#read());
     this.#reads = true;
-    setImmediate(() => {
-      this.#reads = false;
-      this.#send();
-    });
+    this.#readBytes += bytes;
+    return bytes < largeChunkBytesMin || this.#readBytes < readBytesPerTurnMax;
+  }
+
+  #read(): void {
+    this.#reads = false;
+    this.#readBytes = 0;
+    this.#send();
   }
 
   called(connection: GrpcConnection, stream: Stream, head: RequestHead): void {

@@ -18,10 +18,10 @@ export class AccessMetrics {
 
   constructor(registry: Registry) {
     this.#registry = registry;
-    const refused = new Tallies(registry, 'auth_refused_total', 'Calls refused because of who calls.', ['reason']);
+    const refused = new Tallies(registry, 'auth_refused_total', 'Calls refused because of who calls.');
     this.#refused = new Map(refusals.map((reason) => [reason, refused.series({ reason })] as const));
     const help = 'Calls without a user from addresses where nobody logs in: refused once users are switched on.';
-    this.#withoutUser = new Tallies(registry, 'auth_calls_without_user_total', help, ['address']);
+    this.#withoutUser = new Tallies(registry, 'auth_calls_without_user_total', help);
   }
 
   refused(reason: CallerRefusal): void {

@@ -18,7 +18,7 @@ export class ClientVersions {
 
   constructor(registry: Registry) {
     const help = 'Calls by what the client says of its version.';
-    this.#tallies = new Tallies(registry, 'etcd_server_client_requests_total', help, ['client_api_version', 'type']);
+    this.#tallies = new Tallies(registry, 'etcd_server_client_requests_total', help);
   }
 
   of(type: 'unary' | 'stream'): ClientCounter {

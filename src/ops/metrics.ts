@@ -67,6 +67,8 @@ export interface LeaseTotals {
 }
 
 const pastTotalsMax = 60;
+/** Characters of a long metric. The member's own figures are short, and so all of one moment. */
+const longTextMin = 1_000;
 
 export class Metrics {
   readonly registry = new Registry();
@@ -219,9 +221,15 @@ export class Metrics {
     gauge('raft_log_applied_index', 'Index applied.', (now) => now.appliedIndex);
   }
 
-  /** The page a scraper reads, and its content type. */
+  /** The page a scraper reads, and its content type. It takes some 15 ms, so others have a turn after each long metric. */
   async page(): Promise<{ readonly type: string; readonly text: string }> {
-    return { type: this.registry.contentType, text: await this.registry.metrics() };
+    const texts: string[] = [];
+    for (const { name } of this.registry.getMetricsAsArray()) {
+      const text = await this.registry.getSingleMetricAsString(name);
+      texts.push(text);
+      if (text.length >= longTextMin) await new Promise(setImmediate);
+    }
+    return { type: this.registry.contentType, text: `${texts.join('\n\n')}\n` };
   }
 
   #observeProcess(): void {

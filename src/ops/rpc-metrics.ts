@@ -43,8 +43,6 @@ export interface RpcMeter {
   handled(code: GrpcCode, startedMs: number): void;
 }
 
-const rpcLabels = ['grpc_method', 'grpc_service', 'grpc_type'] as const;
-
 export class RpcMetrics {
   readonly #etcd: EtcdCounters;
   readonly #started: Tallies;
@@ -63,12 +61,11 @@ export class RpcMetrics {
     this.#slowCalls = slowCalls;
     this.#clientReceived = tally(registry, 'etcd_network_client_grpc_received_bytes_total', 'Bytes of requests.');
     this.#clientSent = tally(registry, 'etcd_network_client_grpc_sent_bytes_total', 'Bytes of answers.');
-    const rpc = (name: string, help: string, more: readonly string[] = []): Tallies =>
-      new Tallies(registry, name, help, [...more, ...rpcLabels]);
+    const rpc = (name: string, help: string): Tallies => new Tallies(registry, name, help);
     this.#started = rpc('grpc_server_started_total', 'Calls started.');
     this.#received = rpc('grpc_server_msg_received_total', 'Messages received.');
     this.#sent = rpc('grpc_server_msg_sent_total', 'Messages sent.');
-    this.#handled = rpc('grpc_server_handled_total', 'Calls ended, by status.', ['grpc_code']);
+    this.#handled = rpc('grpc_server_handled_total', 'Calls ended, by status.');
     const help = 'From the start of a call to its end.';
     this.#handling = new Distributions(registry, 'grpc_server_handling_seconds', help, handlingBuckets);
     this.#times = new CallTimes(registry);

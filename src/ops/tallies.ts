@@ -2,10 +2,15 @@
  * Counters and histograms for events that happen a hundred thousand times a second. Each event is a plain addition; a scrape converts the
  * sums to prom-client's metrics, whose own counters hash labels and allocate objects at every call. A part of `Metrics`.
  */
-import { Counter, type Histogram, type Registry } from 'prom-client';
+import type { Metric, Registry } from 'prom-client';
 
 /** Labels with their values, printed in this order. Callers keep it alphabetical, as etcd does. */
 export type Labels = Readonly<Record<string, string>>;
+
+/** The registry uses only `name` and `get`, which has the values in prom-client's format. */
+function register(registry: Registry, metric: { readonly name: string; get(): Promise<object> }): void {
+  registry.registerMetric(metric as unknown as Metric);
+}
 
 /** One series of a counter. */
 export class Tally {
@@ -27,32 +32,32 @@ export class Tally {
 
 /** All series of one counter, starting at zero. */
 export class Tallies {
-  readonly #series: Tally[] = [];
+  readonly name: string;
+  readonly #help: string;
+  readonly #series = new Map<string, Tally>();
 
-  constructor(registry: Registry, name: string, help: string, labelNames: readonly string[]) {
-    const series = this.#series;
-    new Counter({
-      name,
-      help,
-      labelNames,
-      registers: [registry],
-      collect() {
-        this.reset();
-        for (const { labels, count } of series) this.inc({ ...labels }, count);
-      },
-    });
+  constructor(registry: Registry, name: string, help: string) {
+    this.name = name;
+    this.#help = help;
+    register(registry, this);
+  }
+
+  get(): Promise<object> {
+    const values = Array.from(this.#series.values(), ({ labels, count }) => ({ labels, value: count }));
+    return Promise.resolve({ name: this.name, help: this.#help, type: 'counter', values });
   }
 
   series(labels: Labels): Tally {
-    const made = new Tally(labels);
-    this.#series.push(made);
-    return made;
+    const key = JSON.stringify(labels);
+    const series = this.#series.get(key) ?? new Tally(labels);
+    this.#series.set(key, series);
+    return series;
   }
 }
 
 /** A counter without labels. */
 export function tally(registry: Registry, name: string, help: string): Tally {
-  return new Tallies(registry, name, help, []).series({});
+  return new Tallies(registry, name, help).series({});
 }
 
 /** One series of a histogram. */
@@ -108,8 +113,7 @@ export class Distributions {
     this.name = name;
     this.#help = help;
     this.#bounds = bounds;
-    // The registry uses only `name` and `get`.
-    registry.registerMetric(this as unknown as Histogram);
+    register(registry, this);
   }
 
   series(labels: Labels): Distribution {
@@ -118,7 +122,6 @@ export class Distributions {
     return made;
   }
 
-  /** The values in prom-client's format. */
   get(): Promise<object> {
     const shown = this.#series.filter(({ labels, count }) => count > 0 || Object.keys(labels).length === 0);
     const values = shown.flatMap((series) => this.#lines(series));

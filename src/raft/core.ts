@@ -1,7 +1,6 @@
 /**
  * The state shared by all rules, and the operations that touch every part of it: sending, stepping down, and the current write. The rules
- * themselves are functions over a `Core`, in election, follower, leader, read-index, transfer and install.
- * Invariants: R1, R6, R7.
+ * themselves are functions over a `Core`, in election, follower, leader, read-index, transfer and install. Invariants: R1, R6, R7.
  */
 import { assert } from '../base/assert.ts';
 import {
@@ -10,6 +9,7 @@ import {
   heldMessagesMax,
   logWaitingBytesMax,
   logWaitingEntriesMax,
+  walSegmentBytes,
   walWriteBytesMax,
 } from '../base/limits.ts';
 import type { Entry, HardState, Index, MemberId, Term, WriteGroup } from '../store/entry.ts';
@@ -252,7 +252,7 @@ export class Core {
       hardChanged || commit > this.#commitWritten ? { term: this.term, vote: this.vote, commit } : undefined;
     this.#commitWritten = Math.max(this.#commitWritten, commit);
     // A large entry goes into a new segment, which is filled with zeros first: twice its bytes.
-    const writesMax = Math.max(1, (2 * (entries[0]?.payload.length ?? 0)) / walWriteBytesMax);
+    const writesMax = Math.max(1, (2 * (entries[0]?.payload.length ?? 0)) / walSegmentBytes);
     this.#hardWritten = this.#hardVersion;
     this.#writing = { hardVersion: this.#hardVersion, ticksMax: writesMax * this.electionTicks };
     this.writeTicks = 0;

@@ -52,7 +52,7 @@ test('a connection that is cut for what it keeps, while it writes, writes no mor
     options: { streamsPerConnectionMax: 10 },
     room: new StreamRoom(10, large),
     sendable() {},
-    reading() {},
+    reading: () => true,
     called: (_: unknown, stream: Stream) => streams.push(stream),
   } as unknown as GrpcHost;
   const connection = new GrpcConnection(accepted, host);

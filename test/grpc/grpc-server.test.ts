@@ -17,7 +17,7 @@ import {
 } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { type AcceptOptions, ClientListener } from '../../src/grpc/accept.ts';
-import { GrpcServer, type GrpcServerOptions } from '../../src/grpc/grpc-server.ts';
+import { GrpcServer, type GrpcServerOptions, readBytesPerTurnMax } from '../../src/grpc/grpc-server.ts';
 import { RpcError } from '../../src/wire/errors.ts';
 import type { ServiceTable } from '../../src/wire/transport.ts';
 import { http2Opening } from '../cluster/wire.ts';
@@ -479,4 +479,22 @@ test('a client whose last bytes and end come in one read, as over TLS, gets what
   socket.push(null);
   await once(socket, 'close');
   expect(written).toContain('lastword');
+});
+
+test('a turn reads a share of the large requests that wait in a socket, and all of them arrive', async () => {
+  const limits = { receiveBytesMax: 20_000, streamBufferBytesMax: 1_000, streamsPerConnectionMax: 1_000 };
+  const server = new GrpcServer(table, { ...limits, onBug: (error) => void bugs.push(error) });
+  open.push(server);
+  const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() }) as Socket;
+  server.serve({ socket, keepsBy() {}, allow() {}, whenLate() {}, full: false, mayKeep: () => true });
+  const [count, request] = [200, framed([Buffer.alloc(16_000)])];
+  const head = literals(requestFields.map(([name, value]) => [name, name === ':path' ? '/t/waits' : value]));
+  const call = (id: number): Buffer[] => [headers(id, false, head), data(id, request, true)];
+  seen.ran = 0;
+  socket.push(http2Opening);
+  for (let id = 1; id < 2 * count; id += 4) socket.push(Buffer.concat([...call(id), ...call(id + 2)]));
+  let turns = 0;
+  for (; seen.ran < count && turns < 1_000; turns++) await new Promise(setImmediate);
+  expect(seen.ran).toBe(count);
+  expect(turns).toBeGreaterThanOrEqual(Math.floor((count * request.length) / readBytesPerTurnMax) - 1);
 });

@@ -187,3 +187,19 @@ test('every name that etcd’s alerts and dashboards read is there, before anyth
     expect(named, name).toContain(name);
   }
 });
+
+test('a long page leaves others several turns, and reads as the registry writes it', async () => {
+  const metrics = new Metrics();
+  metrics.observeNode(() => figures);
+  for (let n = 0; n < 70; n++) metrics.rpc('etcdserverpb.KV', `Method${n}`, 'unary');
+  let [turns, isMade] = [0, false];
+  const count = (): void => {
+    turns++;
+    if (!isMade) setImmediate(count);
+  };
+  setImmediate(count);
+  const { text } = await metrics.page();
+  isMade = true;
+  expect(turns).toBeGreaterThanOrEqual(4);
+  expect(text).toBe(await metrics.registry.metrics());
+});

@@ -11,7 +11,7 @@ const boundLast = (page: string): string => page.replace(/\{(le="[^"]+"),([^}]+)
 test('a page reads as prom-client itself would write it, but for the place of a bound', async () => {
   const [ours, theirs] = [new Registry(), new Registry()];
   const plain = tally(ours, 'a_total', 'A.');
-  const labelled = new Tallies(ours, 'b_total', 'B.', ['kind', 'code']);
+  const labelled = new Tallies(ours, 'b_total', 'B.');
   const x = labelled.series({ kind: 'x', code: '1' });
   labelled.series({ kind: 'y', code: '2' });
   const single = distribution(ours, 'c', 'C.', bounds);
@@ -29,7 +29,7 @@ test('a page reads as prom-client itself would write it, but for the place of a 
 
   plain.add(3);
   x.add(1);
-  x.add(41);
+  labelled.series({ kind: 'x', code: '1' }).add(41);
   a.inc(3);
   b.inc({ kind: 'x', code: '1' }, 42);
   b.inc({ kind: 'y', code: '2' }, 0);

@@ -1,5 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { appendBytesMax, appendsInFlightMax, uncommittedBytesMax, walWriteBytesMax } from '../../src/base/limits.ts';
+import {
+  appendBytesMax,
+  appendsInFlightMax,
+  uncommittedBytesMax,
+  walSegmentBytes,
+  walWriteBytesMax,
+} from '../../src/base/limits.ts';
 import type { Append } from '../../src/raft/message.ts';
 import { entry, LoneMember, restored } from './lone-member.ts';
 
@@ -214,7 +220,7 @@ describe('leader', () => {
   test('a large entry may be on its way to the disk for longer', () => {
     const member = leader();
     member.syncing = false;
-    propose(member, 2 * walWriteBytesMax);
+    propose(member, 2 * walSegmentBytes);
     member.turn();
     const busyAfter = Array.from({ length: 50 }, () => {
       member.beat(2n);
