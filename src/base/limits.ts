@@ -39,7 +39,7 @@ export const inputsPerTurnMax = 2_000;
 export const logTrailingEntriesMax = 10_000;
 /** Their payload bytes: all members keep them in memory, and read them at startup. */
 export const logTrailingBytesMax = 24 * 1024 * 1024;
-/** Log kept by a member that waits for an image, and by a leader for one that has just got an image: payload bytes, and entries. */
+/** Log kept by a member that waits for an image, and by a leader for one that is behind, at most: payload bytes, and entries. */
 export const logWaitingBytesMax = 256 * 1024 * 1024;
 export const logWaitingEntriesMax = 1_000_000;
 

@@ -19,6 +19,10 @@ import type { Ports } from './ports.ts';
 
 /** Ticks without a word from a member after which no log is held for it. A busy machine may take seconds to load an image. */
 const silentTicksMax = 100;
+/** A member that lacks no more log than this part of the state gets the log: that is far quicker than an image. */
+const sparedShare = 1 / 8;
+/** Memory of a small entry. */
+const entryBytes = 512;
 
 export class ImageWriter {
   readonly #raft: Raft;
@@ -26,6 +30,10 @@ export class ImageWriter {
   readonly #trailingEntriesMax: number;
   #writing = false;
   #writtenAtMs = 0;
+  /** Size of the state at that time. */
+  #stateBytes = 0;
+  /** The last drop left more than the tail. */
+  #isSparing = false;
   /** Applied index of the last completed image write. */
   #imageIndex: Index;
   /** Callers waiting for the image on disk to reach an index. */
@@ -48,9 +56,9 @@ export class ImageWriter {
     return this.#imageIndex;
   }
 
-  /** Members that got an image may need log beyond the tail. */
+  /** Members that are behind, or got an image, may need log beyond the tail. */
   get holdsLog(): boolean {
-    return this.#arrived.size > 0;
+    return this.#arrived.size > 0 || this.#isSparing;
   }
 
   /** An image write is on its way to disk. */
@@ -86,6 +94,7 @@ export class ImageWriter {
     if (batch === undefined) return;
     this.#writing = true;
     this.#writtenAtMs = nowMs;
+    this.#stateBytes = machine.sizeBytes;
     this.#ports.image.write(batch);
   }
 
@@ -152,11 +161,25 @@ export class ImageWriter {
     const bytesMax = diskLow ? 0 : logTrailingBytesMax;
     const tail = Math.min(this.#imageIndex, this.#raft.indexBeforeTail(this.#trailingEntriesMax, bytesMax));
     if (diskLow) this.#arrived.clear();
-    let upTo = this.#arrived.size === 0 ? tail : this.#neededFrom(tail);
+    const spared = diskLow ? tail : this.#sparedFrom(tail);
+    this.#isSparing = spared < tail;
+    let upTo = this.#arrived.size === 0 ? spared : Math.min(spared, this.#neededFrom(tail));
     for (const pinned of this.#pins.values()) upTo = Math.min(upTo, pinned);
     if (upTo <= this.#raft.base.index) return;
     this.#raft.compact(upTo);
     this.#ports.wal.dropUpTo(upTo);
+  }
+
+  /** The log that spares members an image of a large state, while they start again or their disks are slow. */
+  #sparedFrom(tail: Index): Index {
+    const bytesMax = Math.min(logWaitingBytesMax, this.#stateBytes * sparedShare);
+    const heldFrom = Math.max(
+      this.#raft.base.index,
+      this.#raft.indexBeforeTail(Math.floor(bytesMax / entryBytes), bytesMax),
+    );
+    if (heldFrom >= tail) return tail;
+    const { followers } = this.#raft.describe();
+    return Math.min(tail, ...followers.flatMap(({ match }) => (match >= heldFrom ? match : [])));
   }
 
   /**

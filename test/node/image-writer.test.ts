@@ -1,21 +1,31 @@
-import { expect, test } from 'vitest';
-import { imageFlushMsMax, logWaitingEntriesMax } from '../../src/base/limits.ts';
+import { expect, test, vi } from 'vitest';
+import {
+  imageFlushMsMax,
+  logTrailingEntriesMax,
+  logWaitingBytesMax,
+  logWaitingEntriesMax,
+} from '../../src/base/limits.ts';
 import { ImageWriter } from '../../src/node/image-writer.ts';
 import type { Ports } from '../../src/node/ports.ts';
 import type { Raft } from '../../src/raft/raft.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { Index } from '../../src/store/entry.ts';
 
+/** What the log says of each entry. */
+const entryBytes = 1024 * 1024;
+
 /** An imageWriter whose log has `tail` entries to spare; `machine` applies empty entries. */
 function bench(tail = 0) {
   const written: Index[] = [];
   const dropped: Index[] = [];
   const machine = new Machine();
+  const lengthOf = (entriesMax: number, bytesMax: number): number =>
+    entriesMax === logTrailingEntriesMax && bytesMax > 0 ? tail : Math.floor(bytesMax / entryBytes);
   const raft = {
     persistedIndex: 0,
     base: { index: 0, term: 0 },
     indexBeforeTail: (entriesMax: number, bytesMax: number) =>
-      entriesMax === logWaitingEntriesMax ? 0 : machine.appliedIndex - (bytesMax === 0 ? 0 : tail),
+      entriesMax === logWaitingEntriesMax ? 0 : machine.appliedIndex - lengthOf(entriesMax, bytesMax),
     compact: (index: Index) => (raft.base = { index, term: 1 }),
     followers: [] as { readonly member: bigint; match: Index; silentTicks: number }[],
     describe: () => ({ followers: raft.followers }),
@@ -127,6 +137,41 @@ test('V6: no log is held for a member that got an image and is gone, or has been
     flushed(3);
     expect(raft.base.index).toBe(25);
   }
+});
+
+/** A leader whose state has so many bytes, and a follower that stays at entry 10. */
+function leftBehind(stateBytes: number) {
+  const made = bench(5);
+  vi.spyOn(made.machine, 'sizeBytes', 'get').mockReturnValue(stateBytes);
+  const follower = { member: 2n, match: 10, silentTicks: 1_000 };
+  made.raft.followers.push(follower);
+  return { ...made, follower, flushed: flushing(made) };
+}
+
+test.each([
+  ['a small state', 1_000, 0],
+  ['an eighth of a large one', 8 * 40 * entryBytes, 40],
+  ['a bound for a huge one', 1e12, logWaitingBytesMax / entryBytes],
+])('V4, V6: the log that is held for a member that is behind or gone: %s', (_name, stateBytes, entries) => {
+  const { raft, machine, flushed } = leftBehind(stateBytes);
+  for (let round = 1; round <= 30; round++) {
+    flushed(round);
+    const isHeld = machine.appliedIndex - 10 <= entries;
+    expect(raft.base.index).toBe(Math.min(machine.appliedIndex - 5, isHeld ? 10 : Number.POSITIVE_INFINITY));
+  }
+});
+
+test('V6, S5: that log goes as the member catches up, and at once on a low disk', () => {
+  const { imageWriter, raft, machine, follower, flushed, apply } = leftBehind(1e12);
+  for (let round = 1; round <= 4; round++) flushed(round);
+  follower.match = 30;
+  flushed(5);
+  expect([raft.base.index, imageWriter.holdsLog]).toEqual([30, true]);
+  apply(1);
+  raft.persistedIndex = 51;
+  imageWriter.flush(machine, 0, true);
+  imageWriter.imageWritten(51, true);
+  expect([raft.base.index, imageWriter.holdsLog]).toEqual([51, false]);
 });
 
 test('S5: with the disk low the image is written at once, and no log is kept for members a little behind', () => {
