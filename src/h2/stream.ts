@@ -118,8 +118,14 @@ export class Stream {
 
   #send(message: Uint8Array, prefix: number): void {
     if (this.closed || this.ending || message.length + prefix === 0) return;
-    this.#messages.push(message);
-    this.#prefixes.push(prefix);
+    if (this.#messages.length === 0) {
+      // Mostly the only one, and an array that grows reserves room for 17.
+      this.#messages = [message];
+      this.#prefixes = [prefix];
+    } else {
+      this.#messages.push(message);
+      this.#prefixes.push(prefix);
+    }
     const bytes = message.length + prefix;
     this.unsentBytes += bytes;
     this.#home.kept(bytes + waitingMessageBytes);

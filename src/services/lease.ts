@@ -75,7 +75,9 @@ export function leaseService(member: Member, observer: LeaseObserver, keepAlives
 
 /** Adds a lease's keys to an answer, if the caller may read them. */
 function* addingKeys(answer: Uint8Array, member: Member, id: LeaseId, { caller }: CallContext): Steps<Uint8Array> {
-  const keys = yield* member.state.readingLeaseKeys(id);
+  // Most leases have one key, which needs no order and no steps.
+  const newest = member.state.lessor.newestKeysOf(id, 2);
+  const keys = newest.length < 2 ? newest : yield* member.state.readingLeaseKeys(id);
   const { permits } = member.state;
   if (permits.enabled) mustPass(yield* permits.keysDenial(caller, keys));
   return yield* withKeys(answer, keys);

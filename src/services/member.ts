@@ -3,7 +3,6 @@
  * The member decides what needs the log, a quorum round or only its own memory. Deadlines come in `CallContext`.
  */
 
-import type { ByteString } from '../base/bytes.ts';
 import type { Sequence } from '../base/pages.ts';
 import type { Steps } from '../base/steps.ts';
 import type { ClientLeaseReply } from '../node/answer.ts';
@@ -81,7 +80,7 @@ interface LeaseView {
   slotOf(id: LeaseId): number;
   keyCountAt(slot: number): number;
   /** The newest first; empty for an unknown lease. */
-  newestKeysOf(id: LeaseId, countMax: number): readonly { readonly key: ByteString }[];
+  newestKeysOf(id: LeaseId, countMax: number): readonly KeyVersion[];
 }
 
 /** For Maintenance.Status, health and `hasleader`. */

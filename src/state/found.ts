@@ -32,7 +32,31 @@ export function copiesOf({ versions, withValues }: Found): KeyValue[] {
   return copies;
 }
 
-/** Adds the versions behind a result as a non-enumerable property, so that listings do not repeat them. */
-export function madeOf<Result extends object>(result: Result, found: Found): Result & { readonly found: Found } {
-  return Object.defineProperty(result, 'found', { value: found }) as Result & { readonly found: Found };
+interface Copies {
+  readonly kvs: KeyValue[];
+  readonly prevKvs: KeyValue[];
+  readonly prevKv: KeyValue;
+}
+
+/** Shared by all results: V8 makes a hidden class for each getter, which only a full collection frees. */
+const getters: { readonly [Name in keyof Copies]: (this: { readonly found: Found }) => Copies[Name] } = {
+  kvs() {
+    return copiesOf(this.found);
+  },
+  prevKvs() {
+    return copiesOf(this.found);
+  },
+  prevKv() {
+    return copiesOf(this.found)[0] as KeyValue;
+  },
+};
+
+/** Adds the versions behind a result, and their copies under `name`. The versions are not enumerable, so that listings do not repeat them. */
+export function madeOf<const Result extends object, Name extends keyof Copies>(
+  result: Result,
+  name: Name,
+  found: Found,
+): Result & Pick<Copies, Name> & { readonly found: Found } {
+  Object.defineProperty(result, name, { get: getters[name], enumerable: true });
+  return Object.defineProperty(result, 'found', { value: found }) as Result & Copies & { readonly found: Found };
 }

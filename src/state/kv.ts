@@ -130,13 +130,7 @@ export class Kv {
     this.#record(version);
     if (!put.prevKv || before === undefined) return { type: 'put', prevKv: undefined };
     if (isSmall([before])) return { type: 'put', prevKv: keyValueOf(before) };
-    const result = {
-      type: 'put' as const,
-      get prevKv() {
-        return keyValueOf(before);
-      },
-    };
-    return madeOf(result, { versions: [before], withValues: true });
+    return madeOf({ type: 'put' }, 'prevKv', { versions: [before], withValues: true });
   }
 
   /** Deletes the keys of the request's range, in byte order. */
@@ -156,14 +150,7 @@ export class Kv {
     }
     const found: Found = { versions: before, withValues: true };
     if (isSmall(before)) return { type: 'deleteRange', deleted, prevKvs: copiesOf(found) };
-    const result = {
-      type: 'deleteRange' as const,
-      deleted,
-      get prevKvs() {
-        return copiesOf(found);
-      },
-    };
-    return madeOf(result, found);
+    return madeOf({ type: 'deleteRange', deleted }, 'prevKvs', found);
   }
 
   /** Deletes one live key, whose newest version this is. The cause is written once all members can read it. */

@@ -62,15 +62,7 @@ function* readingKeys(kv: Kv, range: Range, present: number): Steps<RangeResult>
 function resultOf(range: Range, { versions, more, count }: Selected): RangeResult {
   const found: Found = { versions, withValues: !range.keysOnly };
   if (isSmall(versions)) return { type: 'range', kvs: copiesOf(found), more, count };
-  const result = {
-    type: 'range' as const,
-    get kvs() {
-      return copiesOf(found);
-    },
-    more,
-    count,
-  };
-  return madeOf(result, found);
+  return madeOf({ type: 'range', more, count }, 'kvs', found);
 }
 
 /** Refuses otherwise valid operations whose answers together would be too large. `present` as above. */

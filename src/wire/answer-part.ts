@@ -29,10 +29,16 @@ export function versionFieldSize(version: KeyVersion, withValue: boolean): numbe
 }
 
 export class Part {
-  buffer = Buffer.allocUnsafeSlow(answerPartBytes);
-  #view = new DataView(this.buffer.buffer);
+  buffer: Buffer;
+  #view: DataView;
   at = 0;
   pieces = 0;
+
+  /** `bytes`: the size of an answer that is written in one piece. */
+  constructor(bytes = answerPartBytes) {
+    this.buffer = Buffer.allocUnsafeSlow(bytes);
+    this.#view = new DataView(this.buffer.buffer);
+  }
 
   get room(): number {
     return this.buffer.length - this.at;

@@ -76,7 +76,10 @@ export class LongAnswer {
 
   /** The whole answer in one piece. */
   whole(): Uint8Array {
-    return Buffer.concat([...this.parts()], this.#length);
+    const part = new Part(this.#length);
+    this.#put(this.pieces, part);
+    assert(part.room === 0, 'an answer has the size it was measured at');
+    return part.buffer;
   }
 
   *#sizeOf(pieces: readonly Piece[], pauses: Pauses): Steps<number> {

@@ -10,6 +10,9 @@ import { RightOfWay } from './right-of-way.ts';
 /** A step takes about a millisecond, as encoding so many bytes does. */
 const stepBytes = answerBytesPerTurnMax / 4;
 
+/** A caller's reads go in runs, whose answers share one write of its socket, but a turn has room for so many callers. */
+const callersPerTurnMin = 8;
+
 const now = Promise.resolve();
 
 export class ReadTurns {
@@ -92,15 +95,16 @@ export class ReadTurns {
     this.#beganMs = performance.now();
     const fit = Math.floor(this.#bytesMax / Math.max(1, this.#largestBytes));
     let left = Math.min(readsPerTurnMax, Math.max(1, fit));
+    const runMax = Math.ceil(left / callersPerTurnMin);
     this.#largestBytes = Math.floor(this.#largestBytes / 2);
     // A caller with more reads goes behind all others.
     for (const [caller, waiters] of this.#waiting) {
       this.#waiting.delete(caller);
-      const next = waiters.shift();
+      const run = waiters.splice(0, Math.min(left, runMax));
       if (waiters.length > 0) this.#waiting.set(caller, waiters);
-      next?.();
-      this.#taken++;
-      left--;
+      for (const next of run) next();
+      this.#taken += run.length;
+      left -= run.length;
       if (left === 0) break;
     }
     if (this.#waiting.size > 0) this.#schedule();

@@ -51,6 +51,18 @@ test('many wait; a turn makes its share, and a caller with little is not behind 
   expect(made).toHaveLength(21);
 });
 
+test('small reads of one caller go in runs, and a turn still serves several callers', async () => {
+  const turns = new ReadTurns();
+  const made: string[] = [];
+  const callers = Array.from({ length: 100 }, (_, n) => `c${n}`);
+  const all = Array.from({ length: readsPerTurnMax }, () => turns.take('first'));
+  for (let round = 0; round < 20; round++)
+    for (const caller of callers) all.push(turns.take(caller).then(() => void made.push(caller)));
+  await nextTurn();
+  expect([made.length, new Set(made).size]).toEqual([readsPerTurnMax, 8]);
+  await Promise.all(all);
+});
+
 test.each([
   { stepMs: 0, perTurn: 4 },
   { stepMs: 2 * stepsMsMax, perTurn: 1 },
