@@ -1,4 +1,5 @@
 /** Decodes HPACK header blocks (RFC 7541 §6) into fields. Owns the connection's header table; does not interpret the fields. */
+import { emptyBytes } from '../base/bytes.ts';
 import { HeaderField } from './header-field.ts';
 import { HeaderTable } from './header-table.ts';
 import { huffmanText } from './huffman.ts';
@@ -13,7 +14,7 @@ const integerOctetsMax = 4;
 
 export class HpackDecoder {
   readonly #table = new HeaderTable();
-  #bytes: Uint8Array = new Uint8Array(0);
+  #bytes = emptyBytes;
   #at = 0;
   #end = 0;
 
@@ -43,7 +44,7 @@ export class HpackDecoder {
       }
       first = false;
     }
-    this.#bytes = new Uint8Array(0);
+    this.#bytes = emptyBytes;
   }
 
   #known(index: number): HeaderField {

@@ -61,10 +61,13 @@ interface Code {
 }
 
 const code: Code = buildCode();
+/** Reused: a call with a deadline brings a new short text. */
+const shortText = Buffer.alloc(256);
 
 /** Decodes a string, one character a byte; undefined if it is invalid. */
 export function huffmanText(bytes: Uint8Array, from: number, to: number): string | undefined {
-  const text = Buffer.allocUnsafe(Math.ceil((to - from) * textBitsPerBit));
+  const lengthMax = Math.ceil((to - from) * textBitsPerBit);
+  const text = lengthMax <= shortText.length ? shortText : Buffer.allocUnsafe(lengthMax);
   const { steps, ends } = code;
   let length = 0;
   let node = 0;
