@@ -63,7 +63,7 @@ async function streamed(
       withValues: !range.keysOnly,
     };
     const isLast = to === versions.length;
-    const bytes = listMessage(found, isLast ? { header, ...result } : undefined);
+    const bytes = listMessage(found, isLast ? { header, more: result.more, count: result.count } : undefined);
     readTurns.spent(bytes.length);
     if (!outgoing.write(bytes) && !(await within(member.clock, outgoing.whenWritable(), answerStallMsMax)))
       throw rpcError('answerNotTaken');
@@ -75,6 +75,7 @@ async function streamed(
   }
 }
 
-function versionsOf({ found, kvs }: RangeResult): Sequence<KeyVersion> {
-  return found?.versions ?? kvs.map((kv) => loneVersion({ ...kv, sub: 0 }));
+/** A large result copies all its keys and values if `kvs` is read. */
+function versionsOf(result: RangeResult): Sequence<KeyVersion> {
+  return result.found?.versions ?? result.kvs.map((kv) => loneVersion({ ...kv, sub: 0 }));
 }

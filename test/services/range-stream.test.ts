@@ -1,6 +1,7 @@
 /** KV.RangeStream: put together, its messages are the answer of Range. */
 
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { KeyVersion } from '../../src/state/key-version.ts';
 import { type Sparse, wireType } from '../../src/wire/codec.ts';
 import { numberOf } from '../../src/wire/int64.ts';
 import { type RangeRequest, type RangeResponse, wire } from '../../src/wire/messages.ts';
@@ -50,6 +51,13 @@ test.each([
   ]);
   for (const { header, count } of parts.slice(0, -1)) expect([header, numberOf(count)]).toEqual([null, 0]);
   if (whole.kvs.length > 100) expect(parts.length).toBeGreaterThan(3);
+});
+
+test('no copy of the whole list is made beside its messages', async () => {
+  const copies = vi.spyOn(KeyVersion.prototype, 'copyValue');
+  onTestFinished(() => copies.mockRestore());
+  await streamed(all);
+  expect(copies.mock.calls.length).toBeLessThan(500);
 });
 
 test('what etcd refuses', async () => {

@@ -2,6 +2,7 @@
 import { bytes, Fields, framed, int, requests } from './messages.ts';
 
 export const largePaths = {
+  rangeStream: '/etcdserverpb.KV/RangeStream',
   deleteRange: '/etcdserverpb.KV/DeleteRange',
   compact: '/etcdserverpb.KV/Compact',
   lock: '/v3lockpb.Lock/Lock',

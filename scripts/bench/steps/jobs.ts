@@ -36,6 +36,12 @@ export const jobs: readonly Job[] = [
     run: (stage) => stage.ask(paths.range, largeRequests.list(stage.span)),
   },
   {
+    name: 'stream',
+    title: 'list all keys as a stream, as Kubernetes does',
+    on: 'keys',
+    run: (stage) => stage.ask(largePaths.rangeStream, largeRequests.list(stage.span)),
+  },
+  {
     name: 'by-value',
     title: 'list all, sorted by value',
     on: 'keys',
