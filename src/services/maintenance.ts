@@ -5,6 +5,7 @@ import { NO_MEMBER } from '../store/entry.ts';
 import { errorText, refusalError, rpcError } from '../wire/errors.ts';
 import { bigintOf, int64Of, numberOf } from '../wire/int64.ts';
 import { wire } from '../wire/messages.ts';
+import { readTurns } from '../wire/read-turns.ts';
 import { alarmMethod, alarmText } from './alarm.ts';
 import { downgradeMethod } from './downgrade.ts';
 import { Headers } from './header.ts';
@@ -40,9 +41,9 @@ export function maintenanceService(member: Member, onBug: (error: unknown) => vo
         downgradeInfo: {},
       };
     }),
-    '/etcdserverpb.Maintenance/HashKV': unary(wire.HashKVRequest, wire.HashKVResponse, async (message) => {
+    '/etcdserverpb.Maintenance/HashKV': unary(wire.HashKVRequest, wire.HashKVResponse, async (message, ctx) => {
       await member.whole();
-      const hashed = member.state.hashKv(Math.max(0, numberOf(message.revision)));
+      const hashed = await readTurns.work(member.state.hashingKv(Math.max(0, numberOf(message.revision))), ctx.peer);
       if (hashed.type === 'refused') throw refusalError(hashed.refusal);
       return {
         header: headers.now(),

@@ -71,7 +71,7 @@ export interface MemberState {
   /** A page of leases. */
   findingLeases(search: LeaseSearch): Steps<FoundLeases>;
   /** Hash of all key versions up to `revision`; 0 means the newest. */
-  hashKv(revision: number): KvHash | Refused;
+  hashingKv(revision: number): Steps<KvHash | Refused>;
 }
 
 /** A glance at the leases, which takes no steps. */

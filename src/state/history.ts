@@ -112,12 +112,17 @@ export class History {
     return this.#indexOf(revision + 1) - this.#indexOf(revision);
   }
 
-  /** One of them. */
+  /** Number of the changes after a revision that is not compacted. */
+  countAfter(revision: number): number {
+    return this.#places.end - this.#indexOf(revision + 1);
+  }
+
+  /** One change of a revision. */
   changeAt(revision: number, index: number): KeyVersion {
     return this.keys.blocks.at(this.#places.at(this.#indexOf(revision) + index));
   }
 
-  /** All of them, ascending by sub, without a gap. They stay readable after a sweep. */
+  /** All its changes, ascending by sub, without a gap. They stay readable after a sweep. */
   changesOf(revision: number): Sequence<KeyVersion> {
     const count = this.countOf(revision);
     if (count === 1) return [this.changeAt(revision, 0)];

@@ -18,7 +18,7 @@ import type { LeaseId, OriginatedCommand, Range, Txn } from './command.ts';
 import type { Compaction } from './compaction.ts';
 import { RecordSum } from './digest.ts';
 import { executeFor, outcomeOf, type StateParts } from './execute.ts';
-import { hashKvAt, type KvHash } from './hash-kv.ts';
+import { hashingKv, type KvHash } from './hash-kv.ts';
 import type { History } from './history.ts';
 import { type ImageMeta, metaRecord } from './image-meta.ts';
 import type { ImageQueue } from './image-queue.ts';
@@ -202,8 +202,8 @@ export class Machine {
   readonly readingLeaseKeys = (id: LeaseId) => readingLeaseKeys(this.lessor, id);
   readonly findingLeases = (search: LeaseSearch) => findingLeases(this.lessor, this.#kv.index, search);
 
-  /** Hash over the keys as of `revision` (0: now), equal on all members that hold it. */
-  readonly hashKv = (revision: number): KvHash | Refused => hashKvAt(this.#kv, revision);
+  /** Hash over the keys as of `revision` (0: now), equal on all members that hold it. In steps, as above. */
+  readonly hashingKv = (revision: number): Steps<KvHash | Refused> => hashingKv(this.#kv, revision);
 
   /** Begins a new check of the state in memory and drops the previous one. Undefined if another part is corrupt already. */
   recount(): Recount | undefined {

@@ -7,7 +7,8 @@ import { byteString, compareByteStrings, emptyBytes } from '../base/bytes.ts';
 import { appended, type GrowingList, type Sequence } from '../base/pages.ts';
 import { Pauses, type Steps, sorting } from '../base/steps.ts';
 import type { Range } from './command.ts';
-import { type Interval, intervalOf, type KeyIndex, type Page } from './key-index.ts';
+import { type Counted, countingAt } from './count-at.ts';
+import { type Interval, intervalOf, type Page } from './key-index.ts';
 import type { KeyVersion } from './key-version.ts';
 import { isQueue, Queue } from './queues.ts';
 import type { Revisions } from './revision.ts';
@@ -49,10 +50,8 @@ const valueBytesPerCompare = 512;
 const pickedMax = 16;
 
 /** What a selection reads. */
-export interface Keys {
-  readonly index: KeyIndex;
+export interface Keys extends Counted {
   readonly revisions: Revisions;
-  readonly keysPerStep: number;
 }
 
 /**
@@ -77,6 +76,9 @@ export function* selecting(keys: Keys, range: Range, revision = range.revision):
   }
   let rest: Interval | undefined = interval;
   const collected = collectorOf(range);
+  const mayEndEarly = range.countOnly || collected.wanted < Number.POSITIVE_INFINITY;
+  const known = countLive ?? (mayEndEarly ? yield* countingAt(keys, interval, revision) : undefined);
+  if (range.countOnly && known !== undefined) return { versions: [], more: false, count: known };
   const filters = isFiltered(range);
   let counted = 0;
   while (rest !== undefined) {
@@ -86,10 +88,10 @@ export function* selecting(keys: Keys, range: Range, revision = range.revision):
     counted += page.versions.length;
     for (const version of page.versions) if (!filters || passes(range, version)) collected.add(version);
     rest = page.rest;
-    if (countLive !== undefined && collected.wanted <= 0) break;
+    if (known !== undefined && collected.wanted <= 0) break;
     if (rest !== undefined) yield true;
   }
-  const count = countLive ?? counted;
+  const count = known ?? counted;
   if (range.countOnly) return { versions: [], more: false, count };
   const ordered = collected.ordered();
   const found = 'next' in ordered ? yield* ordered : ordered;

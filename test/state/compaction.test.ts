@@ -5,6 +5,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { sweepBytesMax, sweepChangesMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
+import { finish } from '../../src/base/steps.ts';
 import { type ImageMeta, metaRecord } from '../../src/state/image-meta.ts';
 import { sealed } from '../../src/state/image-records.ts';
 import { ImageDamage, ImageVerifier } from '../../src/state/image-verifier.ts';
@@ -269,18 +270,19 @@ describe('the state', () => {
 
   it('HashKV is that of all versions up to a revision, compacted or not, and is refused where etcd refuses it', () => {
     for (let i = 0; i < 6; i++) feeder.do(put('a', `${i}`));
-    const [at4, at5, at7] = [machine.hashKv(4), machine.hashKv(5), machine.hashKv(0)];
+    const [at4, at5, at7] = [finish(machine.hashingKv(4)), finish(machine.hashingKv(5)), finish(machine.hashingKv(0))];
     compact(4);
     for (const _swept of [false, true]) {
-      expect(machine.hashKv(5)).toEqual({ ...at5, compactRevision: 4 });
-      expect(machine.hashKv(0)).toEqual({ ...at7, compactRevision: 4 });
-      for (const revision of [1, 3]) expect(machine.hashKv(revision)).toMatchObject({ refusal: 'compacted' });
+      expect(finish(machine.hashingKv(5))).toEqual({ ...at5, compactRevision: 4 });
+      expect(finish(machine.hashingKv(0))).toEqual({ ...at7, compactRevision: 4 });
+      for (const revision of [1, 3])
+        expect(finish(machine.hashingKv(revision))).toMatchObject({ refusal: 'compacted' });
       // The oldest that all members have.
-      expect(machine.hashKv(4)).toEqual({ ...at4, compactRevision: 4 });
+      expect(finish(machine.hashingKv(4))).toEqual({ ...at4, compactRevision: 4 });
       sweepAll();
     }
     compact(7);
-    expect([6, 7, 0].map((revision) => machine.hashKv(revision).type)).toEqual(['refused', 'hash', 'hash']);
+    expect([6, 7, 0].map((revision) => finish(machine.hashingKv(revision)).type)).toEqual(['refused', 'hash', 'hash']);
   });
 
   it('an image with a sweep where nothing is, or a version that does not fit what is compacted, is damaged', () => {

@@ -4,6 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
+import { finish } from '../../src/base/steps.ts';
 import { unpackCommands } from '../../src/state/codec.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { Entry } from '../../src/store/entry.ts';
@@ -59,7 +60,7 @@ describe('the machine', () => {
         expect(other.digestAtIndex(), why).toEqual(machine.digestAtIndex());
         expect(eventsOf(other, other.revision), why).toEqual(eventsOf(machine, machine.revision));
         expect(other.sizeBytes, why).toBe(machine.sizeBytes);
-        expect(other.hashKv(0), why).toEqual(machine.hashKv(0));
+        expect(finish(other.hashingKv(0)), why).toEqual(finish(machine.hashingKv(0)));
       }
       if (prng.chance(0.2)) {
         const batch = machine.takeImageBatch();

@@ -1,6 +1,7 @@
 /** What each command does, one sentence of etcd's semantics at a time (case numbers in names). */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { leasesMax } from '../../src/base/limits.ts';
+import { finish } from '../../src/base/steps.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { Outcome, RangeResult, Result, TxnResult } from '../../src/state/outcome.ts';
@@ -476,14 +477,14 @@ describe('what is asked of the whole state', () => {
     const hashes: unknown[] = [];
     for (let i = 0; i < 20; i++) {
       feeder.do(i % 5 === 4 ? del('k', 'z') : txn([], [put(`k${i}`, 'v'), put(`l${i}`, 'w')]));
-      hashes.push(machine.hashKv(0));
+      hashes.push(finish(machine.hashingKv(0)));
     }
     hashes.forEach((hash, i) => {
-      expect(machine.hashKv(i + 2)).toEqual(hash);
+      expect(finish(machine.hashingKv(i + 2))).toEqual(hash);
     });
     expect(new Set(hashes.map((hash) => JSON.stringify(hash))).size).toBe(20);
-    expect(machine.hashKv(22)).toEqual({ type: 'refused', refusal: 'futureRevision' });
-    expect(machine.hashKv(21)).toMatchObject({ type: 'hash', revision: 21, compactRevision: -1 });
+    expect(finish(machine.hashingKv(22))).toEqual({ type: 'refused', refusal: 'futureRevision' });
+    expect(finish(machine.hashingKv(21))).toMatchObject({ type: 'hash', revision: 21, compactRevision: -1 });
   });
 
   it('the quota counts keys, values, history and leases', () => {

@@ -1,12 +1,14 @@
 /** Reads and commands in steps: they give what they give at once, whatever happens in between. */
 import { describe, expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
+import { finish } from '../../src/base/steps.ts';
 import type { Command, Range, Txn, TxnOp } from '../../src/state/command.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { OpenRead } from '../../src/state/open-read.ts';
 import type { RangeResult, TxnResult } from '../../src/state/outcome.ts';
 import { Queue } from '../../src/state/queues.ts';
 import { rangeOf } from '../../src/state/range.ts';
+import { del, put } from './commands.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
@@ -91,6 +93,57 @@ test.each([1n, 2n, 3n, 4n, 5n, 6n])('K4: a read in steps shows the revision at w
     expect(results).toEqual(wanted);
   }
   expect(checked).toBeGreaterThan(100);
+});
+
+test.each([1n, 2n, 3n])(
+  'K6: a page of an older revision is what it was then, whatever happens meanwhile (seed %i)',
+  (seed) => {
+    const store = new Store(seed);
+    const { machine } = store;
+    let checked = 0;
+    for (let round = 0; round < 300; round++) {
+      // Enough keys for the changes since to be fewer.
+      for (let i = 0; i < 15; i++) store.apply(put(`k${store.below(30)}`, 'v'));
+      const { limit, rangeEnd, countOnly } = store.read();
+      const page = { ...rangeOf(bytes(`k${store.below(2)}`), rangeEnd), limit, countOnly, revision: machine.revision };
+      const wanted = shown(machine.range(page));
+      for (let i = store.below(8); i > 0; i--) store.apply(store.change());
+      if (page.revision < machine.compactRevision) continue;
+      const read = machine.openRange(page);
+      for (; read.result === undefined; read.step()) store.apply(store.change());
+      expect(shown(read.result.value)).toEqual(wanted);
+      checked++;
+    }
+    expect(checked).toBeGreaterThan(200);
+  },
+);
+
+test('a page of an older revision takes steps for the changes since, and none for the keys behind it', () => {
+  const store = new Store(1n);
+  for (let n = 0; n < 1_000; n++) store.apply(put(`k${n}`, 'v'));
+  const { revision } = store.machine;
+  for (const command of [put('k1', 'w'), put('knew', 'v'), del('k2'), del('k3'), put('l', 'v')]) store.apply(command);
+  const read = store.machine.openRange({ ...rangeOf(bytes('k'), bytes('l')), limit: 4, revision });
+  let steps = 0;
+  for (; read.result === undefined; read.step()) steps++;
+  expect(read.result.value).toMatchObject({ count: 1_000, more: true });
+  expect(steps).toBeLessThan(10);
+});
+
+test.each([
+  ['writes', (): Command => put('k', 'later'), undefined],
+  ['a compaction above it', (revision: number): Command => ({ type: 'compact', revision }), 'compacted'],
+])('the hash of an older revision takes steps, beside %s', (_name, command, refusal) => {
+  const store = new Store(1n);
+  const { machine } = store;
+  store.apply(put('k', 'v'));
+  const then = finish(machine.hashingKv(0));
+  for (let n = 0; n < 100; n++) store.apply(put(`k${n % 7}`, 'v'));
+  const steps = machine.hashingKv(2);
+  expect(steps.next().done).toBe(false);
+  store.apply(command(machine.revision));
+  store.apply({ type: 'sweep', revision: machine.revision + 1, sub: 0 });
+  expect(finish(steps)).toEqual(refusal === undefined ? then : { type: 'refused', refusal });
 });
 
 test('K4: half a command does not show', () => {

@@ -7,6 +7,7 @@ export const largePaths = {
   compact: '/etcdserverpb.KV/Compact',
   lock: '/v3lockpb.Lock/Lock',
   unlock: '/v3lockpb.Lock/Unlock',
+  hashKv: '/etcdserverpb.Maintenance/HashKV',
   snapshot: '/etcdserverpb.Maintenance/Snapshot',
 };
 
@@ -54,6 +55,7 @@ export const largeRequests = {
     { prevKv, fragment }: { readonly prevKv: boolean; readonly fragment: boolean },
   ): Buffer =>
     framed(bytes(1, Buffer.concat([bytes(1, from), bytes(2, end), int(6, prevKv ? 1 : 0), int(8, fragment ? 1 : 0)]))),
+  hashKv: (revision: number): Buffer => framed(int(1, revision)),
   /** Answered when the old versions are gone. */
   compact: (revision: number): Buffer => framed(int(1, revision), int(2, 1)),
   /** A txn of these operations, without conditions. */

@@ -60,6 +60,12 @@ export const jobs: readonly Job[] = [
     run: (stage) => stage.ask(paths.range, largeRequests.list(stage.span, { revision: stage.oldRevision })),
   },
   {
+    name: 'hash',
+    title: 'hash the keys as of that revision',
+    on: 'keys',
+    run: (stage) => stage.ask(largePaths.hashKv, largeRequests.hashKv(stage.oldRevision)),
+  },
+  {
     name: 'snapshot',
     title: 'take a backup',
     on: 'keys',
