@@ -4,8 +4,9 @@
  * connection's deadline, which `waits` suspends while the client waits for us.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { jsonBodiesBytesMax, jsonBytesPerMessageByteMax } from '../base/limits.ts';
+import { answerPartBytes, jsonBodiesBytesMax, jsonBytesPerMessageByteMax } from '../base/limits.ts';
 import { RpcError, rpcError, toRpcError } from '../wire/errors.ts';
+import { LongAnswer } from '../wire/long-answer.ts';
 import type { BidiStream, Method, ServiceTable } from '../wire/transport.ts';
 import { BodyBudget, JsonBody, type NextValue } from './body.ts';
 import { gatewayErrors } from './errors.ts';
@@ -100,7 +101,10 @@ export class JsonApi {
       method
         .call(message, call)
         .then(
-          (answer) => (answer instanceof Uint8Array ? call.answer(answer) : call.answerSlowly(answer)),
+          (answer) => {
+            if (!(answer instanceof Uint8Array)) return call.answerSlowly(answer);
+            return answer.length <= answerPartBytes ? call.answer(answer) : call.answerSlowly(new LongAnswer([answer]));
+          },
           (error: unknown) => call.refuse(toRpcError(error, onBug)),
         )
         .catch((error: unknown) => call.fail(toRpcError(error, onBug)));

@@ -1,4 +1,6 @@
 /** Makes the JSON of a long answer while it is sent: the same text as `json-write.ts`, in parts of limited size. */
+import protobuf from 'protobufjs';
+import { asBuffer } from '../base/bytes.ts';
 import { answerPartBytes } from '../base/limits.ts';
 import type { KeyVersion } from '../state/key-version.ts';
 import type { LongAnswer, Piece } from '../wire/long-answer.ts';
@@ -7,6 +9,8 @@ import { messageJson } from './json-write.ts';
 
 /** Bytes of a value encoded as base64 at once: whole groups of three. */
 const base64Bytes = 3 * 2 ** 14;
+/** Bytes of a list that are decoded at once. */
+const runBytesMax = 8 * 1024;
 
 export function* jsonParts(message: JsonMessage, answer: LongAnswer): Generator<string> {
   let part = '';
@@ -26,9 +30,12 @@ function* textsOf(message: JsonMessage, pieces: readonly Piece[]): Generator<str
     const piece = pieces[at] as Piece;
     at++;
     if (piece instanceof Uint8Array) {
-      const members = messageJson(message, piece).slice(1, -1);
-      if (members === '') continue;
-      yield `${comma}${members}`;
+      let isEmpty = true;
+      for (const members of membersOf(message, piece)) {
+        yield isEmpty ? `${comma}${members}` : members;
+        isEmpty = false;
+      }
+      if (isEmpty) continue;
     } else {
       if (('found' in piece && piece.found.versions.length === 0) || ('made' in piece && piece.count === 0)) continue;
       const field = fieldOf(message, piece.field);
@@ -54,6 +61,44 @@ function* textsOf(message: JsonMessage, pieces: readonly Piece[]): Generator<str
     comma = ',';
   }
   yield '}';
+}
+
+/** The members of encoded fields, in texts that are not empty. Long lists among them are decoded a run at a time. */
+function* membersOf(message: JsonMessage, bytes: Uint8Array): Generator<string> {
+  if (bytes.length <= runBytesMax) {
+    const members = messageJson(message, bytes).slice(1, -1);
+    if (members !== '') yield members;
+    return;
+  }
+  /** The last field that was written, and what is left to write of it. */
+  let last: { readonly field: number; readonly end: string } | undefined;
+  for (const { field, run } of runsOf(bytes)) {
+    const member = messageJson(message, run).slice(1, -1);
+    if (member === '') continue;
+    const end = member.endsWith(']') ? ']' : '';
+    const open = member.slice(0, member.length - end.length);
+    if (last === undefined) yield open;
+    else yield field === last.field ? `,${open.slice(open.indexOf('[') + 1)}` : `${last.end},${open}`;
+    last = { field, end };
+  }
+  if (last?.end === ']') yield last.end;
+}
+
+/** Cuts a message where its field changes, and between the items of a long list. */
+function* runsOf(bytes: Uint8Array): Generator<{ readonly field: number; readonly run: Uint8Array }> {
+  const reader = protobuf.Reader.create(asBuffer(bytes));
+  let [from, field] = [0, 0];
+  while (reader.pos < reader.len) {
+    const at = reader.pos;
+    const tag = reader.uint32();
+    reader.skipType(tag & 7);
+    if (at > from && (tag >>> 3 !== field || at - from >= runBytesMax)) {
+      yield { field, run: bytes.subarray(from, at) };
+      from = at;
+    }
+    field = tag >>> 3;
+  }
+  yield { field, run: bytes.subarray(from) };
 }
 
 function fieldOf({ type, fields }: JsonMessage, number: number): JsonField {

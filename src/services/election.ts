@@ -10,7 +10,6 @@ import { refusalError, rpcError, unknownErrors } from '../wire/errors.ts';
 import { bigintOf, int64Of, numberOf } from '../wire/int64.ts';
 import { type LeaderKeyMessage, queueWire } from '../wire/queue-messages.ts';
 import type { CallContext } from '../wire/transport.ts';
-import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
 import { write } from './kv.ts';
 import type { Member } from './member.ts';
@@ -19,6 +18,7 @@ import type { Served } from './needs.ts';
 import { ObserveStream } from './observe-stream.ts';
 import { proclaim } from './queue-call.ts';
 import type { Queues } from './queues.ts';
+import { openFor, steppedRead } from './stepped-reads.ts';
 
 export function electionService(member: Member, queues: Queues): Served {
   const headers = new Headers(member);
@@ -53,14 +53,12 @@ export function electionService(member: Member, queues: Queues): Served {
     '/v3electionpb.Election/Leader': unary(queueWire.LeaderRequest, queueWire.LeaderResponse, ({ name }, ctx) =>
       unknownErrors(async () => {
         await member.barrier(ctx);
-        const { state } = member;
         const asked = oldestIn(queuePrefix(bytesOf(name)));
-        mustPass(state.permits.readDenial(ctx.caller, asked));
-        const found = state.range(asked);
+        const { result: found, revision } = await steppedRead(member, ctx, (state) => openFor(state, ctx, asked));
         if (found.type === 'refused') throw refusalError(found.refusal);
         const [kv] = found.kvs;
         if (kv === undefined) throw rpcError('electionNoLeader');
-        return { header: headers.at(state.revision), kv: keyValueMessage(kv) };
+        return { header: headers.at(revision), kv: keyValueMessage(kv) };
       }),
     ),
     '/v3electionpb.Election/Observe': {

@@ -30,7 +30,7 @@ const noWatchId = -1;
 const flushBytesMin = 16 * 1024;
 
 /** To encode so many events counts as another pull, and a look through many as several. */
-const [eventsPerPull, longPulls] = [64, 8];
+const [eventsPerPull, longPulls] = [16, 32];
 
 export class WatchStream implements Sender {
   readonly #member: Member;

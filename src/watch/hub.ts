@@ -34,6 +34,9 @@ export type Pulled =
   /** Compaction overtook the watcher: it receives nothing more; cancel it. */
   | { readonly type: 'compacted'; readonly compacted: number };
 
+/** A pull begins no further revision after so many events, each of which is copied and encoded. */
+export const eventsPerPullMax = 512;
+
 /** All watchers of one member. */
 export class Hub {
   #history: EventHistory;
@@ -226,7 +229,11 @@ export class Hub {
     let bytes = 0;
     let next = watcher.nextRevision;
     let looks = 0;
-    for (; next <= last && bytes < bytesMax && looks < watchRevisionsPerPullMax; next++) {
+    for (
+      ;
+      next <= last && bytes < bytesMax && events.length < eventsPerPullMax && looks < watchRevisionsPerPullMax;
+      next++
+    ) {
       if (next > watcher.nextRevision && this.#isLong(watcher, next)) break;
       const found = this.#eventsFor(watcher, next);
       looks += found.length;

@@ -8,7 +8,7 @@ import { finish } from '../base/steps.ts';
 import type { Ending } from '../state/cause.ts';
 import type { EventView } from '../state/events.ts';
 import { FramedMessages } from './framed-messages.ts';
-import { eventField } from './key-value-encode.ts';
+import { eventField, sharedBytesMin } from './key-value-encode.ts';
 import { halvesFieldSize, halvesOf, putCopy, putHalvesField, putNumberField } from './proto-fields.ts';
 import { grpcHeadBytes } from './transport.ts';
 import { causeBytesMax, encodingCauses, noCauses } from './watch-causes.ts';
@@ -145,9 +145,6 @@ interface Part {
   readonly fragment: boolean;
   readonly causes: FieldBytes;
 }
-
-/** Events below this size are copied, which is faster than sending another piece. */
-const sharedBytesMin = 1024;
 
 const watchIdNumber = 2;
 export const fragmentNumber = 7;

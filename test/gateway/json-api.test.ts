@@ -6,6 +6,7 @@ import { routesOf } from '../../src/gateway/routes.ts';
 import { declaredMethods } from '../../src/wire/codec.ts';
 import { rpcError } from '../../src/wire/errors.ts';
 import { Fixture, type FixtureOptions, until } from '../services/wire-client.ts';
+import { put as putCommand } from '../state/commands.ts';
 import { type Asked, ask, base64, HttpStream } from './http-client.ts';
 
 let fixture: Fixture;
@@ -202,6 +203,18 @@ describe('limits', () => {
     expect(await post('/v3/kv/put', put(3_000_000))).toEqual([429, errorOf(8, text)]);
     const unread = 'grpc: received message larger than max';
     expect(await post('/v3/kv/put', put(6_000_000))).toEqual([429, errorOf(8, unread)]);
+  });
+
+  test('a long list of a lease’s keys is whole, and made while it is sent', async () => {
+    const keys = Array.from({ length: 3_000 }, (_, at) => `of/a/lease/with/very/many/keys/${10_000 + at}`);
+    fixture.member.apply({ type: 'grant', id: 77n, ttlMs: 60_000 });
+    for (const key of keys) fixture.member.apply(putCommand(key, 'v', { lease: 77n }));
+    const answer = await fetch(`http://127.0.0.1:${fixture.port}/v3/lease/timetolive`, {
+      method: 'POST',
+      body: '{"ID":77,"keys":true}',
+    });
+    expect(answer.headers.get('transfer-encoding')).toBe('chunked');
+    expect(await answer.json()).toMatchObject({ ID: '77', keys: keys.map((key) => base64(key)) });
   });
 
   test('a line of a stream that is longer than any string', { timeout: 60_000 }, async () => {

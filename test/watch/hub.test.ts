@@ -3,7 +3,7 @@ import { watchRevisionsPerPullMax, watchRunBytesMax } from '../../src/base/limit
 import { Prng } from '../../src/base/prng.ts';
 import { finish, type Steps } from '../../src/base/steps.ts';
 import { type EventView, type LongEvents, viewsOf } from '../../src/state/events.ts';
-import { Hub, type Pulled, type WatchRefusal } from '../../src/watch/hub.ts';
+import { eventsPerPullMax, Hub, type Pulled, type WatchRefusal } from '../../src/watch/hub.ts';
 import { Watcher, type WatchSpec } from '../../src/watch/watcher.ts';
 import { spec, ToyHistory } from './toy-history.ts';
 
@@ -284,6 +284,16 @@ test('one pull reads a bounded number of revisions', () => {
   expect(first).toEqual({ type: 'events', revision: watchRevisionsPerPullMax + 1, events: [] });
   expect(hub.synced(watcher)).toBe(false);
   expect(drain(hub, watcher)).toEqual([`${history.revision} put a x`]);
+});
+
+test('one pull has a bounded number of small events', () => {
+  const history = new ToyHistory();
+  const hub = new Hub(history);
+  for (let i = 0; i < eventsPerPullMax + 10; i++) history.append({ type: 'put', key: 'a', value: 'x' });
+  hub.advance();
+  const { watcher } = watch(hub, spec('a', '', { startRevision: 2 }));
+  expect(hub.pull(watcher, 1e9)).toMatchObject({ revision: eventsPerPullMax + 1 });
+  expect(drain(hub, watcher)).toHaveLength(10);
 });
 
 test('a wake may cancel others and open new ones', () => {
