@@ -15,6 +15,8 @@ import { PlacedVersions } from './version-list.ts';
 
 /** Bytes of values that the cache of recent events may keep besides the store's own. */
 const RECENT_BYTES_MAX = 4 * 1024 * 1024;
+/** What an event counts there besides: with more than a thousand or two, they outlive V8's young generation. */
+const eventWeightBytes = 2_048;
 
 /** Up to so many changes are looked at one by one. */
 const fewChanges = 64;
@@ -158,7 +160,7 @@ export class History {
     const changes = this.changesOf(revision);
     if (changes.length === 0) return [];
     const events = Array.from(changes, (version) => new VersionEvent(version, this));
-    for (const { keyLength, valueLength } of changes) this.#recentBytes += 256 + keyLength + valueLength;
+    for (const { keyLength, valueLength } of changes) this.#recentBytes += eventWeightBytes + keyLength + valueLength;
     if (this.#recentBytes > RECENT_BYTES_MAX) {
       this.#recent = new Map();
       this.#recentBytes = 0;

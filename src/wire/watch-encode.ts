@@ -58,6 +58,8 @@ export class EventRun {
 }
 
 const noEvents = new EventRun([], []);
+/** More would outlive V8's young generation. */
+const keptEventsMax = 4_096;
 
 /** Encoded events, kept for other watchers. One for all streams of a member. */
 export class EventBytes {
@@ -103,7 +105,7 @@ export class EventBytes {
     if (known !== undefined) return known;
     const bytes = eventField(eventsNumber, event);
     this.#encoded++;
-    if (this.#keptBytes + bytes.length > this.#keptMax) {
+    if (this.#keptBytes + bytes.length > this.#keptMax || this.#encoded % keptEventsMax === 0) {
       // Old events are not needed again, and any others are soon encoded again.
       this.#kept = new WeakMap();
       this.#keptBytes = 0;
