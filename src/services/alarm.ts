@@ -11,9 +11,9 @@ import { bigintOf, int64Of } from '../wire/int64.ts';
 import { type Message, wire } from '../wire/messages.ts';
 import type { CallContext, Method } from '../wire/transport.ts';
 import type { Headers } from './header.ts';
-import { write } from './kv.ts';
 import type { Member } from './member.ts';
 import { unary } from './method.ts';
+import { write } from './write.ts';
 
 /** etcd's AlarmType and AlarmAction. */
 const NONE = 0;

@@ -11,7 +11,6 @@ import { bigintOf, int64Of, numberOf } from '../wire/int64.ts';
 import { type LeaderKeyMessage, queueWire } from '../wire/queue-messages.ts';
 import type { CallContext } from '../wire/transport.ts';
 import { Headers } from './header.ts';
-import { write } from './kv.ts';
 import type { Member } from './member.ts';
 import { unary } from './method.ts';
 import type { Served } from './needs.ts';
@@ -19,6 +18,7 @@ import { ObserveStream } from './observe-stream.ts';
 import { proclaim } from './queue-call.ts';
 import type { Queues } from './queues.ts';
 import { openFor, steppedRead } from './stepped-reads.ts';
+import { write } from './write.ts';
 
 export function electionService(member: Member, queues: Queues): Served {
   const headers = new Headers(member);

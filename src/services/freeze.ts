@@ -5,10 +5,10 @@ import { rpcError } from '../wire/errors.ts';
 import { type Int, numberOf } from '../wire/int64.ts';
 import type { Answer } from '../wire/messages.ts';
 import { Headers } from './header.ts';
-import { write } from './kv.ts';
 import type { Member } from './member.ts';
 import { unary } from './method.ts';
 import type { Served } from './needs.ts';
+import { write } from './write.ts';
 
 /** It stands in the log of every member. */
 const whyLengthMax = 500;

@@ -3,13 +3,12 @@
  * K6: a read is answered in the step in which it looks at the barrier's state. K5: a serializable one shows this member's.
  */
 
-import { unreachable } from '../base/assert.ts';
 import { extrasDataFormat } from '../base/data-format.ts';
 import type { Steps } from '../base/steps.ts';
 import { encodingAhead } from '../state/codec.ts';
-import { type Command, type NewLease, type Range, type Txn, withLeases } from '../state/command.ts';
+import { type NewLease, type Range, type Txn, withLeases } from '../state/command.ts';
 import { measuringGrowth } from '../state/growth.ts';
-import type { Outcome, Result, TxnResult } from '../state/outcome.ts';
+import type { TxnResult } from '../state/outcome.ts';
 import { isReadOnly } from '../state/txn.ts';
 import { deleteRangeAnswer, putAnswer, rangeAnswer, txnAnswer } from '../wire/answer-encode.ts';
 import { wireType } from '../wire/codec.ts';
@@ -26,12 +25,13 @@ import { Headers } from './header.ts';
 import { leaseCallerOf } from './lease-callers.ts';
 import { mayRead } from './may-read.ts';
 import type { Member, MemberState } from './member.ts';
-import { hotUnary, unary } from './method.ts';
+import { hotUnary, unary, weighed } from './method.ts';
 import type { Served } from './needs.ts';
 import { rangeStreamMethod } from './range-stream.ts';
 import { openFor, steppedRead } from './stepped-reads.ts';
 import { checkingTxn } from './txn-check.ts';
 import { checkDeleteRange, checkPut, checkRange } from './validate.ts';
+import { propose, resultOf, tells, write } from './write.ts';
 
 /** Txns from this size on are encoded and measured in steps. */
 const largeTxnBytes = 16 * 1024;
@@ -41,8 +41,6 @@ const leasedTxnRequest = wireType<{
   readonly leases: readonly { readonly id: Int; readonly ttlMs: Int }[];
   readonly shortcut: boolean;
 }>('etcdserverpb.FlatLeasedTxnRequest');
-/** Answers within a txn's that one step looks at. */
-const looksMax = 512;
 
 /** `onBug`: see `toRpcError`. */
 export function kvService(member: Member, onBug: (error: unknown) => void): Served {
@@ -65,13 +63,14 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
         return state.openTxn(txn);
       });
       if (result.type === 'refused') throw refusalError(result.refusal);
-      return txnBytes(result, revision);
+      return weighed(txnBytes(result, revision), ctx);
     }
     const whole = leases.length === 0 ? txn : withLeases(txn, leases);
     const command =
       requestBytes < largeTxnBytes ? whole : await readTurns.work(preparing(whole, member.state), ctx.peer);
-    const { result, revision } = await write(member, command, 'txn', ctx, requestBytes);
-    return txnBytes(result, revision);
+    const { result, revision } = resultOf(await propose(member, command, ctx, requestBytes), 'txn');
+    if (tells(result)) await readTurns.take(ctx.peer);
+    return weighed(txnBytes(result, revision), ctx);
   };
   return {
     '/etcdserverpb.KV/Range': hotUnary(wire.RangeRequest, async (message, ctx) => {
@@ -85,20 +84,21 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
           : await steppedRead(member, ctx, (each) => openFor(each, ctx, range));
       if (result.type === 'refused') throw refusalError(result.refusal);
       const header = headers.field(revision).bytes;
-      return longAnswer(header, result, revision) ?? rangeAnswer(header, result);
+      return weighed(longAnswer(header, result, revision) ?? rangeAnswer(header, result), ctx);
     }),
     '/etcdserverpb.KV/RangeStream': rangeStreamMethod(member, headers, onBug),
     '/etcdserverpb.KV/Put': hotUnary(wire.PutRequest, async (message, ctx, requestBytes) => {
       checkPut(message);
-      const { result, revision } = await write(member, putOf(message), 'put', ctx, requestBytes);
+      const { result, revision } = resultOf(await propose(member, putOf(message), ctx, requestBytes), 'put');
+      if (tells(result)) await readTurns.take(ctx.peer);
       const header = headers.field(revision).bytes;
-      return longAnswer(header, result, revision) ?? putAnswer(header, result);
+      return weighed(longAnswer(header, result, revision) ?? putAnswer(header, result), ctx);
     }),
     '/etcdserverpb.KV/DeleteRange': hotUnary(wire.DeleteRangeRequest, async (message, ctx, requestBytes) => {
       checkDeleteRange(message);
       const { result, revision } = await write(member, deleteRangeOf(message), 'deleteRange', ctx, requestBytes);
       const header = headers.field(revision).bytes;
-      return longAnswer(header, result, revision) ?? deleteRangeAnswer(header, result);
+      return weighed(longAnswer(header, result, revision) ?? deleteRangeAnswer(header, result), ctx);
     }),
     '/etcdserverpb.KV/Txn': hotUnary(flatTxnRequest, (flat, ctx, requestBytes) => runTxn(flat, [], ctx, requestBytes)),
     '/leasehold.v1.KV/Txn': hotUnary(leasedTxnRequest, async ({ txn, leases, shortcut }, ctx, requestBytes) => {
@@ -163,52 +163,4 @@ function* preparing(txn: Txn, state: MemberState): Steps<Txn> {
 function isSerializable(message: TxnRequest): boolean {
   const ops = [...message.success, ...message.failure];
   return ops.length > 0 && ops.every((op) => op.requestRange?.serializable === true);
-}
-
-/**
- * Proposes a command and returns its result of `type`. `requestBytes` is checked against the limit of the log (etcd: MaxRequestBytes),
- * which is below the limit for receiving.
- */
-export async function write<Type extends Result['type']>(
-  member: Member,
-  command: Command,
-  type: Type,
-  ctx: CallContext,
-  requestBytes: number,
-): Promise<{ readonly result: Extract<Result, { type: Type }>; readonly revision: number }> {
-  if (requestBytes > member.options.maxRequestBytes) throw rpcError('requestTooLarge');
-  const outcome: Outcome = await member.propose(command, ctx);
-  if (!outcome.ok) throw refusalError(outcome.refusal);
-  const { result, revision } = outcome;
-  if (!isOf(result, type)) throw new Error(`a ${command.type} came to a ${result.type}`);
-  // The command is done, so it is answered however much the caller has left unread. Large answers take turns.
-  if (tells(result)) await readTurns.take(ctx.peer);
-  return { result, revision };
-}
-
-function isOf<Type extends Result['type']>(result: Result, type: Type): result is Extract<Result, { type: Type }> {
-  return result.type === type;
-}
-
-/** Whether the answer may contain keys and values of the store, or is long. */
-function tells(result: Result): boolean {
-  let left = looksMax;
-  const tellsEach = (each: Result): boolean => {
-    switch (each.type) {
-      case 'put':
-        return each.found !== undefined || each.prevKv !== undefined;
-      case 'deleteRange':
-        return each.deleted > 0;
-      case 'range':
-        return each.count > 0;
-      case 'txn':
-        return each.responses.some((inner) => --left < 0 || tellsEach(inner));
-      case 'grant':
-      case 'done':
-        return false;
-      default:
-        return unreachable(each);
-    }
-  };
-  return tellsEach(result);
 }

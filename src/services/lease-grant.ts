@@ -3,12 +3,12 @@ import { wireType } from '../wire/codec.ts';
 import { bigintOf, type Int, int64Of, numberOf } from '../wire/int64.ts';
 import type { Answer } from '../wire/messages.ts';
 import { Headers } from './header.ts';
-import { write } from './kv.ts';
 import { leaseCallerOf } from './lease-callers.ts';
 import type { LeaseObserver } from './lease-wire.ts';
 import type { Member } from './member.ts';
 import { unary } from './method.ts';
 import type { Served } from './needs.ts';
+import { write } from './write.ts';
 
 interface Granted {
   readonly id: Int;

@@ -19,7 +19,7 @@ import type { CallContext } from '../wire/transport.ts';
 import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
 import type { Member } from './member.ts';
-import { hotUnary } from './method.ts';
+import { hotUnary, weighed } from './method.ts';
 import type { Served } from './needs.ts';
 
 interface ListRequest {
@@ -56,7 +56,7 @@ export function leaseListService(member: Member): Served {
       const below = numberOf(message.leftBelowMs);
       const timed = await timesOf(member, readable, ctx);
       const wanted = below > 0 ? timed.filter(({ leftMs }) => leftMs < below) : timed;
-      return readTurns.work(listAnswer(headers.field().bytes, wanted, next), ctx.peer);
+      return weighed(await readTurns.work(listAnswer(headers.field().bytes, wanted, next), ctx.peer), ctx);
     }),
   };
 }

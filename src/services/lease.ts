@@ -17,12 +17,12 @@ import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
 import { keepAlives } from './keep-alive.ts';
 import { keepAliveStream } from './keep-alive-stream.ts';
-import { write } from './kv.ts';
 import { leaseCallerOf } from './lease-callers.ts';
 import { type LeaseObserver, wholeSeconds } from './lease-wire.ts';
 import type { Member } from './member.ts';
-import { hotUnary } from './method.ts';
+import { hotUnary, weighed } from './method.ts';
 import type { Served } from './needs.ts';
+import { propose, resultOf } from './write.ts';
 
 export function leaseService(member: Member, observer: LeaseObserver, keepAlivesPerStream?: number): Served {
   const headers = new Headers(member);
@@ -33,7 +33,7 @@ export function leaseService(member: Member, observer: LeaseObserver, keepAlives
       const ttlMs = Math.max(numberOf(message.TTL), options.minTtlSeconds) * 1000;
       const wanted = bigintOf(message.ID);
       const id = wanted === 0n ? options.newLeaseId() : wanted;
-      const { result, revision } = await write(member, { type: 'grant', id, ttlMs }, 'grant', ctx, bytes);
+      const { result, revision } = resultOf(await propose(member, { type: 'grant', id, ttlMs }, ctx, bytes), 'grant');
       const ttlSeconds = wholeSeconds(result.ttlMs);
       observer.leaseGranted(ttlSeconds);
       member.leaseCallers.granted(id, leaseCallerOf(ctx, true), member.clock.nowMs());
@@ -41,7 +41,7 @@ export function leaseService(member: Member, observer: LeaseObserver, keepAlives
     }),
     '/etcdserverpb.Lease/LeaseRevoke': hotUnary(wire.LeaseRevokeRequest, async (message, ctx, bytes) => {
       const id = bigintOf(message.ID);
-      const { revision } = await write(member, { type: 'revoke', id }, 'done', ctx, bytes);
+      const { revision } = resultOf(await propose(member, { type: 'revoke', id }, ctx, bytes), 'done');
       member.leaseCallers.revoked(id, leaseCallerOf(ctx));
       observer.leaseRevoked();
       return headers.field(revision).bytes;
@@ -59,7 +59,7 @@ export function leaseService(member: Member, observer: LeaseObserver, keepAlives
       const answer = timeToLiveAnswer(header, id, ttlSeconds, wholeSeconds(alive.grantedMs));
       if (!message.keys) return answer;
       await member.whole();
-      return await readTurns.work(addingKeys(answer, member, id, ctx), ctx.peer);
+      return weighed(await readTurns.work(addingKeys(answer, member, id, ctx), ctx.peer), ctx);
     }),
     '/etcdserverpb.Lease/LeaseLeases': hotUnary(wire.LeaseLeasesRequest, async (_message, ctx) => {
       await member.barrier(ctx);
@@ -68,7 +68,7 @@ export function leaseService(member: Member, observer: LeaseObserver, keepAlives
       const ids = await readTurns.work(member.state.readingLeases(), ctx.peer);
       const { permits } = member.state;
       if (permits.enabled) mustPass(await readTurns.work(permits.leasesDenial(ctx.caller, ids), ctx.peer));
-      return readTurns.work(leasesAnswer(header, ids), ctx.peer);
+      return weighed(await readTurns.work(leasesAnswer(header, ids), ctx.peer), ctx);
     }),
   };
 }

@@ -10,13 +10,13 @@ import { rpcError, unknownErrors } from '../wire/errors.ts';
 import { bigintOf } from '../wire/int64.ts';
 import { type LockResponse, queueWire } from '../wire/queue-messages.ts';
 import { Headers } from './header.ts';
-import { write } from './kv.ts';
 import type { Member } from './member.ts';
 import { unary } from './method.ts';
 import type { Served } from './needs.ts';
 import type { Turn } from './queue-call.ts';
 import type { Queues } from './queues.ts';
 import { checkDeleteRange } from './validate.ts';
+import { write } from './write.ts';
 
 export function lockService(member: Member, queues: Queues): Served {
   const headers = new Headers(member);

@@ -23,8 +23,8 @@ import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext } from '../wire/transport.ts';
 import { mustPass } from './callers.ts';
 import type { Task } from './few-at-once.ts';
-import { write } from './kv.ts';
 import type { Member } from './member.ts';
+import { write } from './write.ts';
 
 export interface QueueRequest {
   readonly name: Uint8Array;

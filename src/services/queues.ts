@@ -10,10 +10,10 @@ import { type Command, type LeaseId, NO_LEASE } from '../state/command.ts';
 import { rpcError, UnavailableError } from '../wire/errors.ts';
 import type { CallContext } from '../wire/transport.ts';
 import { FewAtOnce } from './few-at-once.ts';
-import { write } from './kv.ts';
 import type { LeaseObserver } from './lease-wire.ts';
 import type { Member, Patience } from './member.ts';
 import { QueueCall, type QueueHall, type QueueRequest, type Turn } from './queue-call.ts';
+import { write } from './write.ts';
 
 /** TTL of a session that the server grants, as in etcd. It is never renewed. */
 const sessionTtlSeconds = 60;

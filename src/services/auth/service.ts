@@ -11,10 +11,10 @@ import { type Answer, type Message, wire } from '../../wire/messages.ts';
 import type { CallContext, Method } from '../../wire/transport.ts';
 import { mustPass } from '../callers.ts';
 import { Headers } from '../header.ts';
-import { write } from '../kv.ts';
 import type { Member } from '../member.ts';
 import { unary } from '../method.ts';
 import type { Served } from '../needs.ts';
+import { write } from '../write.ts';
 import { addressOf, type Logins } from './logins.ts';
 
 type Change = Parameters<typeof authChange>[1];

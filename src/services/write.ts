@@ -1,0 +1,71 @@
+/** A client's command on its way through the log, and its result. The busiest methods call the parts of `write`, which saves a promise. */
+import { unreachable } from '../base/assert.ts';
+import type { Command } from '../state/command.ts';
+import type { Outcome, Result } from '../state/outcome.ts';
+import { refusalError, rpcError } from '../wire/errors.ts';
+import { readTurns } from '../wire/read-turns.ts';
+import type { CallContext } from '../wire/transport.ts';
+import type { Member } from './member.ts';
+
+/** Answers within a txn's that one step looks at. */
+const looksMax = 512;
+
+interface Written<Type extends Result['type']> {
+  readonly result: Extract<Result, { type: Type }>;
+  readonly revision: number;
+}
+
+/** Proposes a command and returns its result of `type`. */
+export async function write<Type extends Result['type']>(
+  member: Member,
+  command: Command,
+  type: Type,
+  ctx: CallContext,
+  requestBytes: number,
+): Promise<Written<Type>> {
+  const written = resultOf(await propose(member, command, ctx, requestBytes), type);
+  // The command is done, so it is answered however much the caller has left unread. Large answers take turns.
+  if (tells(written.result)) await readTurns.take(ctx.peer);
+  return written;
+}
+
+/** Throws if `requestBytes` is above the limit of the log (etcd: MaxRequestBytes), which is below the limit for receiving. */
+export function propose(member: Member, command: Command, ctx: CallContext, requestBytes: number): Promise<Outcome> {
+  if (requestBytes > member.options.maxRequestBytes) throw rpcError('requestTooLarge');
+  return member.propose(command, ctx);
+}
+
+/** Throws the refusal of a command that has no result. */
+export function resultOf<Type extends Result['type']>(outcome: Outcome, type: Type): Written<Type> {
+  if (!outcome.ok) throw refusalError(outcome.refusal);
+  const { result, revision } = outcome;
+  if (!isOf(result, type)) throw new Error(`a command came to a ${result.type} instead of a ${type}`);
+  return { result, revision };
+}
+
+function isOf<Type extends Result['type']>(result: Result, type: Type): result is Extract<Result, { type: Type }> {
+  return result.type === type;
+}
+
+/** Whether the answer may contain keys and values of the store, or is long. */
+export function tells(result: Result): boolean {
+  let left = looksMax;
+  const tellsEach = (each: Result): boolean => {
+    switch (each.type) {
+      case 'put':
+        return each.found !== undefined || each.prevKv !== undefined;
+      case 'deleteRange':
+        return each.deleted > 0;
+      case 'range':
+        return each.count > 0;
+      case 'txn':
+        return each.responses.some((inner) => --left < 0 || tellsEach(inner));
+      case 'grant':
+      case 'done':
+        return false;
+      default:
+        return unreachable(each);
+    }
+  };
+  return tellsEach(result);
+}
