@@ -21,8 +21,8 @@ import type { Ports } from './ports.ts';
 const silentTicksMax = 100;
 /** A member that lacks no more log than this part of the state gets the log: that is far quicker than an image. */
 const sparedShare = 1 / 8;
-/** Memory of a small entry. */
-const entryBytes = 512;
+/** What an entry counts at least. */
+const entryBytes = 1_024;
 
 export class ImageWriter {
   readonly #raft: Raft;
@@ -82,7 +82,10 @@ export class ImageWriter {
       this.#takeBack();
       return;
     }
-    if (machine.pendingImageBytes === 0) return;
+    if (machine.pendingImageBytes === 0) {
+      this.#dropSpared(nowMs, diskLow);
+      return;
+    }
     const due =
       this.#wanted.length > 0 ||
       diskLow ||
@@ -149,6 +152,13 @@ export class ImageWriter {
     this.#pins.clear();
     this.#arrived.clear();
     this.#answer();
+  }
+
+  /** Members also catch up while nothing is written. */
+  #dropSpared(nowMs: number, diskLow: boolean): void {
+    if (!this.#isSparing || nowMs - this.#writtenAtMs < imageFlushMsMax) return;
+    this.#writtenAtMs = nowMs;
+    this.#dropLog(diskLow);
   }
 
   #answer(): void {

@@ -108,14 +108,15 @@ export class RaftLog {
     return bytes;
   }
 
-  /** The lowest index followed by at most `bytesMax` payload bytes. */
-  indexBeforeBytes(bytesMax: number): Index {
+  /** The lowest index followed by at most `bytesMax` payload bytes and `entriesMax` entries. */
+  indexBeforeBytes(bytesMax: number, entriesMax = Number.POSITIVE_INFINITY): Index {
+    const lowest = Math.max(0, this.#entries.length - entriesMax);
     let bytes = 0;
-    for (let i = this.#entries.length; i > 0; i--) {
+    for (let i = this.#bytes <= bytesMax ? 0 : this.#entries.length; i > lowest; i--) {
       bytes += (this.#entries[i - 1] as Entry).payload.length;
       if (bytes > bytesMax) return this.#base.index + i;
     }
-    return this.#base.index;
+    return this.#base.index + lowest;
   }
 
   /** Adds entries at the end, without a gap. */

@@ -171,8 +171,7 @@ export class Raft {
 
   /** The highest index followed by at most `entriesMax` entries with `bytesMax` payload bytes, at least the base. */
   indexBeforeTail(entriesMax: number, bytesMax: number): Index {
-    const { log } = this.#core;
-    return Math.max(log.lastIndex - entriesMax, log.indexBeforeBytes(bytesMax));
+    return this.#core.log.indexBeforeBytes(bytesMax, entriesMax);
   }
 
   /**

@@ -123,7 +123,7 @@ function* executingFor(
 }
 
 function* sweeping(kv: Kv, to: Position, openReads: ReadonlySet<OpenRead<unknown>>): Steps<DoneResult> {
-  for (const read of openReads) if (read.revision < kv.revisions.compacted) read.settle();
+  for (const read of openReads) if (read.revision < kv.revisions.compacted) yield* read.settling();
   return { type: 'done', touched: yield* kv.compaction.sweeping(to) };
 }
 

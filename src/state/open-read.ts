@@ -1,6 +1,6 @@
 /**
  * A read from outside that takes many steps, while entries are applied in between. It shows one revision: versions never change, and before
- * a sweep removes some that it has still to look at, it looks at them at once. Invariants: K4, K6.
+ * a sweep removes some that it has still to look at, the sweep takes its steps. Invariants: K4, K6.
  */
 import type { Steps } from '../base/steps.ts';
 import type { Range, Txn } from './command.ts';
@@ -30,9 +30,9 @@ export class OpenRead<T> {
     this.#step();
   }
 
-  /** Reads at once what is left to read of the state. */
-  settle(): void {
-    while (this.#step());
+  /** Reads what is left to read of the state, unless the read ends meanwhile. */
+  *settling(): Steps<void> {
+    while (this.#all.has(this) && this.#step()) yield true;
   }
 
   /** Ends the read, finished or not. */

@@ -66,7 +66,10 @@ export function* selecting(keys: Keys, range: Range, revision = range.revision):
   if (countLive === 0 || (range.countOnly && countLive !== undefined))
     return { versions: [], more: false, count: countLive };
   if (countLive !== undefined && countLive > shortQueueKeys && asksQueue(range) && isQueue(interval)) {
-    if (index.queues.find(interval) === undefined) yield* queueing(keys, range, interval, revision);
+    if (index.queues.find(interval) === undefined) {
+      // Also while it only sorts, the rest may have to read the state.
+      for (const steps = queueing(keys, range, interval, revision); steps.next().done !== true; ) yield true;
+    }
     // A queue shows the present, which may have become another one in the steps before.
     const queue = isPresent() ? index.queues.find(interval) : undefined;
     if (queue !== undefined) {

@@ -21,7 +21,7 @@ export const stepMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/state/execute.ts',
-        '  for (const read of openReads) if (read.revision < kv.revisions.compacted) read.settle();\n',
+        '  for (const read of openReads) if (read.revision < kv.revisions.compacted) yield* read.settling();\n',
         '',
       ),
     ],

@@ -174,6 +174,14 @@ test('V6, S5: that log goes as the member catches up, and at once on a low disk'
   expect([raft.base.index, imageWriter.holdsLog]).toEqual([51, false]);
 });
 
+test('V6: it also goes while nothing is written', () => {
+  const { imageWriter, raft, machine, follower, flushed } = leftBehind(1e12);
+  for (let round = 1; round <= 4; round++) flushed(round);
+  follower.match = 40;
+  imageWriter.flush(machine, 5 * imageFlushMsMax, false);
+  expect(raft.base.index).toBe(35);
+});
+
 test('S5: with the disk low the image is written at once, and no log is kept for members a little behind', () => {
   const { imageWriter, machine, raft, written, dropped, apply } = bench(2);
   apply(5);

@@ -102,5 +102,6 @@ describe('RaftLog', () => {
       log.indexBeforeBytes(29),
       log.indexBeforeBytes(30),
     ]).toEqual([3, 2, 1, 0]);
+    expect([10, 29, 30].map((bytes) => log.indexBeforeBytes(bytes, 2))).toEqual([2, 1, 1]);
   });
 });

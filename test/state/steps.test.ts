@@ -2,6 +2,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { finish } from '../../src/base/steps.ts';
+import { oldestIn } from '../../src/lock/queue.ts';
 import type { Command, Range, Txn, TxnOp } from '../../src/state/command.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { OpenRead } from '../../src/state/open-read.ts';
@@ -223,6 +224,38 @@ test('thousands who enter a queue in one revision, and leave it from the end, co
     store.apply({ type: 'deleteRange', key: bytes(`q/${10_099 + at}`), rangeEnd: bytes(''), prevKv: false });
   expect(machine.range(first)).toMatchObject({ count: 100, kvs: [{ key: bytes('q/10000') }] });
   expect(compare.mock.calls.length).toBeLessThan(100 * count);
+});
+
+test('K4: who is first in a queue that is not remembered yet, at whichever step a sweep takes him', () => {
+  for (let before = 0, isOpen = true; isOpen; before++) {
+    const store = new Store(1n);
+    const { machine } = store;
+    for (let n = 0; n < 600; n++) store.apply(put(`q/${(n * 7) % 600}`, 'v'));
+    machine.stepSize = 50;
+    const read = machine.openRange(oldestIn(bytes('q/')));
+    for (let step = 0; step < before; step++) read.step();
+    isOpen = read.result === undefined;
+    for (const command of [del('q/0'), put('other', 'v')]) store.apply(command);
+    store.apply({ type: 'compact', revision: machine.revision });
+    store.apply({ type: 'sweep', revision: machine.revision + 1, sub: 0 });
+    while (read.result === undefined) read.step();
+    expect(read.result.value, `after ${before} steps`).toMatchObject({ kvs: [{ key: bytes('q/0') }], count: 600 });
+  }
+});
+
+test('a sweep takes the steps of a read that it would harm one by one, and none of one that has ended', () => {
+  const store = new Store(1n);
+  const { machine } = store;
+  for (let n = 0; n < 100; n++) store.apply(put(`k${n}`, 'v'));
+  const read = machine.openRange(rangeOf(bytes('k'), bytes('l')));
+  store.apply(put('other', 'v'));
+  store.apply({ type: 'compact', revision: machine.revision });
+  const sweep = store.applying({ type: 'sweep', revision: machine.revision + 1, sub: 0 });
+  for (let step = 0; step < 10; step++) sweep.next();
+  expect([read.result, machine.isWhole]).toEqual([undefined, false]);
+  read.close();
+  finish(sweep);
+  expect(read.result).toBeUndefined();
 });
 
 test('a long queue is remembered in steps', () => {
