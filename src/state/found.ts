@@ -51,7 +51,7 @@ const getters: { readonly [Name in keyof Copies]: (this: { readonly found: Found
   },
 };
 
-/** Adds the versions behind a result, and their copies under `name`. The versions are not enumerable, so that listings do not repeat them. */
+/** Adds the versions behind a result, and their copies under `name`. Only the copies are enumerable, so that listings have each once. */
 export function madeOf<const Result extends object, Name extends keyof Copies>(
   result: Result,
   name: Name,
