@@ -108,13 +108,13 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   }
 
   reading(bytes: number): boolean {
-    if (!this.#reads) setImmediate(() => this.#read());
+    if (!this.#reads) setImmediate(() => this.#endReading());
     this.#reads = true;
     this.#readBytes += bytes;
     return bytes < largeChunkBytesMin || this.#readBytes < readBytesPerTurnMax;
   }
 
-  #read(): void {
+  #endReading(): void {
     this.#reads = false;
     this.#readBytes = 0;
     this.#send();

@@ -21,8 +21,8 @@ import type { Ports } from './ports.ts';
 const silentTicksMax = 100;
 /** A member that lacks no more log than this part of the state gets the log: that is far quicker than an image. */
 const sparedShare = 1 / 8;
-/** What an entry counts at least. */
-const entryBytes = 1_024;
+/** An entry counts at least so much, as small ones take far more memory than their payload. */
+const entryBytesMin = 1_024;
 
 export class ImageWriter {
   readonly #raft: Raft;
@@ -30,7 +30,7 @@ export class ImageWriter {
   readonly #trailingEntriesMax: number;
   #writing = false;
   #writtenAtMs = 0;
-  /** Size of the state at that time. */
+  /** Size of the state at the last write. */
   #stateBytes = 0;
   /** The last drop left more than the tail. */
   #isSparing = false;
@@ -183,10 +183,7 @@ export class ImageWriter {
   /** The log that spares members an image of a large state, while they start again or their disks are slow. */
   #sparedFrom(tail: Index): Index {
     const bytesMax = Math.min(logWaitingBytesMax, this.#stateBytes * sparedShare);
-    const heldFrom = Math.max(
-      this.#raft.base.index,
-      this.#raft.indexBeforeTail(Math.floor(bytesMax / entryBytes), bytesMax),
-    );
+    const heldFrom = this.#raft.indexBeforeTail(Math.floor(bytesMax / entryBytesMin), bytesMax);
     if (heldFrom >= tail) return tail;
     const { followers } = this.#raft.describe();
     return Math.min(tail, ...followers.flatMap(({ match }) => (match >= heldFrom ? match : [])));

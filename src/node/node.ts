@@ -223,6 +223,7 @@ export class Node {
         this.#installer.staged(input.head, input.records);
         break;
       case 'snapshotRead':
+        // It only causes this turn, in which the installer goes on.
         break;
       case 'snapshotInstalled':
         this.#installed(nowMs);
