@@ -20,6 +20,7 @@ import { ImagesAside } from './images-aside.ts';
 import { KnownBoots } from './known-boots.ts';
 import { refuseUnknownFormats } from './known-formats.ts';
 import { KnownMarks } from './known-marks.ts';
+import { lastRanHere, noteRunsHere } from './lock-holder.ts';
 import type { LogDisk } from './log-disk.ts';
 import { MemberDisks } from './member-disks.ts';
 import { refreshMembers } from './members-file.ts';
@@ -95,7 +96,8 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
 
   // 3. The log, which must reach at least that far.
   const atLeast = found.type === 'good' ? found.machine.appliedIndex : 0;
-  const log = await logs.open(generation.log, before, atLeast);
+  const fences = before.boot > 0 && !(await lastRanHere(paths));
+  const log = await logs.open(generation.log, before, atLeast, fences);
   opened.push(log.wal);
   for (const line of log.notices) notice(line);
   const { base, entries } = log.loaded;
@@ -125,6 +127,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
   // 5. The start. Its boot is on disk before anything else changes, and before any message is sent.
   const identity = nextBoot(before);
   await writeIdentity(files.identity, identity);
+  await noteRunsHere(paths);
   await marks.save();
   const warning = await refreshMembers(files.members, membership);
   if (warning !== undefined) notice(warning);

@@ -6,11 +6,12 @@ import type { LogDisk } from './log-disk.ts';
 export function fsLogDisk(options: FsWalOptions = {}): LogDisk {
   return {
     create: (directory, identity, base, initial) => FsWal.create(directory, { ...options, identity, base, initial }),
-    async open(directory, identity, atLeast) {
+    async open(directory, identity, atLeast, fences = false) {
       const { wal, loaded, droppedTornGroup } = await FsWal.open(directory, {
         ...options,
         identity,
         lastAtLeast: atLeast,
+        fences,
       });
       const torn = `${directory}: the last write was torn and is dropped; nothing in it was acknowledged`;
       return { wal, loaded, notices: droppedTornGroup ? [torn] : [] };

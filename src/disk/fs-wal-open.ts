@@ -9,6 +9,9 @@ import { lostSegment, repairNoteName, repairsNoted } from '../store/wal-repair.t
 import { DataDirError, rejoinRemedy } from './data-dir-error.ts';
 import type { SegmentFiles } from './segment-files.ts';
 
+/** A process has the current segment and the spare open. */
+const openSegmentsMax = 2;
+
 /** The log is damaged. It must not be used for serving or voting, nor be repaired by guessing. The message names file, byte and remedy. */
 export class WalDamage extends DataDirError {
   /** Byte in the file at `path`. */
@@ -23,17 +26,21 @@ export class WalDamage extends DataDirError {
   }
 }
 
-/** Reads, checks and repairs. Rejects with `WalDamage`. Holds the entries and at most two segments in memory. */
-export async function openSegments(files: SegmentFiles, expected: WalExpectation): Promise<RecoveredLog> {
+/** Reads, checks and repairs. Rejects with `WalDamage`. Holds the entries and a few segments in memory. */
+export async function openSegments(
+  files: SegmentFiles,
+  expected: WalExpectation,
+  fences = false,
+): Promise<RecoveredLog> {
   try {
-    return await recovered(files, expected);
+    return await recovered(files, expected, fences);
   } catch (error) {
     await files.closeNames();
     throw error;
   }
 }
 
-async function recovered(files: SegmentFiles, expected: WalExpectation): Promise<RecoveredLog> {
+async function recovered(files: SegmentFiles, expected: WalExpectation, fences: boolean): Promise<RecoveredLog> {
   const recovery = new WalRecovery(expected);
   // Syncs the directory first, so that names created by a crashed process survive power loss.
   await files.syncNames();
@@ -45,12 +52,16 @@ async function recovered(files: SegmentFiles, expected: WalExpectation): Promise
     if (lost !== undefined) throw new WalDamage(files.directory, lost);
     for (const step of noted) await files.carryOut(step);
   }
-  for (const name of names) {
-    const damage = recovery.feed(name, await files.read(name));
+  const fenced: [name: string, bytes: Buffer][] = [];
+  for (const [at, name] of names.entries()) {
+    const bytes = await files.read(name);
+    if (fences && at >= names.length - openSegmentsMax) fenced.push([name, bytes]);
+    const damage = recovery.feed(name, bytes);
     if (damage !== undefined) throw new WalDamage(files.directory, damage);
   }
   const found = recovery.finish();
   if (found.type === 'damage') throw new WalDamage(files.directory, found);
+  for (const [name, bytes] of fenced) await files.fence(name, bytes);
   for (const step of found.repairs) await files.carryOut(step);
   return found;
 }

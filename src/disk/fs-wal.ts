@@ -20,7 +20,7 @@ import { PAGE_BYTES, SECTOR_BYTES, type WalIdentity, type WalStep } from '../sto
 import { freshTail, WalTail } from '../store/wal-tail.ts';
 import { makeLogDirectory } from './fs-wal-directory.ts';
 import { openSegments } from './fs-wal-open.ts';
-import { realWalCalls, SegmentFiles, type WalCalls } from './segment-files.ts';
+import { isNoSpace, realWalCalls, SegmentFiles, type WalCalls } from './segment-files.ts';
 
 /** Delay before a spare is retried, for lack of space or of a descriptor. */
 const SPARE_RETRY_MS = 1_000;
@@ -52,6 +52,8 @@ export interface FsWalOpening extends FsWalOptions {
   readonly lastAtLeast?: Index;
   /** The log must not begin after this index: the image's applied index. Leave out if the image is lost. */
   readonly baseAtMost?: Index;
+  /** An earlier process may still write to the log, and is cut off. */
+  readonly fences?: boolean;
 }
 
 /** An opened log. */
@@ -116,7 +118,7 @@ export class FsWal implements Wal {
   static async open(directory: string, opening: FsWalOpening): Promise<OpenedFsWal> {
     const files = new SegmentFiles(directory, opening.calls ?? realWalCalls);
     const expected = { segmentBytes: walSegmentBytes, ...opening };
-    const recovered = await openSegments(files, expected);
+    const recovered = await openSegments(files, expected, opening.fences);
     const fd = await files.open(recovered.tail.segment);
     const spareFd = recovered.spare === undefined ? undefined : await files.open(recovered.spare.segment);
     const spare =
@@ -282,8 +284,4 @@ export class FsWal implements Wal {
 /** The process or the system has reached its limit of open files. */
 function isNoDescriptor(error: Error): boolean {
   return 'code' in error && (error.code === 'EMFILE' || error.code === 'ENFILE');
-}
-
-function isNoSpace(error: Error): boolean {
-  return 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
 }

@@ -1,14 +1,16 @@
 /**
- * Finds the holder of a data directory's lock (`lock.ts`): from the file beside it, and from the kernel's list of locks. Takes no lock and
- * writes nothing.
+ * Finds the holder of a data directory's lock (`lock.ts`): from the files beside it, and from the kernel's list of locks. Takes no lock.
  */
-import { readFile, stat } from 'node:fs/promises';
+import { readFile, stat, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import type { DataPaths } from './data-paths.ts';
 
 const holderName = 'holder';
+const kernelName = 'kernel';
 const kernelLocks = '/proc/locks';
+/** Differs between machines, and between the boots of one. Containers share it. Only Linux has it. */
+const kernelId = '/proc/sys/kernel/random/boot_id';
 
 /** The holder's entry about itself. It includes the host, as a process id means little in a container and nothing on a shared disk. */
 export function holderText(): string {
@@ -22,7 +24,22 @@ export function holderPath(paths: DataPaths): string {
 
 /** The last holder's entry; empty if there is none. */
 export async function lastHolder(paths: DataPaths): Promise<string> {
-  return (await readFile(holderPath(paths), 'latin1').catch(() => '')).trim();
+  return (await textOf(holderPath(paths))).trim();
+}
+
+/** Whether the member last ran under this kernel. Only then does the lock prove that its process has ended. */
+export async function lastRanHere(paths: DataPaths): Promise<boolean> {
+  const [ours, noted] = await Promise.all([textOf(kernelId), textOf(join(paths.lock, kernelName))]);
+  return ours !== '' && ours === noted;
+}
+
+/** Notes that the member runs under this kernel. Without the note the next start is slower, no more. */
+export async function noteRunsHere(paths: DataPaths): Promise<void> {
+  await writeFile(join(paths.lock, kernelName), await textOf(kernelId), { mode: 0o600 }).catch(() => undefined);
+}
+
+function textOf(path: string): Promise<string> {
+  return readFile(path, 'latin1').catch(() => '');
 }
 
 /** `process 12 on some-host`, from a holder's entry. */
@@ -47,10 +64,7 @@ export async function lockingProcess(
   kind: 'POSIX' | 'FLOCK',
   expected?: string,
 ): Promise<string | undefined> {
-  const [locks, file] = await Promise.all([
-    readFile(kernelLocks, 'latin1').catch(() => ''),
-    stat(path).catch(() => undefined),
-  ]);
+  const [locks, file] = await Promise.all([textOf(kernelLocks), stat(path).catch(() => undefined)]);
   if (file === undefined) return undefined;
   const device = `${hex((file.dev >>> 8) & 0xfff)}:${hex((file.dev & 0xff) | ((file.dev >>> 12) & 0xfff00))}`;
   for (const [, of, pid, on, inode] of locks.matchAll(/^\d+: (\w+) .* (\d+) ([\da-f]+:[\da-f]+):(\d+) /gm))

@@ -24,7 +24,7 @@ export interface LogDisk {
   create(directory: string, identity: WalIdentity, base: LogBase, initial: WriteGroup): Promise<ClosableWal>;
   /**
    * Opens a log. Throws a `DataDirError` that names the file if it is damaged, has another owner, or ends below `atLeast`, which other
-   * files prove it reached.
+   * files prove it reached. `fences`: an earlier process may still write to it, and is cut off.
    */
-  open(directory: string, identity: WalIdentity, atLeast: Index): Promise<OpenLog>;
+  open(directory: string, identity: WalIdentity, atLeast: Index, fences?: boolean): Promise<OpenLog>;
 }

@@ -98,7 +98,10 @@ export class MemberDisks {
     this.#assertNotInstalling();
     this.#writing++;
     const written: DiskDone = (error) => this.#written(done, error);
-    this.#sealed(dataFormat, written, () => this.#wal.write(group, written));
+    // A write that was suspended may have gone to a file that another process has fenced off.
+    const synced: DiskDone = (error) =>
+      error === undefined ? this.#ownership.ifOurs(written, written) : written(error);
+    this.#sealed(dataFormat, written, () => this.#wal.write(group, synced));
   }
 
   /** As `Wal.dropUpTo`. */

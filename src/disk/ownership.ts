@@ -1,7 +1,10 @@
 /**
  * Checks that this process still owns its data directory. Where locks do not hold (a network file system that lost contact with this
  * machine), a second process may take it over while this one is suspended; writes would then damage the log of both. So after a pause in
- * writing, IDENTITY is read first: it names the current start. It is also read before each rewrite of IDENTITY.
+ * writing, IDENTITY is read first: it names the current start. It is also read before each rewrite of IDENTITY, and beside steady writes.
+ *
+ * No check holds back a write that is under way when the process is suspended. The second process fences that one off (`SegmentFiles`),
+ * and this one checks again before it reports the write as done.
  */
 import { readFile } from 'node:fs/promises';
 import { type Identity, parseIdentity } from './identity.ts';
@@ -15,6 +18,7 @@ export class Ownership {
   readonly #start: Pick<Identity, 'boot' | 'bootToken'>;
   readonly #root: string;
   #lastMs = performance.now();
+  #lookedMs = this.#lastMs;
   /** A pending or failed check; writes wait for it. */
   #look: Promise<void> | undefined;
   #waiting: Promise<void> = Promise.resolve();
@@ -30,6 +34,7 @@ export class Ownership {
   ifOurs(write: () => void, taken: (error: Error) => void): void {
     const nowMs = performance.now();
     if (nowMs - this.#lastMs > looksAfterMs) this.#lookAnew();
+    else if (nowMs - this.#lookedMs > looksAfterMs) this.assertOurs().catch(() => this.#lookAnew());
     this.#lastMs = nowMs;
     if (this.#look === undefined) write();
     else this.#waiting = this.#look.then(write, taken);
@@ -42,6 +47,7 @@ export class Ownership {
 
   /** Rejects if another process has taken over the directory. An unreadable IDENTITY counts as ours: the write itself will fail. */
   async assertOurs(): Promise<void> {
+    this.#lookedMs = performance.now();
     let found: Pick<Identity, 'boot' | 'bootToken'>;
     try {
       found = parseIdentity(this.#path, await readFile(this.#path));
@@ -56,6 +62,8 @@ export class Ownership {
     const look = this.assertOurs().then(() => {
       if (this.#look === look) this.#look = undefined;
     });
+    // The next write hears of a failure.
+    look.catch(() => undefined);
     this.#look = look;
   }
 }

@@ -50,6 +50,11 @@ const TEMPORARY_SUFFIX = '.new';
 const SYNCED_WRITES = fs.constants.O_DSYNC;
 const { O_RDONLY, O_WRONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
 
+/** The disk, or the user's share of it, is full. */
+export function isNoSpace(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
+}
+
 /** The segment files of one directory. */
 export class SegmentFiles {
   readonly directory: string;
@@ -109,6 +114,20 @@ export class SegmentFiles {
       await this.close(fd);
       await promisify(this.#calls.unlink)(unfinished).catch(() => undefined);
       throw error;
+    }
+  }
+
+  /**
+   * Puts a new file with the same `bytes` in a segment's place. A write that another process has under way, or begins later, then goes to
+   * a file without a name. A full disk leaves the segment as it is: a member must be able to start there.
+   */
+  async fence(name: string, bytes: Buffer): Promise<void> {
+    const segment = parseSegmentName(name);
+    assert(segment !== undefined, 'a segment is fenced');
+    try {
+      await this.close(await this.make({ type: 'create', segment, sizeBytes: bytes.length, head: bytes }));
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
     }
   }
 

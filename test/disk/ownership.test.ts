@@ -53,3 +53,10 @@ test('what is to be written while it looks waits for the answer, and so does IDE
 test('what cannot be read says nothing: the write finds out', async () => {
   expect(await written(new Ownership(path, ours, '/data'), 5_000)).toBe('written');
 });
+
+test('who writes without a pause looks too, and no write waits for that', async () => {
+  await writeIdentity(path, { ...ours, boot: 4, bootToken: 5n });
+  const ownership = new Ownership(path, ours, '/data');
+  expect([await written(ownership, 600), await written(ownership, 600)]).toEqual(['written', 'written']);
+  await expect.poll(() => written(ownership, 1)).toContain('another process has taken');
+});

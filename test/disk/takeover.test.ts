@@ -1,0 +1,92 @@
+/** A second process takes a directory over where locks do not hold, while the first one has a write under way. S1, S6. */
+import { open, readdir, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterEach, expect, test, vi } from 'vitest';
+import { type DataPaths, memberPaths } from '../../src/disk/data-paths.ts';
+import { fsLogDisk } from '../../src/disk/fs-log-disk.ts';
+import { nextBoot, writeIdentity } from '../../src/disk/identity.ts';
+import { lockDataDir } from '../../src/disk/lock.ts';
+import { realWalCalls, type WalCalls } from '../../src/disk/segment-files.ts';
+import { boot, entryAt, freshMember, generationOf, writeLog } from './small-member.ts';
+
+afterEach(() => vi.restoreAllMocks());
+
+const segmentBytes = 16 * 1024;
+
+/** A member that has run under this kernel. */
+async function stoppedMember(): Promise<DataPaths> {
+  const paths = await freshMember();
+  const lock = await lockDataDir(paths);
+  await (await boot(paths)).disks.close();
+  await lock.release();
+  return paths;
+}
+
+async function segmentsOf(paths: DataPaths): Promise<string[]> {
+  const { log } = generationOf(paths);
+  return (await readdir(log)).map((name) => join(log, name));
+}
+
+async function inodesOf(paths: DataPaths): Promise<number[]> {
+  return Promise.all((await segmentsOf(paths)).map(async (path) => (await stat(path)).ino));
+}
+
+function ranElsewhere(paths: DataPaths): Promise<void> {
+  return writeFile(join(paths.lock, 'kernel'), 'another machine\n');
+}
+
+test('what a process on another machine still writes does not reach the log', async () => {
+  const paths = await stoppedMember();
+  await ranElsewhere(paths);
+  const theirs = await Promise.all((await segmentsOf(paths)).map((path) => open(path, 'r+')));
+  expect(theirs).toHaveLength(2);
+  const { disks } = await boot(paths);
+  for (let index = 2; index <= 20; index++) await writeLog(disks, { entries: [entryAt(index)] });
+  await disks.close();
+  for (const file of theirs) {
+    await file.write(Buffer.alloc(4096, 'late'), 0, 4096, 4096);
+    await file.close();
+  }
+  const again = await boot(paths);
+  await again.disks.close();
+  expect(again.entries).toHaveLength(20);
+});
+
+test('a start under the same kernel copies nothing', async (context) => {
+  if (process.platform !== 'linux') context.skip('only Linux names its kernel');
+  const paths = await stoppedMember();
+  const before = await inodesOf(paths);
+  await (await boot(paths)).disks.close();
+  expect(await inodesOf(paths)).toEqual(before);
+});
+
+test('without space for the copies it starts all the same', async () => {
+  const paths = await stoppedMember();
+  await ranElsewhere(paths);
+  const before = await inodesOf(paths);
+  const calls: WalCalls = {
+    ...realWalCalls,
+    open: (path, flags, mode, done) =>
+      /000\d\.wal\.new$/.test(path)
+        ? done(Object.assign(new Error('no space'), { code: 'ENOSPC' }), -1)
+        : realWalCalls.open(path, flags, mode, done),
+  };
+  await (await boot(paths, { logs: fsLogDisk({ segmentBytes, calls }) })).disks.close();
+  expect(await inodesOf(paths)).toEqual(before);
+});
+
+test('a write that was suspended is not reported as done', async () => {
+  const paths = await stoppedMember();
+  let suspended: (() => Promise<void>) | undefined;
+  const calls: WalCalls = {
+    ...realWalCalls,
+    write: (...given) => void Promise.resolve(suspended?.()).then(() => realWalCalls.write(...given)),
+  };
+  const { disks, identity } = await boot(paths, { logs: fsLogDisk({ segmentBytes, calls }) });
+  suspended = async () => {
+    await writeIdentity(memberPaths(paths.member).identity, nextBoot(identity));
+    vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 5_000);
+  };
+  await expect(writeLog(disks, { entries: [entryAt(2)] })).rejects.toThrow('another process has taken');
+  await disks.close();
+});
