@@ -20,7 +20,7 @@ interface Part {
   readonly cells: Int32Array;
   size: number;
   /** It stands at every so many places of the directory. */
-  readonly stride: number;
+  stride: number;
 }
 
 export class HashedSlots {
@@ -87,13 +87,21 @@ export class HashedSlots {
   }
 
   /** Replaces a full part by a larger one, or by two. `first`: its first place in the directory. */
-  #replace({ cells, stride }: Part, first: number): void {
+  #replace(part: Part, first: number): void {
+    const { stride } = part;
+    let { cells } = part;
     if (cells.length < cellsMax || stride === partsMax) this.#enter(newPart(2 * cells.length, stride), first);
     else {
       if (stride === this.#directory.length) this.#directory = this.#directory.concat(this.#directory);
-      for (const at of [first, first + stride]) this.#enter(newPart(cellsMax, 2 * stride), at);
+      // The part stays as one of the two: V8 does not count the memory of those given up, and leaves it for long.
+      cells = cells.slice();
+      part.cells.fill(0);
+      part.size = 0;
+      part.stride *= 2;
+      this.#enter(newPart(cellsMax, part.stride), first + stride);
     }
-    for (const cell of cells) {
+    for (let at = 0; at < cells.length; at++) {
+      const cell = cells[at] as number;
       if (cell === 0) continue;
       const hash = this.#hashAt(cell);
       put(this.#partOf(hash), hash, (cell & SLOT_MASK) - 1);

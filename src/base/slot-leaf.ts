@@ -31,7 +31,7 @@ export class Leaf {
   }
 
   insert(at: number, slot: number): void {
-    if (this.size === this.slots.length) this.slots = copyOf(this.slots, 0, this.size, this.size * 2);
+    if (this.size === this.slots.length) this.slots = copyOf(this.slots, 0, this.size, LEAF_MAX);
     const { slots, size } = this;
     // In shared memory `copyWithin` is slow.
     for (let i = size; i > at; i--) slots[i] = slots[i - 1] as number;

@@ -164,6 +164,8 @@ export class SortedSlots {
 function childIndex(separators: readonly ByteString[], key: ByteString): number {
   let low = 0;
   let high = separators.length;
+  // Keys often come in order.
+  if (high === 0 || (separators[high - 1] as ByteString) <= key) return high;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if ((separators[middle] as ByteString) <= key) low = middle + 1;

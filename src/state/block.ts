@@ -4,23 +4,24 @@
  *
  * A version in words of 32 bits, as this processor stores them; nothing here is ever written to disk:
  *
- *     slot of the key | mod revision, low | flags u8 · mod revision, high u24 | key length | value length
- *     sub                                              with the flag `sub`; else 0
+ *     slot of the key | mod revision, low | flags u8 · mod revision, high u24
+ *     value length u16 · sub u7 · key length u9        with the flag `wide`, the key length alone
  *     lease i64                                        with `lease`; else none. Of a deletion: the lease that ended
  *     create revision u64 · version u64                with `counted`; else this is the first version, or a deletion
+ *     value length | sub                               with `wide`
  *     number among `apart`                             with `apart`; else the value follows the key
  *     key · value
  */
 
 import { type ByteString, stateMemory, statePages } from '../base/bytes.ts';
 
-/** Flags of a version. The first three are also the number of words that they add. */
-export const FLAG = { sub: 1, lease: 2, counted: 4, apart: 8, deletion: 16, freed: 128 } as const;
+/** Flags of a version. `lease` and `counted` are also the number of words that they add. */
+export const FLAG = { wide: 1, lease: 2, counted: 4, apart: 8, deletion: 16, freed: 128 } as const;
 /** Two flags in between are the number of a deletion's cause. */
 export const CAUSE_SHIFT = 5;
 export const CAUSE_MAX = 3;
 /** Words of a version before those that its flags add. */
-export const HEAD_WORDS = 5;
+export const HEAD_WORDS = 4;
 /** Versions begin at even words, and none at 0, which means that there is none. */
 export const FIRST_WORD = 2;
 
@@ -56,20 +57,59 @@ export function roomFor(byteCount: number): SharedArrayBuffer {
 
 /** Which word of a version says where among `apart` its value is. */
 export function apartWord(flags: number): number {
-  return HEAD_WORDS + (flags & 7);
+  return wideWord(flags) + 2 * (flags & FLAG.wide);
+}
+
+/** Where the two words of a wide version stand. */
+export function wideWord(flags: number): number {
+  return HEAD_WORDS + (flags & (FLAG.lease | FLAG.counted));
+}
+
+const KEY_BITS = 9;
+const SUB_BITS = 7;
+const VALUE_SHIFT = KEY_BITS + SUB_BITS;
+
+/** Whether these three need a word each. */
+export function isWide(keyLength: number, valueLength: number, sub: number): boolean {
+  return (keyLength >>> KEY_BITS) + (sub >>> SUB_BITS) + (valueLength >>> (32 - VALUE_SHIFT)) > 0;
+}
+
+/** The word of all three, if not. */
+export function narrowWord(keyLength: number, valueLength: number, sub: number): number {
+  return (valueLength << VALUE_SHIFT) | (sub << KEY_BITS) | keyLength;
+}
+
+export function flagsAt(words: Uint32Array, at: number): number {
+  return (words[at + 2] as number) >>> 24;
+}
+
+export function keyLengthAt(words: Uint32Array, at: number): number {
+  const word = words[at + 3] as number;
+  return (flagsAt(words, at) & FLAG.wide) === 0 ? word & ((1 << KEY_BITS) - 1) : word;
+}
+
+export function valueLengthAt(words: Uint32Array, at: number): number {
+  const flags = flagsAt(words, at);
+  return (flags & FLAG.wide) === 0 ? (words[at + 3] as number) >>> VALUE_SHIFT : (words[at + wideWord(flags)] as number);
+}
+
+export function subAt(words: Uint32Array, at: number): number {
+  const flags = flagsAt(words, at);
+  if ((flags & FLAG.wide) !== 0) return words[at + wideWord(flags) + 1] as number;
+  return ((words[at + 3] as number) >>> KEY_BITS) & ((1 << SUB_BITS) - 1);
 }
 
 /** Where the key of the version at word `at` begins, in bytes. */
 export function keyStartAt({ words }: Block, at: number): number {
-  const flags = (words[at + 2] as number) >>> 24;
-  return (at + HEAD_WORDS + (flags & 7) + ((flags & FLAG.apart) === 0 ? 0 : 1)) * 4;
+  const flags = flagsAt(words, at);
+  return (at + apartWord(flags) + ((flags & FLAG.apart) === 0 ? 0 : 1)) * 4;
 }
 
 /** Words of the version at `at`, an even number. */
 export function wordsAt(block: Block, at: number): number {
-  const flags = (block.words[at + 2] as number) >>> 24;
-  const valueLength = (flags & FLAG.apart) === 0 ? (block.words[at + 4] as number) : 0;
-  const end = keyStartAt(block, at) + (block.words[at + 3] as number) + valueLength;
+  const { words } = block;
+  const valueLength = (flagsAt(words, at) & FLAG.apart) === 0 ? valueLengthAt(words, at) : 0;
+  const end = keyStartAt(block, at) + keyLengthAt(words, at) + valueLength;
   return (((end + 3) >>> 2) - at + 1) & ~1;
 }
 
@@ -80,7 +120,7 @@ export function wordsAt(block: Block, at: number): number {
 export function compareKeyAt(block: Block, at: number, key: ByteString, same: number): number {
   const { bytes } = block;
   const start = keyStartAt(block, at);
-  const length = block.words[at + 3] as number;
+  const length = keyLengthAt(block.words, at);
   const shared = Math.min(length, key.length);
   for (let i = same; i < shared; i++) {
     const difference = (bytes[start + i] as number) - key.charCodeAt(i);

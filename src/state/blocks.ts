@@ -4,7 +4,7 @@
  * docs/decisions/0036 has the reasons.
  */
 import { assert } from '../base/assert.ts';
-import { apartWord, Block, FIRST_WORD, FLAG, wordsAt } from './block.ts';
+import { apartWord, Block, FIRST_WORD, FLAG, flagsAt, valueLengthAt, wordsAt } from './block.ts';
 import { type KeySlot, KeyVersion, type VersionContent, wordsOf, writeVersion } from './key-version.ts';
 
 /** Where a version stands; 0 means that there is none. */
@@ -65,8 +65,8 @@ export class Blocks {
     const number = place >>> PLACE_BITS;
     const block = this.#blocks[number] as Block;
     const at = wordOf(place);
-    const flags = (block.words[at + 2] as number) >>> 24;
-    const largeBytes = (flags & FLAG.apart) === 0 ? 0 : (block.words[at + 4] as number);
+    const flags = flagsAt(block.words, at);
+    const largeBytes = (flags & FLAG.apart) === 0 ? 0 : valueLengthAt(block.words, at);
     const size = wordsAt(block, at) * 4 + largeBytes;
     assert((flags & FLAG.freed) === 0, 'K6: a version is freed once');
     block.words[at + 2] = (((flags | FLAG.freed) << 24) | ((block.words[at + 2] as number) & 0xff_ffff)) >>> 0;
@@ -87,7 +87,7 @@ export class Blocks {
   *placesIn(number: number): Generator<Place> {
     const block = this.#blocks[number] as Block;
     for (let at = FIRST_WORD; at < block.end; at += wordsAt(block, at))
-      if ((block.words[at + 2] as number) >>> 24 < FLAG.freed) yield placeOf(number, at);
+      if (flagsAt(block.words, at) < FLAG.freed) yield placeOf(number, at);
   }
 
   /** Copies a version to the open block, and frees it where it stands. */
@@ -101,7 +101,7 @@ export class Blocks {
     to.words.set(from.words.subarray(start, start + size), at);
     to.end += size;
     to.usedBytes += size * 4;
-    const flags = (from.words[start + 2] as number) >>> 24;
+    const flags = flagsAt(from.words, start);
     if ((flags & FLAG.apart) !== 0) {
       const word = apartWord(flags);
       const value = from.apart[from.words[start + word] as number] as Buffer;

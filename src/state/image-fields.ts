@@ -37,5 +37,12 @@ export function writeUint64(bytes: Buffer, value: number, at: number): void {
 
 /** The reverse of `writeUint64`. */
 export function readUint64(bytes: Buffer, at: number): number {
-  return bytes.readUInt32BE(at) * 0x1_0000_0000 + bytes.readUInt32BE(at + 4);
+  const high = readWord(bytes, at);
+  return high === 0 ? readWord(bytes, at + 4) : high * 0x1_0000_0000 + readWord(bytes, at + 4);
+}
+
+/** The reverse of `writeWord`, without a sign. The caller has checked the length. */
+export function readWord(bytes: Buffer, at: number): number {
+  const high = ((bytes[at] as number) << 24) | ((bytes[at + 1] as number) << 16);
+  return (high | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number)) >>> 0;
 }

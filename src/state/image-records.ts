@@ -25,7 +25,7 @@ import { decodeAlarms, encodeAlarms, type RaisedAlarm } from './alarm-record.ts'
 import { AUTH_FAMILY, type AuthRecord, decodeAuthRecord } from './auth/codec.ts';
 import { decodeAttributes, encodeAttributes } from './codec.ts';
 import { NO_LEASE } from './command.ts';
-import { CRC_BYTES, type Maker, readUint64, type Unsealed, writeUint64, writeWord } from './image-fields.ts';
+import { CRC_BYTES, type Maker, readUint64, readWord, type Unsealed, writeUint64, writeWord } from './image-fields.ts';
 import { decodeMeta, type MetaRecord, type UnknownRecord } from './image-meta.ts';
 import type { KeyVersion, VersionContent } from './key-version.ts';
 import { newList } from './version-list.ts';
@@ -222,7 +222,7 @@ export class Opener {
     bytes.set(key, 0);
     bytes.set(value, key.length);
     const end = length - CRC_BYTES;
-    return crc32Between(bytes, 0, end, 0) === bytes.readUInt32BE(end) ? { bytes, keyLength: key.length } : undefined;
+    return crc32Between(bytes, 0, end, 0) === readWord(bytes, end) ? { bytes, keyLength: key.length } : undefined;
   }
 }
 
@@ -230,12 +230,12 @@ export class Opener {
 export function readVersion({ bytes, keyLength }: Unsealed): VersionRecord | undefined {
   const end = bytes.length - CRC_BYTES;
   if (bytes[0] !== FAMILY.version || keyLength !== VERSION_KEY_BYTES || end < VERSION_HEAD_BYTES) return undefined;
-  const keyEnd = VERSION_HEAD_BYTES + bytes.readUInt32BE(37);
+  const keyEnd = VERSION_HEAD_BYTES + readWord(bytes, 37);
   if (keyEnd > end) return undefined;
   return {
     type: 'version',
     modRevision: readUint64(bytes, 1),
-    sub: bytes.readUInt32BE(9),
+    sub: readWord(bytes, 9),
     createRevision: readUint64(bytes, 13),
     version: readUint64(bytes, 21),
     lease: readUint64(bytes, 29) === 0 ? NO_LEASE : bytes.readBigInt64BE(29),

@@ -12,10 +12,16 @@ import {
   copyOut,
   FIRST_WORD,
   FLAG,
+  flagsAt,
   HEAD_WORDS,
+  isWide,
+  keyLengthAt,
   keyStartAt,
   loopBytesMax,
+  narrowWord,
   roomFor,
+  subAt,
+  valueLengthAt,
 } from './block.ts';
 import type { Cause, Ending } from './cause.ts';
 import { type LeaseId, NO_LEASE } from './command.ts';
@@ -61,7 +67,7 @@ export class KeyVersion {
   }
 
   get sub(): number {
-    return (this.#flags() & FLAG.sub) === 0 ? 0 : this.#word(HEAD_WORDS);
+    return subAt(this.block.words, this.at);
   }
 
   get createRevision(): number {
@@ -98,7 +104,7 @@ export class KeyVersion {
   }
 
   #leaseWritten(): LeaseId {
-    return this.block.view.getBigInt64((this.at + HEAD_WORDS + (this.#flags() & FLAG.sub)) * 4, true);
+    return this.block.view.getBigInt64((this.at + HEAD_WORDS) * 4, true);
   }
 
   /** Halves of the lease, as numbers with a sign; of a deletion, of the one that ended. */
@@ -111,11 +117,11 @@ export class KeyVersion {
   }
 
   get keyLength(): number {
-    return this.#word(3);
+    return keyLengthAt(this.block.words, this.at);
   }
 
   get valueLength(): number {
-    return this.#word(4);
+    return valueLengthAt(this.block.words, this.at);
   }
 
   /** As text, for comparisons. */
@@ -165,7 +171,7 @@ export class KeyVersion {
   }
 
   #flags(): number {
-    return this.#word(2) >>> 24;
+    return flagsAt(this.block.words, this.at);
   }
 
   #keyStart(): number {
@@ -186,11 +192,11 @@ export class KeyVersion {
   #leaseHalf(half: 0 | 1): number {
     const flags = this.#flags();
     if ((flags & FLAG.lease) === 0) return 0;
-    return this.block.view.getInt32((this.at + HEAD_WORDS + (flags & FLAG.sub) + half) * 4, true);
+    return this.block.view.getInt32((this.at + HEAD_WORDS + half) * 4, true);
   }
 
   #countsAt(flags: number): number {
-    return HEAD_WORDS + (flags & (FLAG.sub | FLAG.lease));
+    return HEAD_WORDS + (flags & FLAG.lease);
   }
 
   #word(index: number): number {
@@ -206,8 +212,8 @@ export class KeyVersion {
 /** Larger values are kept apart. */
 const inlineBytesMax = 128 * 1024;
 
-function flagsOf({ modRevision, sub, createRevision, version, value, lease }: VersionContent): number {
-  let flags = sub === 0 ? 0 : FLAG.sub;
+function flagsOf({ key, modRevision, sub, createRevision, version, value, lease }: VersionContent): number {
+  let flags = isWide(key.length, value.length, sub) ? FLAG.wide : 0;
   if (lease !== NO_LEASE) flags |= FLAG.lease;
   if (version === 0) flags |= FLAG.deletion | (createRevision << CAUSE_SHIFT);
   else if (version !== 1 || createRevision !== modRevision) flags |= FLAG.counted;
@@ -217,10 +223,9 @@ function flagsOf({ modRevision, sub, createRevision, version, value, lease }: Ve
 /** Words that a version takes in its block, an even number. */
 export function wordsOf(content: VersionContent): number {
   const flags = flagsOf(content);
-  const head = HEAD_WORDS + (flags & 7);
   const isApart = (flags & FLAG.apart) !== 0;
   const bytes = content.key.length + (isApart ? 4 : content.value.length);
-  return (head + ((bytes + 3) >>> 2) + 1) & ~1;
+  return (apartWord(flags) + ((bytes + 3) >>> 2) + 1) & ~1;
 }
 
 /** Writes a version at the end of a block, which has room for it. Returns its first word. */
@@ -232,10 +237,8 @@ export function writeVersion(block: Block, slot: KeySlot, content: VersionConten
   words[at] = slot;
   words[at + 1] = modRevision;
   words[at + 2] = ((flags << 24) | Math.floor(modRevision / HIGH)) >>> 0;
-  words[at + 3] = key.length;
-  words[at + 4] = value.length;
+  words[at + 3] = (flags & FLAG.wide) === 0 ? narrowWord(key.length, value.length, content.sub) : key.length;
   let next = at + HEAD_WORDS;
-  if ((flags & FLAG.sub) !== 0) words[next++] = content.sub;
   if ((flags & FLAG.lease) !== 0) {
     view.setBigInt64(next * 4, content.lease, true);
     next += 2;
@@ -245,6 +248,10 @@ export function writeVersion(block: Block, slot: KeySlot, content: VersionConten
     words[next++] = Math.floor(content.createRevision / HIGH);
     words[next++] = content.version;
     words[next++] = Math.floor(content.version / HIGH);
+  }
+  if ((flags & FLAG.wide) !== 0) {
+    words[next++] = value.length;
+    words[next++] = content.sub;
   }
   if ((flags & FLAG.apart) !== 0) {
     words[next++] = block.apart.length;

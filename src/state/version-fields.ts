@@ -2,7 +2,7 @@
  * What a list says of a version, read from its block in one go: the getters of `KeyVersion` look at the flags again for each field, which
  * is most of the time of a long list. One object serves one version after the other. `block.ts` has the layout.
  */
-import { FLAG, HEAD_WORDS, keyStartAt } from './block.ts';
+import { FLAG, HEAD_WORDS, keyLengthAt, keyStartAt, valueLengthAt } from './block.ts';
 import type { KeyVersion } from './key-version.ts';
 
 const HIGH = 2 ** 32;
@@ -24,12 +24,12 @@ export class VersionFields {
     const third = words[at + 2] as number;
     const flags = third >>> 24;
     const isPut = (flags & FLAG.deletion) === 0;
-    const leaseAt = at + HEAD_WORDS + (flags & FLAG.sub);
+    const leaseAt = at + HEAD_WORDS;
     const countsAt = leaseAt + (flags & FLAG.lease);
     const hasLease = isPut && (flags & FLAG.lease) !== 0;
     this.modRevision = joined(words[at + 1] as number, third & 0xff_ffff);
-    this.keyLength = words[at + 3] as number;
-    this.valueLength = words[at + 4] as number;
+    this.keyLength = keyLengthAt(words, at);
+    this.valueLength = valueLengthAt(words, at);
     this.leaseLow = hasLease ? view.getInt32(leaseAt * 4, true) : 0;
     this.leaseHigh = hasLease ? view.getInt32(leaseAt * 4 + 4, true) : 0;
     if ((flags & FLAG.counted) === 0) {
