@@ -6,11 +6,14 @@
  */
 import { compareBytes, emptyBytes } from '../base/bytes.ts';
 import { finish } from '../base/steps.ts';
+import type { Range } from '../state/command.ts';
 import { viewsOf } from '../state/events.ts';
-import type { KeyValue } from '../state/outcome.ts';
+import type { Refused } from '../state/kv.ts';
+import type { OpenRead } from '../state/open-read.ts';
+import type { KeyValue, RangeResult } from '../state/outcome.ts';
 import type { Hub } from '../watch/hub.ts';
 import type { Watcher, WatchSpec } from '../watch/watcher.ts';
-import { oldestIn, prefixEnd, type QueueState, watchFor } from './queue.ts';
+import { oldestIn, prefixEnd, watchFor } from './queue.ts';
 
 /** A leader's key with one of its values, as of `revision`. */
 export interface LeaderSeen {
@@ -22,6 +25,21 @@ export interface LeadersPulled {
   readonly seen: readonly LeaderSeen[];
   /** Pull again at once; otherwise wait for `wake`. */
   readonly more: boolean;
+  /** This was a step through a long queue: others come before the next pull. */
+  readonly stepped?: true;
+}
+
+/** The applied state. Pass the current one at every pull, as a snapshot replaces it. */
+export interface LeadersState {
+  readonly revision: number;
+  openRange(range: Range): OpenRead<RangeResult | Refused>;
+}
+
+/** The search for the leader as of revision `at`. */
+interface Search {
+  readonly state: LeadersState;
+  readonly at: number;
+  readonly read: OpenRead<RangeResult | Refused>;
 }
 
 export class Leaders {
@@ -33,6 +51,7 @@ export class Leaders {
   #led = false;
   /** Revision at which to find the leader; 0 for the current one. */
   #from = 0;
+  #search: Search | undefined;
   #lastSeen: KeyValue | undefined;
 
   /** `wake` is called inside a turn and may only set a flag. */
@@ -43,7 +62,7 @@ export class Leaders {
   }
 
   /** The next values, about `bytesMax` of them. The first call, after a read barrier, starts with the current leader. */
-  pull(state: QueueState, bytesMax: number): LeadersPulled | 'tooManyWatchers' {
+  pull(state: LeadersState, bytesMax: number): LeadersPulled | 'tooManyWatchers' {
     if (this.#watcher === undefined) return this.#seek(state);
     const pulled = this.#hub.pull(this.#watcher, bytesMax);
     if (pulled.type === 'compacted') return this.#restart(0, []);
@@ -57,10 +76,12 @@ export class Leaders {
     return { seen, more: !this.#hub.synced(this.#watcher) };
   }
 
-  /** Removes its watcher; repeated calls are harmless. */
+  /** Removes its watcher and ends its search; repeated calls are harmless. */
   end(): void {
     if (this.#watcher !== undefined) this.#hub.cancel(this.#watcher);
     this.#watcher = undefined;
+    this.#search?.read.close();
+    this.#search = undefined;
   }
 
   /** Finds the leader again, as of `from`. */
@@ -70,9 +91,22 @@ export class Leaders {
     return { seen, more: true };
   }
 
-  #seek(state: QueueState): LeadersPulled | 'tooManyWatchers' {
-    const at = this.#from === 0 ? state.revision : this.#from;
-    const found = state.range(oldestIn(this.#prefix, at));
+  /** Does a step of the search, which begins anew in another state. */
+  #searched(state: LeadersState): Search {
+    if (this.#search?.state === state) this.#search.read.step();
+    else {
+      this.end();
+      const at = this.#from === 0 ? state.revision : this.#from;
+      this.#search = { state, at, read: state.openRange(oldestIn(this.#prefix, at)) };
+    }
+    return this.#search;
+  }
+
+  #seek(state: LeadersState): LeadersPulled | 'tooManyWatchers' {
+    const { at, read } = this.#searched(state);
+    const found = read.result?.value;
+    if (found === undefined) return { seen: [], more: true, stepped: true };
+    this.#search = undefined;
     if (found.type === 'refused') return this.#restart(0, []);
     const [kv] = found.kvs;
     this.#led = kv !== undefined;

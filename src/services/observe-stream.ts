@@ -10,6 +10,7 @@ import { onceOver } from '../wire/call-end.ts';
 import { keyValueMessage } from '../wire/convert.ts';
 import { type RpcError, rpcError, UnavailableError, unavailableError, unknownError } from '../wire/errors.ts';
 import { queueWire } from '../wire/queue-messages.ts';
+import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext, Outgoing } from '../wire/transport.ts';
 import { Headers } from './header.ts';
 import type { Member } from './member.ts';
@@ -74,7 +75,8 @@ export class ObserveStream {
         const response = { header: this.#headers.at(revision), kv: keyValueMessage(kv) };
         this.#write(queueWire.LeaderResponse.encode(response));
       }
-      if (!pulled.more) return;
+      if (pulled.stepped) this.#flushSoon((step) => void readTurns.step(this.#ctx.peer).then(step));
+      if (pulled.stepped || !pulled.more) return;
     }
     this.#flushSoon(setImmediate);
   }

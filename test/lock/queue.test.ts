@@ -17,6 +17,7 @@ import type { Command, Txn } from '../../src/state/command.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { Outcome } from '../../src/state/outcome.ts';
 import { Hub } from '../../src/watch/hub.ts';
+import { put } from '../state/commands.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 const text = (raw: Uint8Array): string => Buffer.from(raw).toString('latin1');
@@ -236,6 +237,30 @@ describe('F5: leaders as an observer sees them', () => {
     revoke(1n);
     expect(woken).toBe(2);
     expect(pullAll(leaders)).toEqual(['q/2=b at 4']);
+  });
+
+  test('in a long queue it finds the leader in steps, and misses nothing that happens between them', () => {
+    const first = join(1n, 'a').candidate;
+    join(2n, 'b');
+    for (let n = 0; n < 2_000; n++) apply(put(`q/other ${n}`, 'v'));
+    const leaders = new Leaders(hub, prefix, () => {});
+    const step = { seen: [], more: true, stepped: true };
+    expect(leaders.pull(copy.machine, 1)).toEqual(step);
+    txn(proclaimCommand(first.key, first.createRevision, bytes('a2'), 1n));
+    expect(leaders.pull(copy.machine, 1)).toEqual(step);
+    revoke(1n);
+    expect(pullAll(leaders)).toEqual(['q/1=a at 2003', 'q/1=a2 at 2004', 'q/2=b at 2005']);
+  });
+
+  test('a search begins anew in an installed snapshot', () => {
+    const later = new Copy();
+    for (let n = 0; n < 2_000; n++) for (const each of [copy, later]) each.apply(put(`q/${n}`, 'v'));
+    hub.advance();
+    const leaders = new Leaders(hub, prefix, () => {});
+    expect(leaders.pull(copy.machine, 1)).toMatchObject({ stepped: true });
+    later.apply(put('q/0', 'new'));
+    hub.replaceHistory(later.machine.history);
+    expect(pullAll(leaders, later.machine)).toEqual(['q/0=new at 2002']);
   });
 
   test('over an installed snapshot it goes on where it was', () => {

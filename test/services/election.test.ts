@@ -1,6 +1,7 @@
 /** The Election service over the wire (F5, C56, C58, C71; rules and texts compared with etcd 3.4.23 in queue-differential.test.ts). */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Outcome } from '../../src/state/outcome.ts';
+import { readTurns } from '../../src/wire/read-turns.ts';
 import { FakeMember } from './fake-member.ts';
 import { type Fields, observe, plainCall } from './plain-call.ts';
 import { bytes, Fixture, until, type WireClient } from './wire-client.ts';
@@ -210,6 +211,19 @@ describe('C71: Observe', () => {
     for (let round = 0; round < 200; round++) put('e/a', `${round} ${value}`);
     observer.raw.stream.resume();
     for (let round = 0; round < 200; round++) expect(await observer.next()).toContain(`=${round} v`);
+  });
+
+  test('a long queue is read in steps, by Observe and by Leader', async () => {
+    for (let n = 0; n < 3_000; n++) put(`e/${n}`, `v${n}`);
+    const step = vi.spyOn(readTurns, 'step');
+    // Another prefix each, as a queue that was read is remembered.
+    expect(await observe(client, 'e').next()).toBe('e/0=v0 c2 m2 at 3001');
+    expect(step.mock.calls.length).toBeGreaterThan(10);
+    for (let n = 0; n < 3_000; n++) put(`f/${n}`, `v${n}`);
+    step.mockClear();
+    expect(await plainCall(client, 'Election/Leader', { name: 'f' })).toMatchObject({ kv: { value: 'v0' } });
+    expect(step.mock.calls.length).toBeGreaterThan(10);
+    step.mockRestore();
   });
 
   test('what it cannot be told it is told so, with code Unknown', async () => {
