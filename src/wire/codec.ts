@@ -3,9 +3,10 @@
  * messages' shapes with the proto files.
  */
 import protobuf from 'protobufjs';
+import { assert } from '../base/assert.ts';
 import { asBuffer, emptyBytes } from '../base/bytes.ts';
 import { messageDepthMax } from '../base/limits.ts';
-import type { Steps } from '../base/steps.ts';
+import { finish, type Steps } from '../base/steps.ts';
 import { rpcError } from './errors.ts';
 import type { Int } from './int64.ts';
 import type { CallKind, ProtoMethod } from './proto-files.ts';
@@ -33,19 +34,38 @@ const depthError = 'max depth exceeded';
 
 let known: protobuf.Root | undefined;
 
-/** All types, loaded for the first message, so that a member can serve sooner. */
+const loading = loadingTypes();
+
+/** All types. A member serves before it has them: the first message that needs one does what is left of their loading. */
 function root(): protobuf.Root {
-  if (known !== undefined) return known;
+  if (known === undefined) finish(loading);
+  assert(known !== undefined, 'wire: the types load');
+  return known;
+}
+
+function* loadingTypes(): Steps<void> {
   protobuf.Reader.recursionLimit = messageDepthMax;
   protobuf.util.recursionLimit = messageDepthMax;
   // Its own is an array, which is no `Uint8Array`: a field that a client left out would end the member.
   Object.assign(protobuf.types.defaults, { bytes: emptyBytes });
-  known = protobuf.Root.fromJSON(declared('types'));
-  defineFlatTxn(known);
-  known.resolveAll();
-  rememberChoice(known.lookupType('etcdserverpb.FlatRequestOp'), 'request');
-  rememberChoice(known.lookupType('etcdserverpb.FlatCompare'), 'targetUnion');
-  return known;
+  yield false;
+  const types = new protobuf.Root();
+  const { options = {}, nested } = declared('types');
+  types.setOptions(options);
+  types.addJSON(nested ?? {});
+  yield false;
+  types.resolveAll();
+  yield false;
+  defineFlatTxn(types);
+  types.resolveAll();
+  rememberChoice(types.lookupType('etcdserverpb.FlatRequestOp'), 'request');
+  rememberChoice(types.lookupType('etcdserverpb.FlatCompare'), 'targetUnion');
+  known = types;
+}
+
+/** Does a step of that loading, which takes 20 to 40 ms in all. Returns whether more are left. */
+export function loadsTypes(): boolean {
+  return loading.next().done !== true;
 }
 
 /** Defines `FlatTxnRequest`: a `TxnRequest` with the txns in it as bytes, for `txn-steps.ts`. */
