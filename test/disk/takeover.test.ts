@@ -41,7 +41,7 @@ test('what a process on another machine still writes does not reach the log', as
   const theirs = await Promise.all((await segmentsOf(paths)).map((path) => open(path, 'r+')));
   expect(theirs).toHaveLength(2);
   const { disks } = await boot(paths);
-  for (let index = 2; index <= 20; index++) await writeLog(disks, { entries: [entryAt(index)] });
+  for (let index = 2; index <= 20; index++) await writeLog(disks, { hardState: undefined, entries: [entryAt(index)] });
   await disks.close();
   for (const file of theirs) {
     await file.write(Buffer.alloc(4096, 'late'), 0, 4096, 4096);
@@ -87,6 +87,8 @@ test('a write that was suspended is not reported as done', async () => {
     await writeIdentity(memberPaths(paths.member).identity, nextBoot(identity));
     vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 5_000);
   };
-  await expect(writeLog(disks, { entries: [entryAt(2)] })).rejects.toThrow('another process has taken');
+  await expect(writeLog(disks, { hardState: undefined, entries: [entryAt(2)] })).rejects.toThrow(
+    'another process has taken',
+  );
   await disks.close();
 });

@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { loneVersion } from '../../src/state/key-version.ts';
+import { VersionFields } from '../../src/state/version-fields.ts';
 
 const versionOf = (value: Uint8Array) =>
   loneVersion({ key: Uint8Array.of(1), modRevision: 2, sub: 0, createRevision: 2, version: 1, value, lease: 0n });
@@ -15,4 +16,19 @@ test('values are in byte order, however long their common beginning is', () => {
     }),
     { numRuns: 500 },
   );
+});
+
+test('all fields come back, on both sides of what a narrow head holds', () => {
+  for (const keyLength of [1, 511, 512])
+    for (const valueLength of [0, 65_535, 65_536, 200_000])
+      for (const sub of [0, 127, 128, 2 ** 32 - 1])
+        for (const [lease, version] of [0n, -5n].flatMap((each) => [1, 2].map((count) => [each, count] as const))) {
+          const [key, value] = [Buffer.alloc(keyLength, 'k'), Buffer.alloc(valueLength, 'v')];
+          const numbers = { modRevision: 2 ** 40, createRevision: version === 1 ? 2 ** 40 : 7, version };
+          const stored = loneVersion({ key, value, sub, lease, ...numbers });
+          const lengths = { ...numbers, keyLength, valueLength, leaseLow: Number(lease) };
+          for (const read of [stored, new VersionFields().read(stored)]) expect(read).toMatchObject(lengths);
+          expect([stored.sub, stored.lease]).toEqual([sub, lease]);
+          expect([stored.keyBytes.equals(key), stored.valueBytes.equals(value)]).toEqual([true, true]);
+        }
 });
