@@ -1,6 +1,6 @@
 /**
- * `npm run nodes -- 22 24`: pastes README's blocks, and installs the package, on other releases of Node. micromamba fetches them from
- * conda-forge into `.cache/nodes`; a path names one that is there.
+ * `npm run nodes -- 22 24`: pastes README's blocks, installs the package and tests sockets on other releases of Node. micromamba fetches
+ * them from conda-forge into `.cache/nodes`; a path names one that is there.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -35,7 +35,7 @@ if (wanted.length === 0 || wanted.some((each) => each.startsWith('-'))) {
     const env = { ...process.env, PATH, UPGRADES: 'all', npm_config_loglevel: 'error' };
     const version = spawnSync(node, ['--version'], { encoding: 'utf8' }).stdout?.trim();
     process.stdout.write(`Node ${version}\n`);
-    const args = [join(root, 'node_modules/vitest/vitest.mjs'), 'run', 'test/scripts/install'];
+    const args = [join(root, 'node_modules/vitest/vitest.mjs'), 'run', 'test/scripts/install', 'test/socket'];
     if (spawnSync(node, args, { cwd: root, env, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
   }
 }

@@ -55,3 +55,11 @@ export function statePages(byteCount: number): SharedArrayBuffer {
 export function longLivedBytes(count: number): Buffer {
   return Buffer.allocUnsafeSlow(count);
 }
+
+/** A copy in such memory. */
+export function longLivedCopy(bytes: Uint8Array): Uint8Array {
+  if (bytes.length === 0) return emptyBytes;
+  const copy = longLivedBytes(bytes.length);
+  copy.set(bytes);
+  return copy;
+}

@@ -10,6 +10,7 @@ import type { FrameWriter } from '../h2/frame-writer.ts';
 import type { RequestHead } from '../h2/request-head.ts';
 import type { Stream } from '../h2/stream.ts';
 import type { StreamRoom, StreamShare } from '../h2/stream-room.ts';
+import { DirectSocket } from '../socket/direct-socket.ts';
 import { ClientLine } from './client-line.ts';
 import type { Deadlines } from './deadlines.ts';
 import type { Call } from './grpc-call.ts';
@@ -41,6 +42,7 @@ export class GrpcConnection implements ConnectionHost, Peer {
   readonly certificateName: string | undefined;
   readonly #host: GrpcHost;
   readonly #socket: Socket;
+  readonly #direct: DirectSocket;
   readonly #http2: Connection;
   readonly #room: StreamShare;
   #name: string | undefined;
@@ -61,6 +63,7 @@ export class GrpcConnection implements ConnectionHost, Peer {
     this.accepted = accepted;
     this.certificateName = host.options.certificatesNameUsers ? commonNameOf(accepted.socket) : undefined;
     this.#socket = accepted.socket;
+    this.#direct = new DirectSocket(accepted.socket);
     this.#host = host;
     this.nowMs = performance.now();
     this.pingedMs = this.nowMs;
@@ -72,7 +75,9 @@ export class GrpcConnection implements ConnectionHost, Peer {
 
   /** Starts reading. */
   listen(): void {
-    this.#socket.on('data', (chunk: Buffer) => this.#read(chunk, this.#host.reading(chunk.length)));
+    const take = (chunk: Buffer): void => this.#read(chunk, this.#host.reading(chunk.length));
+    this.#socket.on('data', take);
+    this.#direct.readInto(take);
     this.#socket.on('drain', () => this.sendable());
     this.#socket.resume();
   }
@@ -169,9 +174,15 @@ export class GrpcConnection implements ConnectionHost, Peer {
     socket.destroySoon();
   }
 
-  /** Offers a large piece to an empty socket without a copy. If the kernel takes all of it, the buffer is used again. */
+  /** Copies only what the kernel does not take at once. Behind TLS, a large piece is lent to an empty socket instead. */
   #write(writer: FrameWriter): void {
     const socket = this.#socket;
+    if (this.#direct.isFree) {
+      const taken = this.#direct.offer(writer.written);
+      if (taken === writer.length) writer.clear();
+      else socket.write(writer.take(taken));
+      return;
+    }
     if (writer.length < lentBytesMin || socket.writableLength > 0) {
       socket.write(writer.take());
       return;

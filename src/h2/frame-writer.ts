@@ -51,10 +51,10 @@ export class FrameWriter {
     return bytes;
   }
 
-  /** Returns the written bytes as a copy, and starts again in the same buffer. */
-  take(): Buffer {
-    const piece = Buffer.allocUnsafe(this.length);
-    this.#bytes.copy(piece, 0, 0, this.length);
+  /** Returns the written bytes from `from` on as a copy, and starts again in the same buffer. */
+  take(from = 0): Buffer {
+    const piece = Buffer.allocUnsafe(this.length - from);
+    this.#bytes.copy(piece, 0, from, this.length);
     this.length = 0;
     return piece;
   }

@@ -6,6 +6,7 @@
 import type { Socket } from 'node:net';
 import { assert } from '../base/assert.ts';
 import { peerFirstFrameBytesMax, peerFrameBytesMax } from '../base/limits.ts';
+import { DirectSocket } from '../socket/direct-socket.ts';
 import { type Frame, type FrameBytes, FrameParser, type FrameType, FrameWriter } from './frame.ts';
 import { Headway } from './headway.ts';
 import { PartsJoiner } from './parts.ts';
@@ -32,6 +33,7 @@ export class Channel {
   readonly ended: Promise<void>;
 
   readonly #socket: Socket;
+  readonly #direct: DirectSocket;
   /** For small frames, so that strangers cost little memory. */
   readonly #writer = new FrameWriter(1024);
   readonly #parser = new FrameParser(peerFirstFrameBytesMax);
@@ -50,6 +52,7 @@ export class Channel {
   /** Takes over a connected socket. */
   constructor(socket: Socket) {
     this.#socket = socket;
+    this.#direct = new DirectSocket(socket);
     this.host = socket.remoteAddress ?? '?';
     this.address = `${this.host}:${socket.remotePort ?? 0}`;
     socket.setNoDelay(true);
@@ -121,6 +124,7 @@ export class Channel {
   consume(consume: (frame: Frame) => void): void {
     assert(this.#reader === undefined && this.#consume === undefined, 'channel: one reader at a time');
     this.#consume = consume;
+    this.#direct.readInto((chunk) => this.#arrived(chunk));
     this.#pump();
   }
 
@@ -140,9 +144,13 @@ export class Channel {
   send(frames: readonly FrameBytes[]): void {
     if (this.#why !== undefined) return;
     const socket = this.#socket;
+    const [first] = frames;
+    if (frames.length === 1 && first?.pieces.length === 1 && first.isPart !== true) {
+      this.#sendPiece(first.pieces[0] as Buffer);
+      return;
+    }
     let partBytes = 0;
-    // A single piece takes a shorter way through Node.
-    if (frames.length > 1 || frames[0]?.pieces.length !== 1 || frames[0].isPart === true) socket.cork();
+    socket.cork();
     for (const frame of frames) {
       this.bytes.sent += frame.bytes;
       if (frame.isPart === true) partBytes += frame.bytes;
@@ -154,6 +162,12 @@ export class Channel {
       this.write('ping', (writer) => writer.f64(nowMs));
     }
     socket.uncork();
+  }
+
+  #sendPiece(piece: Buffer): void {
+    this.bytes.sent += piece.length;
+    const taken = this.#direct.offer(piece);
+    if (taken < piece.length) this.#socket.write(piece.subarray(taken));
   }
 
   /** Resolves when the kernel has accepted all written data, or the connection has ended. */

@@ -90,7 +90,9 @@ export function keyLengthAt(words: Uint32Array, at: number): number {
 
 export function valueLengthAt(words: Uint32Array, at: number): number {
   const flags = flagsAt(words, at);
-  return (flags & FLAG.wide) === 0 ? (words[at + 3] as number) >>> VALUE_SHIFT : (words[at + wideWord(flags)] as number);
+  return (flags & FLAG.wide) === 0
+    ? (words[at + 3] as number) >>> VALUE_SHIFT
+    : (words[at + wideWord(flags)] as number);
 }
 
 export function subAt(words: Uint32Array, at: number): number {

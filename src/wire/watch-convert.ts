@@ -1,9 +1,8 @@
 /** Converts watch requests for the hub, and refused watches into texts. `watch-encode.ts` encodes answers. */
 import { unreachable } from '../base/assert.ts';
-import { bytesOf as bytesOfText } from '../base/bytes.ts';
+import { bytesOf as bytesOfText, longLivedCopy } from '../base/bytes.ts';
 import type { WatchRefusal } from '../watch/hub.ts';
 import type { WatchSpec } from '../watch/watcher.ts';
-import { bytesOf } from './convert.ts';
 import { errorText } from './errors.ts';
 import { numberOf } from './int64.ts';
 import type { WatchCreateRequest } from './messages.ts';
@@ -15,11 +14,11 @@ const filterNoDelete = 1;
 const emptyRangeText = 'mvcc: watcher range is empty';
 const duplicateIdText = 'mvcc: duplicate watch ID provided on the WatchStream';
 
-/** An empty key means the smallest one, so that ("", "\0") is everything, as in etcd. */
+/** An empty key means the smallest one, so that ("", "\0") is everything, as in etcd. Keeps no memory of the request. */
 export function watchSpecOf(message: WatchCreateRequest): WatchSpec {
   return {
-    key: message.key.length === 0 ? firstKey : message.key,
-    rangeEnd: bytesOf(message.rangeEnd),
+    key: message.key.length === 0 ? firstKey : longLivedCopy(message.key),
+    rangeEnd: longLivedCopy(message.rangeEnd),
     startRevision: numberOf(message.startRevision),
     noPut: message.filters.includes(filterNoPut),
     noDelete: message.filters.includes(filterNoDelete),

@@ -4,6 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { ask, Listening } from '../../scripts/bench/load/ask.ts';
 import { Connection } from '../../scripts/bench/load/connection.ts';
 import { GrpcServer } from '../../src/grpc/grpc-server.ts';
+import { DirectSocket } from '../../src/socket/direct-socket.ts';
 import type { Outgoing, ServiceTable } from '../../src/wire/transport.ts';
 
 const answer = Buffer.alloc(40, 'a');
@@ -59,7 +60,7 @@ async function serve(table: ServiceTable): Promise<{ readonly connection: Connec
   return { connection, counted };
 }
 
-/** Everything that is written to it goes through here. */
+/** Everything that is written to it goes one of these two ways. */
 function count(socket: Socket, counted: Counted): void {
   const write = socket.write.bind(socket) as (chunk: Uint8Array) => boolean;
   socket.write = ((chunk: Uint8Array) => {
@@ -67,6 +68,16 @@ function count(socket: Socket, counted: Counted): void {
     counted.bytes += chunk.length;
     return write(chunk);
   }) as Socket['write'];
+  const { offer } = DirectSocket.prototype;
+  DirectSocket.prototype.offer = function (bytes) {
+    const taken = offer.call(this, bytes);
+    counted.writes++;
+    counted.bytes += taken;
+    return taken;
+  };
+  closers.push(() => {
+    DirectSocket.prototype.offer = offer;
+  });
 }
 
 /** Answers that leave when they are told to, all in one step. */
