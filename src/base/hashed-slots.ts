@@ -5,6 +5,7 @@
  */
 import { type ByteString, stateMemory } from './bytes.ts';
 import { Int32Column } from './columns.ts';
+import { IntPieces } from './int-pieces.ts';
 import type { KeysOfSlots } from './slot-leaf.ts';
 
 /** The upper half of a hash chooses the part, its lowest bits the cell. */
@@ -28,6 +29,8 @@ export class HashedSlots {
   #directory = [newPart(cellsMin, 1)];
   /** By slot, so that moving a cell reads no key. */
   readonly #hashes = new Int32Column();
+  /** For parts that come of a split. None is given back, so all are cleared. */
+  readonly #pieces = new IntPieces(cellsMax);
   readonly #seed: number;
   /** The key that was hashed last: one command looks at the same key several times. */
   #hashed: ByteString | undefined;
@@ -98,7 +101,7 @@ export class HashedSlots {
       part.cells.fill(0);
       part.size = 0;
       part.stride *= 2;
-      this.#enter(newPart(cellsMax, part.stride), first + stride);
+      this.#enter({ cells: this.#pieces.take(), size: 0, stride: part.stride }, first + stride);
     }
     for (let at = 0; at < cells.length; at++) {
       const cell = cells[at] as number;

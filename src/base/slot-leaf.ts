@@ -1,9 +1,8 @@
 /** A leaf of `sorted-slots.ts`: some slots in the byte order of their keys, and the search among them. */
-import { type ByteString, stateMemory } from './bytes.ts';
+import type { ByteString } from './bytes.ts';
 
-/** Most slots of a leaf, and the room of a new one. */
+/** Most slots of a leaf. */
 export const LEAF_MAX = 256;
-const LEAF_FIRST = 16;
 
 /** The keys of slots. */
 export interface KeysOfSlots {
@@ -16,10 +15,15 @@ export interface KeysOfSlots {
 }
 
 export class Leaf {
-  slots = new Int32Array(stateMemory(4 * LEAF_FIRST));
+  readonly slots: Int32Array;
   size = 0;
   /** The last key came behind all others. */
   #ascends = false;
+
+  /** `slots`: room for `LEAF_MAX`. */
+  constructor(slots: Int32Array) {
+    this.slots = slots;
+  }
 
   get width(): number {
     return this.size;
@@ -31,13 +35,26 @@ export class Leaf {
   }
 
   insert(at: number, slot: number): void {
-    if (this.size === this.slots.length) this.slots = copyOf(this.slots, 0, this.size, LEAF_MAX);
     const { slots, size } = this;
     // In shared memory `copyWithin` is slow.
     for (let i = size; i > at; i--) slots[i] = slots[i - 1] as number;
     slots[at] = slot;
     this.#ascends = at === size;
     this.size++;
+  }
+
+  /**
+   * Adds a slot to a full leaf, and moves some to the empty one on its right. While keys come in order that is only the new one, so that
+   * they fill their leaves; otherwise half of them.
+   */
+  split(right: Leaf, at: number, slot: number): void {
+    const cut = at === LEAF_MAX && this.#ascends ? LEAF_MAX : LEAF_MAX >>> 1;
+    right.slots.set(this.slots.subarray(cut));
+    right.size = LEAF_MAX - cut;
+    this.size = cut;
+    this.#ascends = false;
+    if (at > cut || cut === LEAF_MAX) right.insert(at - cut, slot);
+    else this.insert(at, slot);
   }
 
   /** Returns whether it was there. Reads no key. */
@@ -80,19 +97,4 @@ export function lowerBound(keys: KeysOfSlots, leaf: Leaf, key: ByteString): numb
   if (key === '') return 0;
   const at = placeOf(keys, leaf, key);
   return at < 0 ? ~at : at;
-}
-
-export function copyOf(slots: Int32Array, from: number, to: number, room: number): Int32Array<SharedArrayBuffer> {
-  const copy = new Int32Array(stateMemory(4 * room));
-  copy.set(slots.subarray(from, to));
-  return copy;
-}
-
-/** Moves the slots from `cut` on into a new leaf. */
-export function splitLeaf(leaf: Leaf, cut: number): Leaf {
-  const right = new Leaf();
-  right.size = leaf.size - cut;
-  if (right.size > 0) right.slots = copyOf(leaf.slots, cut, leaf.size, LEAF_MAX);
-  leaf.size = cut;
-  return right;
 }

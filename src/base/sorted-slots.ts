@@ -5,7 +5,8 @@
  */
 import { assert } from './assert.ts';
 import type { ByteString } from './bytes.ts';
-import { copyOf, type KeysOfSlots, LEAF_MAX, Leaf, lowerBound, placeOf, splitLeaf } from './slot-leaf.ts';
+import { IntPieces } from './int-pieces.ts';
+import { type KeysOfSlots, LEAF_MAX, Leaf, lowerBound, placeOf } from './slot-leaf.ts';
 
 /** Most children of a branch. */
 const BRANCH_MAX = 64;
@@ -37,7 +38,8 @@ interface Split {
 
 export class SortedSlots {
   readonly #keys: KeysOfSlots;
-  #root: Tree = new Leaf();
+  readonly #pieces = new IntPieces(LEAF_MAX);
+  #root: Tree = new Leaf(this.#pieces.take());
 
   constructor(keys: KeysOfSlots) {
     this.#keys = keys;
@@ -90,11 +92,8 @@ export class SortedSlots {
         node.insert(at, slot);
         return undefined;
       }
-      // Splits at the end if the key is the last one, so that keys added in order fill their leaves; otherwise in the middle.
-      const cut = at === LEAF_MAX ? at : LEAF_MAX >>> 1;
-      const right = splitLeaf(node, cut);
-      if (at > cut || cut === LEAF_MAX) right.insert(at - cut, slot);
-      else node.insert(at, slot);
+      const right = new Leaf(this.#pieces.take());
+      node.split(right, at, slot);
       return { separator: this.#keys.keyOf(right.slots[0] as number), right };
     }
     const at = childIndex(node.separators, key);
@@ -114,8 +113,8 @@ export class SortedSlots {
     if (!this.#remove(child, key, slot)) return false;
     node.size -= 1;
     if (child.width < (child instanceof Leaf ? LEAF_MIN : BRANCH_MIN)) {
-      if (at > 0 && join(node, at - 1)) return true;
-      if (at + 1 < node.children.length) join(node, at);
+      if (at > 0 && join(node, at - 1, this.#pieces)) return true;
+      if (at + 1 < node.children.length) join(node, at, this.#pieces);
     }
     return true;
   }
@@ -195,15 +194,15 @@ function sizeOf(children: readonly Tree[]): number {
 }
 
 /** Joins children `at` and `at + 1` if one node can hold both. An empty child always fits, so none stays empty. */
-function join(branch: Branch, at: number): boolean {
+function join(branch: Branch, at: number, pieces: IntPieces): boolean {
   const left = branch.children[at] as Tree;
   const right = branch.children[at + 1] as Tree;
   if (left instanceof Leaf && right instanceof Leaf) {
     const size = left.size + right.size;
     if (size > LEAF_MAX) return false;
-    if (size > left.slots.length) left.slots = copyOf(left.slots, 0, left.size, LEAF_MAX);
     left.slots.set(right.slots.subarray(0, right.size), left.size);
     left.size = size;
+    pieces.giveBack(right.slots);
   } else if (left instanceof Branch && right instanceof Branch) {
     if (left.width + right.width > BRANCH_MAX) return false;
     left.separators = [...left.separators, branch.separators[at] as ByteString, ...right.separators];

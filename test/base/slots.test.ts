@@ -1,8 +1,9 @@
 import fc from 'fast-check';
-import { describe, expect, it, test } from 'vitest';
+import { describe, expect, it, test, vi } from 'vitest';
 import { HashedSlots } from '../../src/base/hashed-slots.ts';
+import { IntPieces } from '../../src/base/int-pieces.ts';
 import { Prng } from '../../src/base/prng.ts';
-import type { KeysOfSlots } from '../../src/base/slot-leaf.ts';
+import { type KeysOfSlots, LEAF_MAX } from '../../src/base/slot-leaf.ts';
 import { SortedSlots } from '../../src/base/sorted-slots.ts';
 
 /** Slots whose keys stand in an array. */
@@ -87,6 +88,21 @@ describe('SortedSlots', () => {
     }
     expect(slots.between('', undefined)).toEqual([]);
     expect(slots.delete('00000')).toBe(false);
+  });
+
+  it('uses few leaves for keys that descend behind a full one, and the same again after they went', () => {
+    const [take, giveBack] = [vi.spyOn(IntPieces.prototype, 'take'), vi.spyOn(IntPieces.prototype, 'giveBack')];
+    const slots = new Slots();
+    const keys = Array.from({ length: 5_000 }, (_, i) => String(i < LEAF_MAX ? i : 9_999 - i).padStart(4, '0'));
+    for (const each of keys) slots.add(each);
+    const leaves = take.mock.calls.length;
+    expect(leaves).toBeLessThanOrEqual(2 + keys.length / (LEAF_MAX / 2));
+    for (const each of keys) slots.delete(each);
+    expect(giveBack).toHaveBeenCalledTimes(leaves - 1);
+    for (const each of keys) slots.add(each);
+    expect(new Set(take.mock.results.map(({ value }) => value)).size).toBe(leaves);
+    expect(slots.between('', undefined)).toEqual(keys.toSorted());
+    vi.restoreAllMocks();
   });
 
   it('ends a scan when told to', () => {
