@@ -96,9 +96,8 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
 
   // 3. The log, which must reach at least that far.
   const atLeast = found.type === 'good' ? found.machine.appliedIndex : 0;
-  const fences = before.boot > 0 && !(await lastRanHere(paths));
-  const log = await logs.open(generation.log, before, atLeast, fences);
-  opened.push(log.wal);
+  let log = await logs.open(generation.log, before, atLeast);
+  opened.push({ close: () => log.wal.close() });
   for (const line of log.notices) notice(line);
   const { base, entries } = log.loaded;
 
@@ -127,6 +126,13 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
   // 5. The start. Its boot is on disk before anything else changes, and before any message is sent.
   const identity = nextBoot(before);
   await writeIdentity(files.identity, identity);
+  // An earlier process that may still live is fenced off only now that IDENTITY tells it so: else it would acknowledge lost writes.
+  if (before.boot > 0 && !(await lastRanHere(paths))) {
+    await log.wal.close();
+    log = await logs.open(generation.log, before, atLeast, true);
+    if (log.loaded.base.index !== base.index)
+      throw new DataDirError('locked', paths.root, 'a process on another machine has just written to it; start again');
+  }
   await noteRunsHere(paths);
   await marks.save();
   const warning = await refreshMembers(files.members, membership);

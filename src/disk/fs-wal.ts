@@ -162,8 +162,14 @@ export class FsWal implements Wal {
     this.#tail.dropUpTo(index);
   }
 
+  /** As `ClosableWal.guardBy`. */
+  guardBy(check: () => Promise<void>): void {
+    this.#files.guard = check;
+  }
+
   /** Waits for pending work, then closes all files. The log on disk is complete at any time; this only tidies up. */
   async close(): Promise<void> {
+    if (this.#closed) return;
     this.#closed = true;
     clearTimeout(this.#retry);
     if (this.#outstanding) {

@@ -8,6 +8,8 @@ import type { WalIdentity } from '../store/wal-format.ts';
 export interface ClosableWal extends Wal {
   /** There is no space for the next segment: growth must be refused. */
   readonly spaceLow: boolean;
+  /** From now on files are made and removed only after `check` has passed. If it rejects, the log fails. */
+  guardBy(check: () => Promise<void>): void;
   /** Waits for the pending write and closes the files. */
   close(): Promise<void>;
 }

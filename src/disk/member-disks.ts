@@ -63,7 +63,7 @@ export class MemberDisks {
     this.#identity = parts.identity;
     this.#clusterId = parts.identity.clusterId;
     this.#ownership = new Ownership(memberPaths(parts.paths.member).identity, parts.identity, parts.paths.root);
-    this.#wal = parts.wal;
+    this.#wal = this.#guarded(parts.wal);
     this.#image = parts.image;
     this.#imageFormat = parts.imageFormat;
     this.#aside = parts.aside;
@@ -196,7 +196,7 @@ export class MemberDisks {
     // 3. Clean-up, which the next start would also do.
     seam('switch');
     this.#identity = identity;
-    this.#wal = wal;
+    this.#wal = this.#guarded(wal);
     this.#image = image;
     this.#imageFormat = format;
     this.#installing = false;
@@ -225,6 +225,11 @@ export class MemberDisks {
     await this.#aside?.settled();
     await this.#wal.close();
     await this.#image.close();
+  }
+
+  #guarded(wal: ClosableWal): ClosableWal {
+    wal.guardBy(() => this.#ownership.assertOurs());
+    return wal;
   }
 
   /** Runs `write` if the directory is still ours, once IDENTITY names `dataFormat`, as it nearly always does. */

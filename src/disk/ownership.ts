@@ -1,7 +1,8 @@
 /**
  * Checks that this process still owns its data directory. Where locks do not hold (a network file system that lost contact with this
  * machine), a second process may take it over while this one is suspended; writes would then damage the log of both. So after a pause in
- * writing, IDENTITY is read first: it names the current start. It is also read before each rewrite of IDENTITY, and beside steady writes.
+ * writing, IDENTITY is read first: it names the current start. It is also read beside steady writes, and before IDENTITY or a segment
+ * gets its name.
  *
  * No check holds back a write that is under way when the process is suspended. The second process fences that one off (`SegmentFiles`),
  * and this one checks again before it reports the write as done.

@@ -58,6 +58,8 @@ export function isNoSpace(error: unknown): boolean {
 /** The segment files of one directory. */
 export class SegmentFiles {
   readonly directory: string;
+  /** Rejects if the directory has another owner by now. No fence holds back what is done by name. */
+  guard: () => Promise<void> = () => Promise.resolve();
   readonly #calls: WalCalls;
   /** Descriptor of the directory, open from its first sync on, so that names can be synced even without free descriptors. */
   #names: number | undefined;
@@ -98,6 +100,7 @@ export class SegmentFiles {
    */
   async make(creation: WalStep & { readonly type: 'create' }, begin: Buffer = Buffer.alloc(0)): Promise<number> {
     const unfinished = this.path(creation.segment) + TEMPORARY_SUFFIX;
+    await this.guard();
     const fd = await promisify(this.#calls.open)(unfinished, O_WRONLY | O_CREAT | O_TRUNC | SYNCED_WRITES, 0o600);
     try {
       const written = Buffer.concat([creation.head, begin]);
@@ -107,6 +110,7 @@ export class SegmentFiles {
         await this.#writeSynced(fd, zeros.subarray(0, creation.sizeBytes - at), at);
       }
       await promisify(this.#calls.fsync)(fd);
+      await this.guard();
       await promisify(this.#calls.rename)(unfinished, this.path(creation.segment));
       await this.syncNames();
       return fd;
@@ -144,6 +148,7 @@ export class SegmentFiles {
 
   /** Removes a segment's file durably. */
   async remove(segment: number): Promise<void> {
+    await this.guard();
     await promisify(this.#calls.unlink)(this.path(segment));
     await this.syncNames();
   }

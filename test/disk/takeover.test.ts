@@ -1,17 +1,21 @@
 /** A second process takes a directory over where locks do not hold, while the first one has a write under way. S1, S6. */
-import { open, readdir, stat, writeFile } from 'node:fs/promises';
+import { open, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import { type DataPaths, memberPaths } from '../../src/disk/data-paths.ts';
 import { fsLogDisk } from '../../src/disk/fs-log-disk.ts';
+import type { FsWal } from '../../src/disk/fs-wal.ts';
 import { nextBoot, writeIdentity } from '../../src/disk/identity.ts';
 import { lockDataDir } from '../../src/disk/lock.ts';
 import { realWalCalls, type WalCalls } from '../../src/disk/segment-files.ts';
+import { segmentName } from '../../src/store/wal-format.ts';
 import { boot, entryAt, freshMember, generationOf, writeLog } from './small-member.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
 const segmentBytes = 16 * 1024;
+const noSpace = Object.assign(new Error('no space'), { code: 'ENOSPC' });
 
 /** A member that has run under this kernel. */
 async function stoppedMember(): Promise<DataPaths> {
@@ -52,6 +56,40 @@ test('what a process on another machine still writes does not reach the log', as
   expect(again.entries).toHaveLength(20);
 });
 
+test('a start that is refused fences nobody off: he would go on writing, unaware, to files without a name', async () => {
+  const paths = await stoppedMember();
+  await ranElsewhere(paths);
+  const before = await inodesOf(paths);
+  await writeFile(memberPaths(paths.member).marks, 'damaged');
+  await expect(boot(paths)).rejects.toThrow('MARKS');
+  expect(await inodesOf(paths)).toEqual(before);
+});
+
+test('who has lost the directory puts no spare in the place of a segment', async () => {
+  const paths = await stoppedMember();
+  let isFull = true;
+  const calls: WalCalls = {
+    ...realWalCalls,
+    open: (path, flags, mode, done) =>
+      isFull && path.endsWith('003.wal.new') ? done(noSpace, -1) : realWalCalls.open(path, flags, mode, done),
+  };
+  const { disks, identity } = await boot(paths, { logs: fsLogDisk({ segmentBytes, calls }) });
+  for (let index = 2; index < 20 && !disks.wal.spaceLow; index++) {
+    await writeLog(disks, { hardState: undefined, entries: [entryAt(index)] });
+    await pause(20);
+  }
+  expect(disks.wal.spaceLow).toBe(true);
+  const theirs = join(generationOf(paths).log, segmentName(3));
+  await writeIdentity(memberPaths(paths.member).identity, nextBoot(identity));
+  await writeFile(theirs, 'entries of the new owner');
+  isFull = false;
+  await expect
+    .poll(() => (disks.wal as FsWal).failed?.message, { timeout: 10_000 })
+    .toContain('another process has taken');
+  await disks.close();
+  expect(await readFile(theirs, 'latin1')).toBe('entries of the new owner');
+});
+
 test('a start under the same kernel copies nothing', async (context) => {
   if (process.platform !== 'linux') context.skip('only Linux names its kernel');
   const paths = await stoppedMember();
@@ -67,9 +105,7 @@ test('without space for the copies it starts all the same', async () => {
   const calls: WalCalls = {
     ...realWalCalls,
     open: (path, flags, mode, done) =>
-      /000\d\.wal\.new$/.test(path)
-        ? done(Object.assign(new Error('no space'), { code: 'ENOSPC' }), -1)
-        : realWalCalls.open(path, flags, mode, done),
+      /000\d\.wal\.new$/.test(path) ? done(noSpace, -1) : realWalCalls.open(path, flags, mode, done),
   };
   await (await boot(paths, { logs: fsLogDisk({ segmentBytes, calls }) })).disks.close();
   expect(await inodesOf(paths)).toEqual(before);
