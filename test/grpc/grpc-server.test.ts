@@ -258,6 +258,8 @@ test('requests of which the rest does not come: of one connection no more than o
   const [first, ...others] = streams;
   if (first === undefined) throw new Error('a stream');
   for (const stream of others) stream.close(8);
+  // Answered behind the resets, which Node 24 may send after later data.
+  await call(client, '/t/echo', [framed([bytes('x')])]);
   const whole = once(first, 'trailers');
   first.end(framed([Buffer.alloc(200_000)]).subarray(100_000));
   const [trailers] = (await whole) as [IncomingHttpHeaders];
