@@ -1,7 +1,8 @@
 /**
  * Starts a member from a locked data directory: identity, image, log, then the boot counter. Owns that order, and the choice between repair
  * and refusal. A lost *image* is rebuilt (from a log that begins at 1, else from peers). A damaged *log* or identity is refused by file
- * name, and so is anything written by a later release. A refusal leaves the directory unchanged. Invariants: S2, S3, S6, S7, R13, R11.
+ * name, and so is anything written by a later release. A refusal before step 5 leaves the directory unchanged.
+ * Invariants: S2, S3, S6, S7, R13, R11.
  */
 
 import { IMAGE_FORMAT } from '../state/image-meta.ts';
