@@ -18,9 +18,36 @@ export interface Counts {
 /** The environment variable with the path for the reporter's counts. */
 export const countsVariable = 'VITEST_COUNTS_FILE';
 
+/**
+ * Tests that only compute: no clock, socket or process is in play, so a delay changes no result. They run beside the others, in the time
+ * that those spend waiting.
+ */
+const computing = [
+  ...['base', 'lock', 'model', 'node', 'primary', 'raft', 'sim', 'state', 'store', 'testing', 'watch'].map(
+    (folder) => `test/${folder}/`,
+  ),
+  'test/mutants/names.test.ts',
+];
+
+/** Such a test may get no processor for minutes. */
+const computingTimeoutMs = 10 * 60_000;
+
 /** Runs all tests, or those in files whose path contains one of `filters`; prints their output at once. */
 export async function runTests(filters: readonly string[]): Promise<Counts> {
-  if (filters.length === 0) haveJudge();
+  if (filters.length > 0) return runVitest(filters, false);
+  haveJudge();
+  const others = computing.map((path) => `--exclude=${path.replace(/\/$/, '/**')}`);
+  const patient = [`--testTimeout=${computingTimeoutMs}`, `--hookTimeout=${computingTimeoutMs}`];
+  return sum(await Promise.all([runVitest(others, false), runVitest([...patient, ...computing], true)]));
+}
+
+/** The counts of several runs together. */
+export function sum(runs: readonly Counts[]): Counts {
+  const total = (kind: keyof Counts): number => runs.reduce((all, run) => all + run[kind], 0);
+  return { passed: total('passed'), failed: total('failed'), skipped: total('skipped') };
+}
+
+async function runVitest(choice: readonly string[], yields: boolean): Promise<Counts> {
   const dir = mkdtempSync(join(tmpdir(), 'leasehold-test-'));
   const countsPath = join(dir, 'counts.json');
   try {
@@ -28,9 +55,12 @@ export async function runTests(filters: readonly string[]): Promise<Counts> {
       join(root, 'node_modules/vitest/vitest.mjs'),
       'run',
       `--reporter=${join(root, 'scripts/reporter.ts')}`,
-      ...filters,
+      ...choice,
     ];
-    const result = await runStep({ name: 'tests', args }, true, { ...process.env, [countsVariable]: countsPath });
+    const result = await runStep({ name: 'tests', args, yields }, true, {
+      ...process.env,
+      [countsVariable]: countsPath,
+    });
     return settle(readCounts(countsPath), result.ok);
   } finally {
     rmSync(dir, { recursive: true, force: true });

@@ -57,7 +57,7 @@ class Compiler {
   }
 }
 
-test('no planted bug uses a name that there is not', { timeout: 300_000 }, () => {
+test('no planted bug uses a name that there is not', { timeout: 20 * 60_000 }, () => {
   const compiler = new Compiler();
   const broken = mutants.flatMap((mutant) => {
     const files = patched(mutant, readSource);
