@@ -15,7 +15,6 @@ import { Applier } from './applier.ts';
 import { Arrivals } from './arrivals.ts';
 import { carryOut } from './carry-out.ts';
 import { Clients } from './clients.ts';
-import { CommitNotices } from './commit-notices.ts';
 import { applyingEntry, type Concerned } from './entry-effects.ts';
 import { Forwards } from './forwards.ts';
 import { ImageWriter } from './image-writer.ts';
@@ -25,6 +24,7 @@ import { Installer } from './installer.ts';
 import { LeaderDuties } from './leader-duties.ts';
 import { Notes } from './notes.ts';
 import type { NodeOptions, NodeRestored } from './options.ts';
+import { Pacing } from './pacing.ts';
 import type { Ports } from './ports.ts';
 import { describeNode, type NodeStatus } from './status.ts';
 import { Submission } from './submission.ts';
@@ -43,7 +43,7 @@ export class Node {
   readonly #answers: Answers;
   readonly #arrivals: Arrivals;
   readonly #applier: Applier;
-  readonly #commitNotices: CommitNotices;
+  readonly #pacing: Pacing;
   readonly agreement: Agreement;
   readonly notes = new Notes();
   #duties: LeaderDuties;
@@ -58,7 +58,7 @@ export class Node {
     const prng = new Prng(options.seed, 'raft');
     const { member, boot } = options;
     this.raft = new Raft({ ...options, id: member, heartbeatTicks: 1, random: () => prng.unit() }, restored.raft);
-    this.#commitNotices = new CommitNotices(this.raft, ports);
+    this.#pacing = new Pacing(this.raft, ports, options.spareBurst);
     this.#applier = new Applier((entry) => applyingEntry(entry, this.#machine, this.#duties, concerned), options.steps);
     this.#machine = this.#applier.fit(restored.machine);
     this.hub = new Hub(this.#machine.history);
@@ -131,7 +131,7 @@ export class Node {
     for (const input of busy ? this.#queue.takeStateless() : this.#queue.take()) this.#take(input, nowMs);
     this.#followLeadership(nowMs);
     if (!busy) this.#submit(nowMs);
-    const ready = this.#commitNotices.takeReady(nowMs, !busy);
+    const ready = this.#pacing.takeReady(nowMs, !busy);
     if (ready !== undefined) {
       carryOut(ready, this.#duties, this.#clients.reads, this.#ports, nowMs);
       if (ready.committed.length > 0) this.#applier.add(ready.committed);

@@ -27,6 +27,8 @@ export interface NodeOptions {
   readonly logTrailingEntriesMax?: number;
   /** Entry payload bytes in one append; the default is in `limits.ts`. With small ones, a log conflict spans several appends. */
   readonly appendBytesMax?: number | undefined;
+  /** Times that spare followers are served without a wait; the default is in `pacing.ts`. With none, they wait under light load too. */
+  readonly spareBurst?: number | undefined;
   /** Interval and step size of checks of the state in memory; the defaults are in `limits.ts`. */
   readonly recount?: RecountPace;
   /** Size of the steps in which commands are applied and keys are read, and how many of them one turn takes; for tests. */

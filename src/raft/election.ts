@@ -45,6 +45,9 @@ export function onPreVote(core: Core, message: PreVote): void {
   if (granted && outranks(core, message)) makeWay(core);
   const term = granted ? message.term : core.term;
   core.send({ type: 'preVoteReply', from: core.id, to: message.from, term, granted });
+  // Its log is older. It may have passed over our question while it still heard the leader, and would answer now.
+  const unanswered = core.role === 'preCandidate' && core.campaign?.votes.has(message.from) === false;
+  if (!granted && message.term === core.term + 1 && unanswered) askPreVote(core, message.from);
 }
 
 export function onPreVoteReply(core: Core, message: PreVoteReply): void {
@@ -100,10 +103,14 @@ function beginPreVote(core: Core): void {
   core.campaign = { votes: new Map([[core.id, true]]), transfer: false };
   if (core.hurryTicks > 0) campaignSoon(core);
   else core.resetElectionTimer();
+  askVoters(core, (to) => askPreVote(core, to));
+  countBallot(core);
+}
+
+function askPreVote(core: Core, to: MemberId): void {
   const { lastIndex, lastTerm } = core.log;
   const term: Term = core.term + 1;
-  askVoters(core, (to) => core.send({ type: 'preVote', from: core.id, to, term, lastIndex, lastTerm }));
-  countBallot(core);
+  core.send({ type: 'preVote', from: core.id, to, term, lastIndex, lastTerm });
 }
 
 /** Schedules the next pre-vote within a third of an election timeout, at random so that members do not all ask at once. */

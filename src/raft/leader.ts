@@ -1,21 +1,23 @@
 /**
- * A leader's rules: accept proposals, replicate them to followers, commit by quorum. Appends go out in parallel with the leader's own sync,
+ * A leader's rules: accept proposals, replicate them (`feed.ts`), commit by quorum. Appends go out in parallel with the leader's own sync,
  * and it counts itself only up to its last entry on disk. Only entries of its own term are committed by counting; older ones are committed
  * with them (Raft thesis §3.6.2, Figure 8).
  * Invariants: R2, R7, R8, R9, R10, R14, R15, V2.
  */
 import { assert } from '../base/assert.ts';
-import { appendBytesMax, uncommittedBytesMax } from '../base/limits.ts';
-import type { Entry, EntryKind, Index, MemberId } from '../store/entry.ts';
+import { uncommittedBytesMax } from '../base/limits.ts';
+import type { EntryKind, Index, MemberId } from '../store/entry.ts';
 import { NO_MEMBER } from '../store/entry.ts';
 import type { Configuration } from '../store/membership.ts';
 import type { Core } from './core.ts';
+import { sendAppend, sendHeartbeat } from './feed.ts';
 import type { AppendReply, HeartbeatReply } from './message.ts';
 import type { Leading } from './parts.ts';
 import { Progress } from './progress.ts';
 import { hasQuorum, isVoter, quorumIndex, votersApart } from './quorum.ts';
 import { quorumChanged, renumberRound, roundEchoed } from './read-index.ts';
 import type { Proposed } from './ready.ts';
+import { entriesDecided } from './spares.ts';
 import { tellTarget, tickTransfer } from './transfer.ts';
 
 /** Takes office after a quorum's vote. Opens the term with an empty entry, so that older entries can be committed. */
@@ -85,6 +87,7 @@ function reconfigured(core: Core, leading: Leading, before: Configuration): void
 export function tickLeader(core: Core, leading: Leading): void {
   for (const progress of leading.followers.values()) {
     progress.silentTicks++;
+    if (progress.callerTicks > 0) progress.callerTicks--;
     progress.tickStream();
   }
   const heard = (voter: MemberId): boolean =>
@@ -98,38 +101,11 @@ export function tickLeader(core: Core, leading: Leading): void {
   if (++leading.heartbeatElapsed < core.heartbeatTicks) return;
   leading.heartbeatElapsed = 0;
   renumberRound(core);
-  broadcastHeartbeats(core, leading);
-  for (const progress of leading.followers.values()) {
+  for (const [member, progress] of leading.followers) {
+    sendHeartbeat(core, leading, member, progress);
     progress.stalledIntervals = progress.unanswered ? progress.stalledIntervals + 1 : 0;
   }
   tellTarget(core);
-}
-
-/** Sends a heartbeat with the newest round to every follower. */
-export function broadcastHeartbeats(core: Core, leading: Leading): void {
-  for (const [member, progress] of leading.followers) sendHeartbeat(core, leading, member, progress);
-}
-
-/**
- * Sends each follower what it can take: entries, a probe, or only a higher commit index. The latter waits for the next append unless
- * `tellCommit` is set or the follower's clients wait for it.
- */
-export function feedFollowers(core: Core, leading: Leading, tellCommit: boolean): void {
-  for (const [member, progress] of leading.followers) {
-    feed(core, leading, member, progress);
-    const prompt = tellCommit || progress.awaited > progress.sentCommit;
-    if (prompt && owesCommit(core, progress)) sendHeartbeat(core, leading, member, progress);
-  }
-}
-
-/** Whether some follower could commit more than it has been told. */
-export function commitIsOwed(core: Core): boolean {
-  for (const progress of core.leading?.followers.values() ?? []) if (owesCommit(core, progress)) return true;
-  return false;
-}
-
-function owesCommit(core: Core, progress: Progress): boolean {
-  return progress.state === 'replicate' && Math.min(core.commit, progress.match) > progress.sentCommit;
 }
 
 export function onAppendReply(core: Core, leading: Leading, message: AppendReply): void {
@@ -203,7 +179,9 @@ export function commitByCounting(core: Core, leading: Leading): void {
   const index = quorumIndex(core.configuration, (voter) =>
     voter === core.id ? core.log.persisted : (leading.followers.get(voter)?.match ?? 0),
   );
-  if (index > core.commit && core.log.term(index) === core.term) core.commitTo(index);
+  if (index <= core.commit || core.log.term(index) !== core.term) return;
+  core.commitTo(index);
+  entriesDecided(leading, index);
 }
 
 /** A follower silent for more ticks may have restarted. */
@@ -216,45 +194,4 @@ function heardFrom(progress: Progress, needsImage: boolean): void {
   progress.needsImage = needsImage;
   if (needsImage) progress.wantImage();
   else if (progress.state !== 'snapshot' && progress.stream === 'wanted') progress.stream = 'none';
-}
-
-/** Payload bytes of a probe; a larger entry waits until the follower has answered. */
-const probeBytesMax = 2 * appendBytesMax;
-
-function feed(core: Core, leading: Leading, member: MemberId, progress: Progress): void {
-  const { log } = core;
-  while (progress.state !== 'snapshot') {
-    if (progress.next <= log.base.index) {
-      progress.becomeSnapshot();
-      return;
-    }
-    const more = progress.next <= log.lastIndex;
-    if (progress.state === 'probe' ? progress.paused : !more || progress.full) return;
-    let entries = more ? log.slice(progress.next, log.lastIndex, core.appendBytesMax) : [];
-    let bytes = 0;
-    for (const entry of entries) bytes += entry.payload.length;
-    // An unanswered probe is soon sent again.
-    if (progress.state === 'probe' && bytes > probeBytesMax) {
-      entries = [];
-      bytes = 0;
-    }
-    sendAppend(core, leading, member, progress, entries);
-    progress.sent(entries.at(-1)?.index ?? progress.next - 1, bytes);
-  }
-}
-
-function sendAppend(core: Core, leading: Leading, to: MemberId, progress: Progress, entries: readonly Entry[]): void {
-  const prevIndex = progress.next - 1;
-  const prevTerm = core.log.term(prevIndex);
-  assert(prevTerm !== undefined, 'R9: an append behind an entry we do not hold');
-  const { id: from, term, commit } = core;
-  const round = leading.newestRound;
-  core.send({ type: 'append', from, to, term, prevIndex, prevTerm, entries, commit, round });
-  progress.sentCommit = Math.max(progress.sentCommit, Math.min(commit, prevIndex + entries.length));
-}
-
-function sendHeartbeat(core: Core, leading: Leading, to: MemberId, progress: Progress): void {
-  const commit = Math.min(core.commit, progress.match);
-  core.send({ type: 'heartbeat', from: core.id, to, term: core.term, commit, round: leading.newestRound });
-  progress.sentCommit = Math.max(progress.sentCommit, commit);
 }

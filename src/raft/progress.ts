@@ -42,6 +42,13 @@ export class Progress {
   sentCommit: Index = 0;
   /** Last entry whose commit the follower's own clients wait for. */
   awaited: Index = 0;
+  /** The newest round that a heartbeat has told it. */
+  sentRound = 0;
+  /** The last commit, and the last round, had their quorum without it. */
+  lateWithEntries = false;
+  lateWithRound = false;
+  /** Ticks for which it still counts as having callers. */
+  callerTicks = 0;
   stream: StreamState = 'none';
   /** Remaining ticks in `settling`. */
   settleTicks = 0;

@@ -19,14 +19,12 @@ import {
   ownVoteDurable,
   tickElection,
 } from './election.ts';
+import { allDue, type Due, type Fed, feedFollowers, nobodyFed } from './feed.ts';
 import { answerOldTerm, onAppend, onHeartbeat } from './follower.ts';
 import { beginInstall, installed, isStateElsewhere, loseState } from './install.ts';
 import { assertInvariants } from './invariants.ts';
 import {
-  broadcastHeartbeats,
   commitByCounting,
-  commitIsOwed,
-  feedFollowers,
   followerLinkLost,
   onAppendReply,
   onHeartbeatReply,
@@ -39,6 +37,7 @@ import type { Message, SnapshotHead } from './message.ts';
 import type { RaftOptions, RaftRestored } from './options.ts';
 import { beginRound, onRoundReply, onRoundRequest, requestRound, takeLost, tickQuestion } from './read-index.ts';
 import type { Proposed, Ready } from './ready.ts';
+import { noteCaller } from './spares.ts';
 import { beginTransfer } from './transfer.ts';
 import type { Role } from './types.ts';
 import { validateMessage } from './validate.ts';
@@ -47,6 +46,8 @@ export type { RaftOptions, RaftRestored };
 
 export class Raft {
   readonly #core: Core;
+  /** What the last `takeReady` has sent to followers, and what it has left for later. */
+  fed: Readonly<Fed> = nobodyFed;
 
   /** Continues from the state on disk. Asserts that log, image and hard state belong together (R13). */
   constructor(options: RaftOptions, restored: RaftRestored) {
@@ -143,6 +144,7 @@ export class Raft {
   awaits(member: MemberId): void {
     const progress = this.#core.leading?.followers.get(member);
     if (progress !== undefined) progress.awaited = this.#core.log.lastIndex;
+    noteCaller(this.#core, member);
   }
 
   /** Issues a ticket for a quorum round that begins after this call; tickets grow within a boot. Undefined without a known leader. */
@@ -207,22 +209,17 @@ export class Raft {
     return beginTransfer(this.#core, target);
   }
 
-  /** Some follower could commit more than it has been told: `takeReady(true)` tells it, and so does the next append. */
-  get owesCommit(): boolean {
-    return commitIsOwed(this.#core);
-  }
-
   /** More committed entries wait than fit in a turn: the next `takeReady` returns them. */
   get hasCommitted(): boolean {
     return this.#core.hasCommitted;
   }
 
-  /** All that is safe to do. Call once a turn. Without `tellCommit` a mere commit index is not sent; without `mayApply` entries wait. */
-  takeReady(tellCommit = true, mayApply = true): Ready | undefined {
+  /** All that is safe to do. Call once a turn. Without `mayApply` committed entries wait. */
+  takeReady(due: Due = allDue, mayApply = true): Ready | undefined {
     const core = this.#core;
     const roundsLost = takeLost(core.tickets);
-    if (beginRound(core) && core.leading !== undefined) broadcastHeartbeats(core, core.leading);
-    if (core.leading !== undefined) feedFollowers(core, core.leading, tellCommit);
+    beginRound(core);
+    this.fed = core.leading === undefined ? nobodyFed : feedFollowers(core, core.leading, due);
     const rounds = core.tickets.answered;
     core.tickets.answered = undefined;
     const messages = core.takeMessages();

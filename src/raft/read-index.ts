@@ -14,6 +14,7 @@ import type { Core } from './core.ts';
 import type { RoundReply, RoundRequest } from './message.ts';
 import type { RoundInFlight, Tickets } from './parts.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
+import { noteCaller, roundDecided } from './spares.ts';
 
 /** Issues a ticket for a round that begins after this call; undefined without a known leader. */
 export function requestRound(core: Core): number | undefined {
@@ -31,8 +32,8 @@ export function takeLost(tickets: Tickets): boolean {
   return true;
 }
 
-/** Begins the next round if one waits and none runs. Returns true if heartbeats must send its number at once. */
-export function beginRound(core: Core): boolean {
+/** Begins the next round if one waits and none runs. `feed.ts` sends its number. */
+export function beginRound(core: Core): void {
   const { leading, tickets } = core;
   if (leading === undefined) {
     if (tickets.waiting > 0 && tickets.inFlight === 0) {
@@ -41,11 +42,11 @@ export function beginRound(core: Core): boolean {
       tickets.firstContext = tickets.context + 1;
       askLeader(core);
     }
-    return false;
+    return;
   }
-  if (leading.round !== undefined || (tickets.waiting === 0 && leading.asking.size === 0)) return false;
+  if (leading.round !== undefined || (tickets.waiting === 0 && leading.asking.size === 0)) return;
   // Before an entry of our own term is committed, the commit index may be too low (Raft thesis §6.4).
-  if (!core.ownTermCommitted) return false;
+  if (!core.ownTermCommitted) return;
   leading.round = {
     number: ++leading.newestRound,
     index: core.commit,
@@ -56,7 +57,7 @@ export function beginRound(core: Core): boolean {
   leading.asking = new Map();
   tickets.inFlight = tickets.waiting;
   tickets.waiting = 0;
-  return !completeRound(core, leading.round);
+  completeRound(core, leading.round);
 }
 
 /** A member replied in our term, echoing `round`. */
@@ -87,6 +88,7 @@ export function tickQuestion(core: Core): void {
 /** A follower's request to us as leader. It replaces an older one whose round has not begun. */
 export function onRoundRequest(core: Core, message: RoundRequest): void {
   core.leading?.asking.set(message.from, { boot: message.boot, context: message.context });
+  noteCaller(core, message.from);
 }
 
 /** The leader's reply to one of our requests, perhaps an outdated one. */
@@ -107,11 +109,12 @@ function askLeader(core: Core): void {
 }
 
 /** Answers all requests of the round if a quorum, ourselves included, has echoed it. */
-function completeRound(core: Core, round: RoundInFlight): boolean {
+function completeRound(core: Core, round: RoundInFlight): void {
   const { leading, tickets, id, term } = core;
   assert(leading?.round === round, 'R12: a round of another term');
-  if (!hasQuorum(core.configuration, (voter) => voter === id || round.echoed.has(voter))) return false;
+  if (!hasQuorum(core.configuration, (voter) => voter === id || round.echoed.has(voter))) return;
   leading.round = undefined;
+  roundDecided(leading, round.echoed);
   if (round.upTo > 0) {
     tickets.answered = { upTo: round.upTo, index: round.index };
     tickets.inFlight = 0;
@@ -119,5 +122,4 @@ function completeRound(core: Core, round: RoundInFlight): boolean {
   for (const [to, { boot, context }] of round.asked) {
     core.send({ type: 'roundReply', from: id, to, term, boot, context, index: round.index });
   }
-  return true;
 }

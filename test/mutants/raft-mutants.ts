@@ -69,7 +69,9 @@ export const raftMutants: readonly Mutant[] = [
   {
     id: 'M05',
     what: 'a leader commits entries of older terms by counting (Figure 8)',
-    edits: [edit(leader, 'if (index > core.commit && core.log.term(index) === core.term)', 'if (index > core.commit)')],
+    edits: [
+      edit(leader, 'if (index <= core.commit || core.log.term(index) !== core.term)', 'if (index <= core.commit)'),
+    ],
     caughtBy: ['R8', 'R4'],
     hunts: ['raft', 'sim:usual'],
   },
@@ -122,7 +124,7 @@ export const raftMutants: readonly Mutant[] = [
   {
     id: 'M10',
     what: 'a new leader answers reads before an entry of its own term is committed',
-    edits: [edit(rounds, '  if (!core.ownTermCommitted) return false;\n', '')],
+    edits: [edit(rounds, '  if (!core.ownTermCommitted) return;\n', '')],
     caughtBy: ['R12', 'K1'],
     hunts: ['raft', 'sim:usual'],
   },
@@ -130,7 +132,7 @@ export const raftMutants: readonly Mutant[] = [
     id: 'M10b',
     what: 'a new leader opens its term with no entry, and answers reads at once',
     edits: [
-      edit(rounds, '  if (!core.ownTermCommitted) return false;\n', ''),
+      edit(rounds, '  if (!core.ownTermCommitted) return;\n', ''),
       edit(leader, '  core.appendEmpty();\n', ''),
       edit(
         'src/raft/invariants.ts',

@@ -184,6 +184,8 @@ export class SimMember implements Watched {
         ...((world.schedule.seed >> 1n) % 2n === 0n
           ? { steps: { size: 1 + stepping.below(3), perTurn: () => 1 + stepping.below(4) } }
           : {}),
+        // In half of the runs spare followers wait, as they do under more load than is simulated.
+        spareBurst: (world.schedule.seed >> 2n) % 2n === 1n ? 0 : undefined,
         observe: (entry, commands) => world.applied(entry, commands, this),
       },
       { raft: opened.raft, machine: opened.machine },

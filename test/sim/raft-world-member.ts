@@ -36,6 +36,7 @@ export class RaftWorldMember implements RaftWatched {
   #digest = 0;
   #staged: Staged | undefined;
   #turnDue = false;
+  #turns = 0;
 
   /** `log`: what its disk begins with; nothing for those that join. */
   constructor(world: RaftWorld, id: MemberId, first: Membership, log?: WriteGroup) {
@@ -146,7 +147,8 @@ export class RaftWorldMember implements RaftWatched {
     const { checks, links, members } = this.#world;
     if (raft === undefined) return;
     this.#turnDue = false;
-    const ready = raft.takeReady();
+    // Spare followers wait for two turns of three.
+    const ready = raft.takeReady({ commit: true, spares: ++this.#turns % 3 === 0 });
     checks.after(this, members);
     if (ready !== undefined) {
       if (ready.rounds !== undefined) checks.answered(id, ready.rounds.upTo, ready.rounds.index, raft.term);
