@@ -21,6 +21,9 @@ const apart = ['yaml'];
 /** Replaces `import.meta.url` in CommonJS. */
 const ownUrl = "const programUrl = require('node:url').pathToFileURL(__filename).href;";
 
+/** Node defines these by getters, which V8 calls at each use. */
+const ownGlobals = 'const { Buffer, performance, process } = globalThis;';
+
 const common = {
   absWorkingDir: root,
   bundle: true,
@@ -66,7 +69,7 @@ await Promise.all([
     sourcesContent: false,
     define: { 'import.meta.url': 'programUrl' },
     // Before esbuild's own `use strict`, which then does not count.
-    banner: { js: `'use strict'; ${ownUrl}` },
+    banner: { js: `'use strict'; ${ownUrl} ${ownGlobals}` },
     external: apart,
     // Programs run as scripts, which can require modules but not import them.
     supported: { 'dynamic-import': false },

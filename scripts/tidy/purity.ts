@@ -99,8 +99,10 @@ function mutableReason(source: Source, declaration: ts.VariableDeclaration): str
   if (ts.isNewExpression(value)) {
     const text = value.getText(source.tree);
     if (text === 'new Uint8Array(0)') return undefined;
+    // Scratch memory: no call reads what an earlier one has left.
     const coder = /^new TupleWriter\b/.test(text) && /codec[^/]*\.ts$/.test(source.path);
-    return coder ? undefined : `new ${value.expression.getText(source.tree)}(…) without a readonly type`;
+    const halves = /^new \w+Array\b/.test(text) && source.path === 'src/base/halves.ts';
+    return coder || halves ? undefined : `new ${value.expression.getText(source.tree)}(…) without a readonly type`;
   }
   if (ts.isArrayLiteralExpression(value)) return 'an array without a readonly type';
   if (ts.isObjectLiteralExpression(value)) {

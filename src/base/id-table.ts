@@ -5,8 +5,10 @@
  * much as all the rest. Removal moves later cells back instead of leaving tombstones, so churn never slows it down. An id is a bigint at
  * the API or two int32 halves; never a double.
  */
+
 import { assert } from './assert.ts';
 import { Int32Column } from './columns.ts';
+import { highOf, int64From, lowOf } from './halves.ts';
 
 /** The slot returned for a missing id. */
 export const NO_SLOT = -1;
@@ -25,7 +27,6 @@ export class IdTable {
   #slotCount = 0;
   #free = NO_SLOT;
   #size = 0;
-  readonly #halves = new DataView(new ArrayBuffer(8));
   readonly #seed: number;
 
   /** `seed`: a uint32 unknown to clients that choose ids; with it they could put all ids into one run of cells. */
@@ -45,8 +46,7 @@ export class IdTable {
 
   /** The slot of `id`, an int64, or `NO_SLOT`. */
   find(id: bigint): number {
-    this.#halves.setBigInt64(0, id);
-    return this.findHalves(this.#halves.getInt32(0), this.#halves.getInt32(4));
+    return this.findHalves(highOf(id), lowOf(id));
   }
 
   findHalves(hi: number, lo: number): number {
@@ -56,8 +56,7 @@ export class IdTable {
 
   /** Adds a missing int64. Returns its slot. */
   add(id: bigint): number {
-    this.#halves.setBigInt64(0, id);
-    return this.addHalves(this.#halves.getInt32(0), this.#halves.getInt32(4));
+    return this.addHalves(highOf(id), lowOf(id));
   }
 
   addHalves(hi: number, lo: number): number {
@@ -114,9 +113,7 @@ export class IdTable {
 
   /** The id in a taken slot. */
   idAt(slot: number): bigint {
-    this.#halves.setInt32(0, this.hiAt(slot));
-    this.#halves.setInt32(4, this.loAt(slot));
-    return this.#halves.getBigInt64(0);
+    return int64From(this.hiAt(slot), this.loAt(slot));
   }
 
   hiAt(slot: number): number {

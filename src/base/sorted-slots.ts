@@ -133,11 +133,17 @@ export class SortedSlots {
   #ascend(node: Tree, from: ByteString, to: ByteString | undefined, visit: VisitSlot): boolean {
     if (node instanceof Leaf) {
       const end = to === undefined ? node.size : lowerBound(this.#keys, node, to);
-      for (let i = lowerBound(this.#keys, node, from); i < end; i++) if (!visit(node.slots[i] as number)) return false;
+      const first = from === '' ? 0 : lowerBound(this.#keys, node, from);
+      for (let i = first; i < end; i++) if (!visit(node.slots[i] as number)) return false;
       return end === node.size;
     }
-    for (let i = childIndex(node.separators, from); i < node.children.length; i++)
-      if (!this.#ascend(node.children[i] as Tree, from, to, visit)) return false;
+    // Children between the first and the last lie wholly inside, and need no search.
+    const first = childIndex(node.separators, from);
+    const last = to === undefined ? node.children.length : Math.max(first, childIndex(node.separators, to));
+    for (let i = first; i < node.children.length; i++) {
+      const child = node.children[i] as Tree;
+      if (!this.#ascend(child, i === first ? from : '', i < last ? undefined : to, visit)) return false;
+    }
     return true;
   }
 

@@ -6,6 +6,7 @@
 import { answerPartBytes, answerStallMsMax } from '../base/limits.ts';
 import type { Stream } from '../h2/stream.ts';
 import { errorCodes } from '../h2/words.ts';
+import { recycle } from '../wire/answer-part.ts';
 import { type RpcError, rpcError } from '../wire/errors.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import { type Answer, grpcHeadBytes, type Outgoing } from '../wire/transport.ts';
@@ -44,14 +45,18 @@ async function sendParts(answer: Answer, to: Receiver, stream: Stream): Promise<
   head.writeUInt32BE(answer.length, 1);
   stream.framed(head);
   const parts = answer instanceof Uint8Array ? [answer].values() : answer.parts();
+  const queued: Uint8Array[] = [];
   for (let next = parts.next(); next.done !== true && !to.over; next = parts.next()) {
     // A short part has many small messages, which take as long.
     readTurns.spent(Math.max(next.value.length, answerPartBytes));
     // Parts are sent even above the budget, or an answer might never end.
     const bytesMax = to.mayKeep(next.value.length) ? waitingBytesMax : 0;
     stream.framed(next.value);
+    queued.push(next.value);
     if (stream.waitingBytes > bytesMax) await taken(to, stream, bytesMax / 2);
     await readTurns.goOn(to.peer);
+    // The stream copies what it sends, the oldest first.
+    while (queued.length > stream.unsentMessages) recycle(queued.shift() as Uint8Array);
   }
   to.torn = to.over;
 }

@@ -113,7 +113,12 @@ export class Stream {
 
   /** Memory that unsent messages count for: their bytes, and a fixed overhead each. */
   get waitingBytes(): number {
-    return this.unsentBytes + (this.#messages.length - this.#next) * waitingMessageBytes;
+    return this.unsentBytes + this.unsentMessages * waitingMessageBytes;
+  }
+
+  /** Also counts one that is partly written. */
+  get unsentMessages(): number {
+    return this.#messages.length - this.#next;
   }
 
   #send(message: Uint8Array, prefix: number): void {

@@ -4,6 +4,7 @@
  * from the input.
  */
 
+import { uint64From } from '../base/halves.ts';
 import { peerListElementsMax } from '../base/limits.ts';
 
 const noBytes = Buffer.alloc(0);
@@ -78,7 +79,7 @@ export class ByteReader {
       return 0n;
     }
     this.#at += 8;
-    return this.#bytes.readBigUInt64LE(this.#at - 8);
+    return uint64From(this.#bytes.readInt32LE(this.#at - 4), this.#bytes.readInt32LE(this.#at - 8));
   }
 
   i64(): bigint {

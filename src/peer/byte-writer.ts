@@ -2,7 +2,9 @@
  * Builds byte sequences for the peer wire from slabs: copies small values into the slab and passes large byte arrays on by reference. Owns
  * the number layouts (little endian, LEB128 varints). Knows no messages. `byte-reader.ts` reads them.
  */
+
 import { assert } from '../base/assert.ts';
+import { write64LE } from '../base/halves.ts';
 
 /** Larger byte arrays are cheaper to reference than to copy. */
 const referenceBytesMin = 8 * 1024;
@@ -73,13 +75,12 @@ export class ByteWriter {
   /** A member id, or any uint64. */
   u64(value: bigint): void {
     this.#room(8);
-    this.#at = this.#slab.writeBigUInt64LE(value, this.#at);
+    this.#at = write64LE(this.#slab, value, this.#at);
   }
 
   /** A lease id, or any int64. */
   i64(value: bigint): void {
-    this.#room(8);
-    this.#at = this.#slab.writeBigInt64LE(value, this.#at);
+    this.u64(value);
   }
 
   /** A number that may be negative or a fraction. */

@@ -103,6 +103,11 @@ export class ServedMember implements Member {
     return membership?.change?.rising.includes(raft.id) !== true;
   }
 
+  get leadingTerm(): number | undefined {
+    const { role, term } = this.#node.raft;
+    return role === 'leader' ? term : undefined;
+  }
+
   get withheld(): Member['withheld'] {
     return this.#node.agreement.withheld;
   }

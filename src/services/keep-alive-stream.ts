@@ -4,6 +4,7 @@
  * lease keep their order; those of one turn leave together. A dead lease gets TTL 0 and the stream stays open. The header is taken before
  * the renewal. L2, L3.
  */
+import { int64From } from '../base/halves.ts';
 import { keepAlivesPerStreamMax } from '../base/limits.ts';
 import type { ClientLeaseReply, Unavailable } from '../node/answer.ts';
 import { ClientLeaseQuery, type LeaseQueryBatch, type QuerySource } from '../node/lease-query.ts';
@@ -12,7 +13,6 @@ import { onceOver } from '../wire/call-end.ts';
 import { rpcError, unavailableError } from '../wire/errors.ts';
 import type { FramedMessages } from '../wire/framed-messages.ts';
 import type { TakeId } from '../wire/keep-alive-codec.ts';
-import { int64From } from '../wire/proto-fields.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext, Incoming, Method, Outgoing } from '../wire/transport.ts';
 import type { HeaderField, Headers } from './header.ts';

@@ -9,7 +9,7 @@ import type { LeaseId } from '../state/command.ts';
 import { grantAnswer, timeToLiveAnswer } from '../wire/answer-encode.ts';
 import { unavailableError } from '../wire/errors.ts';
 import { bigintOf, numberOf } from '../wire/int64.ts';
-import { leasesAnswer, withKeys } from '../wire/lease-answers.ts';
+import { leasesAnswer, withKey, withKeys } from '../wire/lease-answers.ts';
 import { wire } from '../wire/messages.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext } from '../wire/transport.ts';
@@ -49,16 +49,22 @@ export function leaseService(member: Member, observer: LeaseObserver, keepAlives
     '/etcdserverpb.Lease/LeaseKeepAlive': keepAliveStream(keepAlives, member, headers, observer, keepAlivesPerStream),
     '/etcdserverpb.Lease/LeaseTimeToLive': hotUnary(wire.LeaseTimeToLiveRequest, async (message, ctx) => {
       const id = bigintOf(message.ID);
-      // The leader knows the time, this member's state the keys. The barrier makes sure that it knows all attached ones.
+      // The leader knows the time, this member's state the keys. A barrier makes sure that it knows all attached ones. The leader's own
+      // reply is as good: it follows a round, and all that was committed before.
+      const term = member.leadingTerm;
       const told = member.timeToLive(id, ctx);
-      if (message.keys) await member.barrier(ctx);
+      if (message.keys && term === undefined) await member.barrier(ctx);
       const alive = livingOrNot(await told);
+      if (message.keys && term !== undefined && term !== member.leadingTerm) await member.barrier(ctx);
       const header = headers.field().bytes;
       if (alive === undefined) return timeToLiveAnswer(header, id, -1, 0);
       const ttlSeconds = Math.trunc(alive.remainingMs / 1000);
       const answer = timeToLiveAnswer(header, id, ttlSeconds, wholeSeconds(alive.grantedMs));
       if (!message.keys) return answer;
-      await member.whole();
+      if (!member.state.isWhole) await member.whole();
+      // Most leases have one key, which needs no order and no steps.
+      const [key, another] = member.state.lessor.newestKeysOf(id, 2);
+      if (another === undefined && !member.state.permits.enabled) return weighed(withKey(answer, key), ctx);
       return weighed(await readTurns.work(addingKeys(answer, member, id, ctx), ctx.peer), ctx);
     }),
     '/etcdserverpb.Lease/LeaseLeases': hotUnary(wire.LeaseLeasesRequest, async (_message, ctx) => {
@@ -75,7 +81,6 @@ export function leaseService(member: Member, observer: LeaseObserver, keepAlives
 
 /** Adds a lease's keys to an answer, if the caller may read them. */
 function* addingKeys(answer: Uint8Array, member: Member, id: LeaseId, { caller }: CallContext): Steps<Uint8Array> {
-  // Most leases have one key, which needs no order and no steps.
   const newest = member.state.lessor.newestKeysOf(id, 2);
   const keys = newest.length < 2 ? newest : yield* member.state.readingLeaseKeys(id);
   const { permits } = member.state;

@@ -51,6 +51,8 @@ export interface MemberEntry {
 export interface MemberState {
   readonly revision: number;
   readonly compactRevision: number;
+  /** No entry is applied in part. */
+  readonly isWhole: boolean;
   readonly users: Users;
   readonly permits: Permits;
   readonly numbers: Pick<Numbers, 'get'>;
@@ -156,6 +158,8 @@ export interface Member {
    * Checked with every call.
    */
   readonly isLearner: boolean;
+  /** Undefined if it does not lead. */
+  readonly leadingTerm: number | undefined;
   /** Error for clients while this member's state must not be shown (D6); otherwise undefined. */
   readonly withheld: 'corrupt' | 'noLeader' | undefined;
   /** Calls `listener` each time the state becomes withheld. This is inside a turn, so it may only take a note. */

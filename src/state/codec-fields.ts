@@ -3,7 +3,9 @@
  * types. It accepts only the few forms that `codec-writer.ts` and its predecessor write, and checks every length against the bytes before
  * it reads. Owns the checks, not the meaning of any field.
  */
+
 import { asBuffer } from '../base/bytes.ts';
+import { int64From, uint64From } from '../base/halves.ts';
 
 /** Bytes that are not a command. Where they come from a peer, `codec.ts` returns it as a value. */
 export class MalformedCommand extends Error {
@@ -167,9 +169,11 @@ export class Fields {
     this.#count();
     const cursor = this.#cursor;
     const first = cursor.bytes[cursor.take(1)] as number;
-    if (first === 0xd3) return cursor.view.getBigInt64(cursor.take(8));
-    if (first === 0xcf) return cursor.view.getBigUint64(cursor.take(8));
-    throw new MalformedCommand('an id is expected');
+    if (first !== 0xd3 && first !== 0xcf) throw new MalformedCommand('an id is expected');
+    const at = cursor.take(8);
+    const hi = cursor.view.getInt32(at);
+    const lo = cursor.view.getInt32(at + 4);
+    return first === 0xd3 ? int64From(hi, lo) : uint64From(hi, lo);
   }
 
   #count(): void {

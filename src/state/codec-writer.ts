@@ -2,6 +2,7 @@
  * Writes tuples as msgpack, byte for byte like the library that wrote the first logs (a test compares them). Clamps numbers to their
  * ranges, so that everything written can be read. Owns the forms; `codec-fields.ts` reads them.
  */
+import { highOf, lowOf } from '../base/halves.ts';
 
 const ROOM_BYTES = 4096;
 
@@ -54,16 +55,15 @@ export class TupleWriter {
     this.#room(9);
     this.#bytes[this.#at] = 0xd3;
     // Larger values are truncated like by `BigInt.asIntN`.
-    this.#view.setBigInt64(this.#at + 1, value);
+    this.#view.setInt32(this.#at + 1, highOf(value));
+    this.#view.setInt32(this.#at + 5, lowOf(value));
     this.#at += 9;
     return this;
   }
 
   uint64(value: bigint): this {
-    this.#room(9);
-    this.#view.setBigUint64(this.#at + 1, value);
-    this.#bytes[this.#at] = (this.#bytes[this.#at + 1] as number) < 0x80 ? 0xd3 : 0xcf;
-    this.#at += 9;
+    this.int64(value);
+    if (highOf(value) < 0) this.#bytes[this.#at - 9] = 0xcf;
     return this;
   }
 

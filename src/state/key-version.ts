@@ -2,7 +2,9 @@
  * A key at one revision, as it stands in a block. An object is made when somebody looks at a version, and holds no more than where it is;
  * `block.ts` has the layout. `key-table.ts` knows which versions a key has.
  */
+
 import type { ByteString } from '../base/bytes.ts';
+import { highOf, int64From, lowOf } from '../base/halves.ts';
 import {
   apartWord,
   Block,
@@ -104,7 +106,7 @@ export class KeyVersion {
   }
 
   #leaseWritten(): LeaseId {
-    return this.block.view.getBigInt64((this.at + HEAD_WORDS) * 4, true);
+    return int64From(this.#leaseHalf(1), this.#leaseHalf(0));
   }
 
   /** Halves of the lease, as numbers with a sign; of a deletion, of the one that ended. */
@@ -190,9 +192,7 @@ export class KeyVersion {
 
   /** The lower half comes first. */
   #leaseHalf(half: 0 | 1): number {
-    const flags = this.#flags();
-    if ((flags & FLAG.lease) === 0) return 0;
-    return this.block.view.getInt32((this.at + HEAD_WORDS + half) * 4, true);
+    return (this.#flags() & FLAG.lease) === 0 ? 0 : this.#word(HEAD_WORDS + half) | 0;
   }
 
   #countsAt(flags: number): number {
@@ -230,7 +230,7 @@ export function wordsOf(content: VersionContent): number {
 
 /** Writes a version at the end of a block, which has room for it. Returns its first word. */
 export function writeVersion(block: Block, slot: KeySlot, content: VersionContent): number {
-  const { words, view, bytes } = block;
+  const { words, bytes } = block;
   const { key, value, modRevision } = content;
   const flags = flagsOf(content);
   const at = block.end;
@@ -240,8 +240,8 @@ export function writeVersion(block: Block, slot: KeySlot, content: VersionConten
   words[at + 3] = (flags & FLAG.wide) === 0 ? narrowWord(key.length, value.length, content.sub) : key.length;
   let next = at + HEAD_WORDS;
   if ((flags & FLAG.lease) !== 0) {
-    view.setBigInt64(next * 4, content.lease, true);
-    next += 2;
+    words[next++] = lowOf(content.lease);
+    words[next++] = highOf(content.lease);
   }
   if ((flags & FLAG.counted) !== 0) {
     words[next++] = content.createRevision;

@@ -20,7 +20,7 @@ export class VersionFields {
   keyStart = 0;
 
   read({ block, at }: KeyVersion): this {
-    const { words, view } = block;
+    const { words } = block;
     const third = words[at + 2] as number;
     const flags = third >>> 24;
     const isPut = (flags & FLAG.deletion) === 0;
@@ -30,8 +30,8 @@ export class VersionFields {
     this.modRevision = joined(words[at + 1] as number, third & 0xff_ffff);
     this.keyLength = keyLengthAt(words, at);
     this.valueLength = valueLengthAt(words, at);
-    this.leaseLow = hasLease ? view.getInt32(leaseAt * 4, true) : 0;
-    this.leaseHigh = hasLease ? view.getInt32(leaseAt * 4 + 4, true) : 0;
+    this.leaseLow = hasLease ? (words[leaseAt] as number) | 0 : 0;
+    this.leaseHigh = hasLease ? (words[leaseAt + 1] as number) | 0 : 0;
     if ((flags & FLAG.counted) === 0) {
       this.createRevision = isPut ? this.modRevision : 0;
       this.version = isPut ? 1 : 0;

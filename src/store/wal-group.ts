@@ -10,9 +10,11 @@
  * *Fillers* are empty groups. They occupy the rest of a write's last page, are written with it, and each records where the write begins: so
  * a filler after a bad group shows whether that group was torn or followed by others.
  */
+
 import { assert, unreachable } from '../base/assert.ts';
 import { asBuffer } from '../base/bytes.ts';
 import { crc32Between } from '../base/crc.ts';
+import { write64LE } from '../base/halves.ts';
 import type { Entry, EntryKind, HardState, LogBase, MemberId, Term } from './entry.ts';
 import { readUint53, SECTOR_BYTES, wholePages, wholeSectors, writeUint53 } from './wal-format.ts';
 
@@ -159,7 +161,7 @@ function encodeHead(bytes: Buffer, at: number, place: GroupPlace): void {
   bytes.writeUInt32LE(0, at + 32);
   bytes.writeUInt32LE(place.chainBefore, at + 36);
   writeUint53(bytes, hardState.term, at + 40);
-  bytes.writeBigUInt64LE(hardState.vote, at + 48);
+  write64LE(bytes, hardState.vote, at + 48);
   writeUint53(bytes, hardState.commit, at + 56);
   writeUint53(bytes, base.index, at + 64);
   writeUint53(bytes, base.term, at + 72);

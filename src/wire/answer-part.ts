@@ -18,10 +18,26 @@ const smallMessageBytesMax = 2_048;
 /** Tag, length, numbers and lease of a KeyValue: all but its key and value. */
 export const versionHeadBytesMax = 80;
 /** Above this length a loop over words is slower than a call into native code. Values that are kept apart are far longer. */
-const wordsBytesMax = 256;
+const wordsBytesMax = 768;
 
 /** Of the version that is being measured or written. Not kept over a pause. */
 const fields = new VersionFields();
+
+/** Buffers of parts that are sent. New memory is in no cache of the processor, so that writing to it takes twice as long. */
+const unused: Buffer[] = [];
+const unusedMax = 8;
+/** The buffer of each part that is under way. */
+const buffers = new WeakMap<Uint8Array, Buffer>();
+
+/** Takes back the memory of a part that nobody reads any more. Ignores other bytes. */
+export function recycle(part: Uint8Array): void {
+  const buffer = buffers.get(part);
+  if (buffers.delete(part) && buffer !== undefined && unused.length < unusedMax) unused.push(buffer);
+}
+
+function partBuffer(): Buffer {
+  return unused.pop() ?? Buffer.allocUnsafeSlow(answerPartBytes);
+}
 
 /** Size of the field that holds a version. */
 export function versionFieldSize(version: KeyVersion, withValue: boolean): number {
@@ -35,8 +51,8 @@ export class Part {
   pieces = 0;
 
   /** `bytes`: the size of an answer that is written in one piece. */
-  constructor(bytes = answerPartBytes) {
-    this.buffer = Buffer.allocUnsafeSlow(bytes);
+  constructor(bytes?: number) {
+    this.buffer = bytes === undefined ? partBuffer() : Buffer.allocUnsafeSlow(bytes);
     this.#view = new DataView(this.buffer.buffer);
   }
 
@@ -54,7 +70,8 @@ export class Part {
     this.pieces = 0;
     // A short part would keep the whole buffer.
     if (bytes.length < answerPartBytes / 2) return Buffer.from(bytes);
-    this.buffer = Buffer.allocUnsafeSlow(answerPartBytes);
+    buffers.set(bytes, this.buffer);
+    this.buffer = partBuffer();
     this.#view = new DataView(this.buffer.buffer);
     return bytes;
   }
@@ -131,14 +148,19 @@ function putNumbers(bytes: Buffer, start: number, of: VersionFields): number {
   return putNumberField(bytes, at, 4, of.version);
 }
 
-/** Copies four bytes at a time. Returns the end of the copy. */
+/** Copies eight bytes at a time as doubles, up to the first NaN, whose bits V8 may change. Returns the end of the copy. */
 function copyWords(from: DataView, start: number, length: number, to: DataView, at: number): number {
   let i = 0;
-  for (; i + 16 <= length; i += 16) {
-    to.setInt32(at + i, from.getInt32(start + i, true), true);
-    to.setInt32(at + i + 4, from.getInt32(start + i + 4, true), true);
-    to.setInt32(at + i + 8, from.getInt32(start + i + 8, true), true);
-    to.setInt32(at + i + 12, from.getInt32(start + i + 12, true), true);
+  for (; i + 32 <= length; i += 32) {
+    const a = from.getFloat64(start + i, true);
+    const b = from.getFloat64(start + i + 8, true);
+    const c = from.getFloat64(start + i + 16, true);
+    const d = from.getFloat64(start + i + 24, true);
+    if (Number.isNaN(a) || Number.isNaN(b) || Number.isNaN(c) || Number.isNaN(d)) break;
+    to.setFloat64(at + i, a, true);
+    to.setFloat64(at + i + 8, b, true);
+    to.setFloat64(at + i + 16, c, true);
+    to.setFloat64(at + i + 24, d, true);
   }
   for (; i + 4 <= length; i += 4) to.setInt32(at + i, from.getInt32(start + i, true), true);
   for (; i < length; i++) to.setInt8(at + i, from.getInt8(start + i));

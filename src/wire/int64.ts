@@ -2,6 +2,7 @@
  * Converts int64 and uint64 of the wire. Ids become bigints, as a double would lose bits. Revisions and TTLs become numbers clamped to the
  * safe range; our revisions never come near it, so comparisons with them stay right.
  */
+import { highOf, int64From, lowOf, uint64From } from '../base/halves.ts';
 
 /** A 64-bit integer as two 32-bit halves, as protobufjs reads and writes it. */
 export interface Int64 {
@@ -16,8 +17,7 @@ export type Int = Int64 | number;
 /** Keeps every bit, signed or unsigned as the field is. */
 export function bigintOf(value: Int): bigint {
   if (typeof value === 'number') return BigInt(value);
-  const high = value.unsigned ? value.high >>> 0 : value.high | 0;
-  return (BigInt(high) << 32n) | BigInt(value.low >>> 0);
+  return value.unsigned ? uint64From(value.high, value.low) : int64From(value.high, value.low);
 }
 
 /** The nearest safe integer. */
@@ -30,9 +30,5 @@ export function numberOf(value: Int): number {
 
 /** For encoding as int64 or uint64; keeps every bit. */
 export function int64Of(value: bigint): Int64 {
-  return {
-    low: Number(BigInt.asIntN(32, value)),
-    high: Number(BigInt.asIntN(32, value >> 32n)),
-    unsigned: false,
-  };
+  return { low: lowOf(value), high: highOf(value), unsigned: false };
 }

@@ -2,6 +2,7 @@
  * Writes fields of proto3's wire format by hand: sizes, and bytes put into a buffer that is large enough. A 64-bit integer is a safe whole
  * number, or two int32 halves for an id. Field numbers are below 16, so a tag is one byte. Zero is not written.
  */
+import { highOf, lowOf } from '../base/halves.ts';
 
 export const varintType = 0;
 export const bytesType = 2;
@@ -15,19 +16,9 @@ export interface Halves {
   readonly lo: number;
 }
 
-const scratch = new DataView(new ArrayBuffer(8));
-
+/** Takes the low 64 bits, signed or unsigned. */
 export function halvesOf(value: bigint): Halves {
-  // Takes the low 64 bits, signed or unsigned.
-  scratch.setBigInt64(0, value);
-  return { hi: scratch.getInt32(0), lo: scratch.getInt32(4) };
-}
-
-/** Joins two halves into a signed integer. */
-export function int64From(hi: number, lo: number): bigint {
-  scratch.setInt32(0, hi);
-  scratch.setInt32(4, lo);
-  return scratch.getBigInt64(0);
+  return { hi: highOf(value), lo: lowOf(value) };
 }
 
 /** Takes a safe integer that is not negative. */

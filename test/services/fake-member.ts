@@ -48,6 +48,7 @@ export class FakeMember implements Member {
   term = 2;
   quotaBytes = 512 * 1024 * 1024;
   isLearner = false;
+  leadingTerm: number | undefined;
   nowMs = 0;
   frozenLeftMs = 0;
   withheld: Member['withheld'];

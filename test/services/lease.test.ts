@@ -142,6 +142,24 @@ describe('revoke and time to live', () => {
     expect((await timeToLive(7n)).ttl).toBe(-1);
   });
 
+  test('the reply of a member that leads throughout stands for the barrier', async () => {
+    await grant(10n, 7n);
+    const { member } = fixture;
+    const { barriers } = member;
+    member.leadingTerm = 2;
+    expect(await timeToLive(7n, true)).toEqual({ ttl: 10, granted: 10, keys: [] });
+    expect(member.barriers).toBe(barriers);
+    const told = member.timeToLive.bind(member);
+    for (const [more, term] of [3, undefined].entries()) {
+      member.timeToLive = (id) => {
+        member.leadingTerm = term;
+        return told(id);
+      };
+      await timeToLive(7n, true);
+      expect(member.barriers).toBe(barriers + more + 1);
+    }
+  });
+
   test('a member that cannot say is Unavailable, never -1', async () => {
     await grant(10n, 7n);
     fixture.member.refuseWith = 'noLeader';

@@ -19,8 +19,12 @@ const texts = fc.oneof(
   fc.uint8Array({ maxLength: 30 }),
   // Lengths at which a text is copied in another way, or just fits a part.
   fc
-    .constantFrom(0, 64, 65, 127, 128, 255, 256, 257, answerPartBytes - 40, answerPartBytes, 150_000)
+    .constantFrom(0, 64, 65, 127, 128, 255, 256, 257, 768, 769, answerPartBytes - 40, answerPartBytes, 150_000)
     .map((length) => new Uint8Array(length).map((_, at) => at % 251)),
+  // Some are copied as doubles: these bytes make NaNs of all kinds, infinities and negative zeros.
+  fc
+    .array(fc.constantFrom(0, 1, 0x7f, 0x80, 0xf0, 0xf7, 0xff), { minLength: 32, maxLength: 140 })
+    .map((bytes) => Uint8Array.from(bytes)),
 );
 const numbers = fc.oneof(fc.constant(0), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 const contents = fc.record({
