@@ -5,8 +5,8 @@
 import type { RequestHead } from '../h2/request-head.ts';
 import type { Stream, StreamUser } from '../h2/stream.ts';
 import { callEnded, codes, RpcError, rpcError, toRpcError } from '../wire/errors.ts';
-import { lengthOf } from '../wire/framed-messages.ts';
-import type { Answer, CallContext, Incoming, Method, Outgoing, Unary } from '../wire/transport.ts';
+import { deliver, lengthOf } from '../wire/framed-messages.ts';
+import type { Answer, CallContext, Incoming, Method, Outgoing, Sink, Unary } from '../wire/transport.ts';
 import { afterNextPoll } from './after-next-poll.ts';
 import { isPackedAtOnce, isPlain, packedAtOnce } from './compression.ts';
 import type { Deadlined } from './deadlines.ts';
@@ -14,8 +14,6 @@ import { MessageReader, type MessageSink, timeoutMs } from './grpc-frames.ts';
 import type { Peer } from './grpc-peer.ts';
 import { HeldBytes } from './held-bytes.ts';
 import { type Receiver, resetCode, sendSlowly } from './slow-answers.ts';
-
-type Sink = Parameters<Incoming['listen']>[0];
 
 const okStatus = { code: codes.OK, text: '' };
 const noSlot = -1;
@@ -216,16 +214,16 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
     this.fail(rpcError('deadlineExceeded'));
   }
 
-  message(message: Uint8Array): boolean {
+  message(bytes: Uint8Array, from: number, to: number): boolean {
     if (this.#over) return true;
     if (this.#method?.kind === 'bidi') {
-      this.#sink?.message(message);
+      if (this.#sink !== undefined) deliver(this.#sink, bytes, from, to);
       return !this.#paused;
     }
     // Only the first request counts.
     if (!this.#asked) {
       this.#asked = true;
-      this.#request = message;
+      this.#request = bytes.subarray(from, to);
       this.connection.asked(this);
     }
     return true;

@@ -11,8 +11,8 @@ const headBytes = 5;
 const [plain, compressed] = [0, 1];
 
 export interface MessageSink {
-  /** One whole message, which the sink may keep. Returns whether it wants the next one. */
-  message(bytes: Uint8Array): boolean;
+  /** One whole message in `bytes[from, to)`, which the sink may keep. Returns whether it wants the next one. */
+  message(bytes: Uint8Array, from: number, to: number): boolean;
 }
 
 /** Cuts a stream into messages. Throws errors as the status that ends the stream. */
@@ -26,7 +26,7 @@ export class MessageReader {
   /** Size of the incomplete message with its head; `headBytes` until its length is known. */
   #needed = headBytes;
 
-  /** `bytesMax` limits one message, packed or not; `packs` allows packed ones. The sink gets views of the chunk. */
+  /** `bytesMax` limits one message, packed or not; `packs` allows packed ones. */
   constructor(bytesMax: number, sink: MessageSink, packs = false) {
     this.#bytesMax = bytesMax;
     this.#sink = sink;
@@ -54,7 +54,7 @@ export class MessageReader {
       if (this.#partBytes === 0 && to - at >= headBytes) {
         const end = at + headBytes + this.#lengthAt(chunk, at);
         if (end <= to) {
-          wanted = this.#whole(chunk[at], chunk.subarray(at + headBytes, end));
+          wanted = this.#whole(chunk, at, end);
           at = end;
           continue;
         }
@@ -84,11 +84,14 @@ export class MessageReader {
     this.#part = undefined;
     this.#partBytes = 0;
     this.#needed = headBytes;
-    return this.#whole(part[0], part.subarray(headBytes, bytes));
+    return this.#whole(part, 0, bytes);
   }
 
-  #whole(flag: number | undefined, message: Uint8Array): boolean {
-    return this.#sink.message(flag === compressed ? gunzipped(message, this.#bytesMax) : message);
+  /** `from`: where its head begins. */
+  #whole(bytes: Uint8Array, from: number, to: number): boolean {
+    if (bytes[from] !== compressed) return this.#sink.message(bytes, from + headBytes, to);
+    const message = gunzipped(bytes.subarray(from + headBytes, to), this.#bytesMax);
+    return this.#sink.message(message, 0, message.length);
   }
 
   #lengthAt(bytes: Uint8Array, at: number): number {

@@ -8,17 +8,17 @@ import type { RpcMeter } from '../ops/rpc-metrics.ts';
 import { onceOver } from '../wire/call-end.ts';
 import { declaredMethods } from '../wire/codec.ts';
 import { errorText, RpcError, toRpcError } from '../wire/errors.ts';
-import { lengthOf, sendFramed, sendLong } from '../wire/framed-messages.ts';
+import { deliver, lengthOf, sendFramed, sendLong } from '../wire/framed-messages.ts';
 import type { LongAnswer } from '../wire/long-answer.ts';
 import {
   type BidiStream,
   type CallContext,
   grpcHeadBytes,
-  type Incoming,
   type Method,
   type Outgoing,
   type ServerStream,
   type ServiceTable,
+  type Sink,
   splitMethodName,
   type Unary,
 } from '../wire/transport.ts';
@@ -106,8 +106,6 @@ function countedUnary(call: Unary, meter: Meter, onBug: (error: unknown) => void
   };
 }
 
-type Sink = Parameters<Incoming['listen']>[0];
-
 /** Errors thrown by the sink end the stream. */
 class CountedSink implements Sink {
   readonly #sink: Sink;
@@ -123,9 +121,13 @@ class CountedSink implements Sink {
   }
 
   message(bytes: Uint8Array): void {
-    this.#meter.received(bytes.length);
+    this.messageIn(bytes, 0, bytes.length);
+  }
+
+  messageIn(bytes: Uint8Array, from: number, to: number): void {
+    this.#meter.received(to - from);
     try {
-      this.#sink.message(bytes);
+      deliver(this.#sink, bytes, from, to);
     } catch (error) {
       this.#stream.fail(toRpcError(error, this.#onBug));
     }

@@ -32,7 +32,8 @@ export function leaseBatchService(member: Member, observer: LeaseObserver, keepA
 }
 
 const batches: KeepAliveMessages = {
-  read: (request, take) => {
+  read: (bytes, from, to, take) => {
+    const request = bytes.subarray(from, to);
     if (readKeepAliveBatch(request, leasesPerKeepAliveMax, take)) return;
     const { ids } = batchWire.KeepAliveRequest.decode(request);
     if (ids.length > leasesPerKeepAliveMax) throw rpcError('tooManyKeepAlives');

@@ -44,8 +44,8 @@ export class Renewal extends ClientLeaseQuery {
 
 /** Reads and writes the messages of a stream. */
 export interface KeepAliveMessages {
-  /** Calls `take` with each lease that a request names. Throws `RpcError`, which ends the stream. */
-  read(request: Uint8Array, take: TakeId): void;
+  /** Calls `take` with each lease that the request in `bytes[from, to)` names. Throws `RpcError`, which ends the stream. */
+  read(bytes: Uint8Array, from: number, to: number, take: TakeId): void;
   /** Converts a TTL into the answer's unit. */
   ttlOf(ttlMs: number): number;
   /** Responses for at least one renewal, in the same order. */
@@ -119,7 +119,8 @@ class KeepAliveStream implements QuerySource {
     this.#ctx = ctx;
     onceOver(ctx, () => this.#close());
     incoming.listen({
-      message: (bytes) => this.#receive(bytes),
+      message: (bytes) => this.#receive(bytes, 0, bytes.length),
+      messageIn: (bytes, from, to) => this.#receive(bytes, from, to),
       end: () => {
         this.#halfClosed = true;
         this.#endIfDone();
@@ -127,12 +128,12 @@ class KeepAliveStream implements QuerySource {
     });
   }
 
-  #receive(bytes: Uint8Array): void {
+  #receive(bytes: Uint8Array, from: number, to: number): void {
     if (this.#over) return;
     this.#header = this.#headers.field();
     this.#judges = this.#member.state.permits.enabled;
     this.#receivedMs = this.#caller.line?.heardMs ?? this.#member.clock.nowMs();
-    this.#messages.read(bytes, this.#ask);
+    this.#messages.read(bytes, from, to, this.#ask);
     if (this.#query?.taken === false && this.#query.count >= askedPerTurnMax) this.#rest();
     this.#adjustReading();
   }

@@ -4,7 +4,7 @@
  * pieces of their own.
  */
 import type { LongAnswer } from './long-answer.ts';
-import { grpcHeadBytes, type Outgoing } from './transport.ts';
+import { grpcHeadBytes, type Outgoing, type Sink } from './transport.ts';
 
 export class FramedMessages {
   readonly bytes: Buffer;
@@ -75,6 +75,12 @@ export function sendFramed(outgoing: Outgoing, pieces: readonly Uint8Array[], co
 export async function sendLong(outgoing: Outgoing, message: LongAnswer): Promise<void> {
   if (outgoing.writeSlowly !== undefined) await outgoing.writeSlowly(message);
   else if (!outgoing.write(message.whole())) await outgoing.whenWritable();
+}
+
+/** Passes on the request in `bytes[from, to)`. */
+export function deliver(sink: Sink, bytes: Uint8Array, from: number, to: number): void {
+  if (sink.messageIn === undefined) sink.message(bytes.subarray(from, to));
+  else sink.messageIn(bytes, from, to);
 }
 
 export function lengthOf(pieces: readonly Uint8Array[]): number {

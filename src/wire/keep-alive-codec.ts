@@ -36,10 +36,16 @@ export interface Answered {
 const idTag = (1 << 3) | varintType;
 const idsTag = (1 << 3) | bytesType;
 
-/** Reads the id of a LeaseKeepAliveRequest. `otherwise` decodes unusual encodings. */
-export function readKeepAlive(bytes: Uint8Array, take: TakeId, otherwise: (bytes: Uint8Array) => Int): void {
-  if (bytes[0] === idTag && readVarints(bytes, 1, bytes.length, 1, take)) return;
-  const id = otherwise(bytes);
+/** Reads the id of the LeaseKeepAliveRequest in `bytes[from, to)`. `otherwise` decodes unusual encodings. */
+export function readKeepAlive(
+  bytes: Uint8Array,
+  from: number,
+  to: number,
+  take: TakeId,
+  otherwise: (bytes: Uint8Array) => Int,
+): void {
+  if (bytes[from] === idTag && readVarints(bytes, from + 1, to, 1, take)) return;
+  const id = otherwise(bytes.subarray(from, to));
   if (typeof id === 'number') take(Math.floor(id / 2 ** 32) | 0, id | 0);
   else take(id.high | 0, id.low | 0);
 }

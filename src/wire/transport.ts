@@ -74,13 +74,21 @@ export interface Outgoing {
   fail(error: RpcError): void;
 }
 
+/** Takes the requests of a stream. */
+export interface Sink {
+  message(bytes: Uint8Array): void;
+  /** The same for a message in `bytes[from, to)`. Transports prefer it, as a view costs more than a tiny message does. */
+  messageIn?(bytes: Uint8Array, from: number, to: number): void;
+  end(): void;
+}
+
 /** The receiving half of a stream. */
 export interface Incoming {
   /**
    * Called once, in the step in which the stream opens. `end` is the caller's half-close; a cancel only aborts the signal. An error thrown
    * by the sink ends the call like one thrown by a unary call.
    */
-  listen(sink: { message(bytes: Uint8Array): void; end(): void }): void;
+  listen(sink: Sink): void;
   /** Stops reading, so that the caller feels back-pressure. A message already taken from the socket may still come. */
   pause(): void;
   resume(): void;

@@ -158,7 +158,9 @@ function openStream(call: BidiStream, wrote: (answers: readonly Uint8Array[]) =>
     },
     writeFramed: (pieces) => {
       const answers: Uint8Array[] = [];
-      const reader = new MessageReader(lengthOf(pieces), { message: (message) => answers.push(message) > 0 });
+      const reader = new MessageReader(lengthOf(pieces), {
+        message: (bytes, from, to) => answers.push(bytes.subarray(from, to)) > 0,
+      });
       for (const piece of pieces) reader.push(piece, 0, piece.length);
       wrote(answers);
       return true;

@@ -7,7 +7,7 @@ import { framed } from '../services/wire-client.ts';
 const reader = (bytesMax = 1_000) => {
   const messages: string[] = [];
   const it = new MessageReader(bytesMax, {
-    message: (message) => messages.push(Buffer.from(message).toString('hex')) > 0,
+    message: (bytes, from, to) => messages.push(Buffer.from(bytes.subarray(from, to)).toString('hex')) > 0,
   });
   return { it, messages };
 };

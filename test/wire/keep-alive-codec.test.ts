@@ -42,7 +42,10 @@ function outcomeOf<T>(read: () => T): T | string {
 function single(bytes: Uint8Array): bigint | undefined {
   const taken: bigint[] = [];
   readKeepAlive(
-    bytes,
+    // Between bytes that look like a request.
+    Buffer.concat([Buffer.of(8, 1), bytes, Buffer.of(8, 1)]),
+    2,
+    2 + bytes.length,
     (hi, lo) => taken.push(idFrom(hi, lo)),
     (left) => wire.LeaseKeepAliveRequest.decode(left).ID,
   );

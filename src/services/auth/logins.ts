@@ -19,12 +19,16 @@ export interface LoginOptions {
 
 const addressesMax = 10_000;
 
+const peersMax = 4_096;
+
 export class Logins {
   readonly passwords: Passwords;
   readonly #member: Member;
   readonly #tokens: Tokens;
   /** Addresses where somebody has tried to log in. */
   readonly #loggingIn = new Set<string>();
+  /** Of recent callers: a new text for each call would have to be hashed each time. */
+  readonly #addresses = new Map<string, string>();
   /** What users get in place of simple tokens. */
   readonly #jwt: Jwt | undefined;
 
@@ -54,8 +58,15 @@ export class Logins {
    */
   strangerAt(ctx: CallContext): string | undefined {
     if (ctx.certificateName !== undefined || tokenOf(ctx) !== undefined) return undefined;
-    const address = addressOf(ctx);
+    const address = this.#addresses.get(ctx.peer) ?? this.#noteAddress(ctx);
     return this.#loggingIn.has(address) ? undefined : address;
+  }
+
+  #noteAddress(ctx: CallContext): string {
+    if (this.#addresses.size >= peersMax) this.#addresses.clear();
+    const address = addressOf(ctx);
+    this.#addresses.set(ctx.peer, address);
+    return address;
   }
 
   /** Simple tokens are good beside others, so that members can be moved to these one by one. */
