@@ -8,6 +8,9 @@ import { turnGatherMsMax, turnLooksMax } from '../base/limits.ts';
 import { stepsMsMax } from '../base/steps.ts';
 import type { Node } from '../node/node.ts';
 
+/** After so many turns whose further polls brought nothing, a lone input waits for one only in one turn of as many. */
+export const vainLooksMax = 16;
+
 export class TurnLoop {
   readonly #tickMs: number;
   readonly #fatal: (error: Error) => void;
@@ -18,6 +21,8 @@ export class TurnLoop {
   #looks = 0;
   #firstLookMs = 0;
   #seen = 0;
+  /** Turns since a further poll has brought input. */
+  #vainTurns = 0;
   /** Start of the latest turn. */
   #beganMs = 0;
   /** Earliest time of the next turn. */
@@ -88,6 +93,7 @@ export class TurnLoop {
     }
     this.#looks = 0;
     this.#seen = 0;
+    this.#vainTurns++;
     this.#scheduled = false;
     const node = this.#node;
     if (node === undefined) return;
@@ -106,7 +112,9 @@ export class TurnLoop {
   #gathers(nowMs: number): boolean {
     const queued = this.#node?.queued ?? 0;
     if (queued <= this.#seen) return false;
-    if (this.#looks === 0) this.#firstLookMs = nowMs;
+    if (this.#looks > 0) this.#vainTurns = 0;
+    else if (queued === 1 && this.#vainTurns > vainLooksMax && this.#vainTurns % vainLooksMax !== 0) return false;
+    else this.#firstLookMs = nowMs;
     this.#seen = queued;
     this.#looks++;
     return this.#looks < turnLooksMax && nowMs - this.#firstLookMs < turnGatherMsMax;

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { turnGatherMsMax, turnLooksMax } from '../../src/base/limits.ts';
 import type { Node } from '../../src/node/node.ts';
-import { TurnLoop } from '../../src/server/turn-loop.ts';
+import { TurnLoop, vainLooksMax } from '../../src/server/turn-loop.ts';
 
 const tickMs = 20;
 /** Of these timers, between a wake and its turn in the check phase. */
@@ -85,6 +85,37 @@ test('and for no more than so many looks, nor longer than so long', async () => 
   const steady = Array.from({ length: 2 * turnLooksMax }, () => 1);
   expect(await turnAt(steady)).toEqual({ looks: turnLooksMax, inputs: turnLooksMax });
   expect(await turnAt(steady, turnGatherMsMax)).toEqual({ looks: 2, inputs: 2 });
+});
+
+test('a lone input waits for a second look only now and then while those bring nothing, and always once one does', async () => {
+  const loop = new TurnLoop(60_000, (error) => {
+    throw error;
+  });
+  let [looks, second] = [0, 0];
+  const node = {
+    get queued(): number {
+      return ++looks === 1 ? 1 : 1 + second;
+    },
+    turn: () => {},
+  };
+  loop.start(node as unknown as Node);
+  /** In how many of so many turns it looks again. */
+  const lookedAgain = async (turns: number): Promise<number> => {
+    let count = 0;
+    for (let turn = 0; turn < turns; turn++) {
+      looks = 0;
+      loop.wake();
+      await vi.advanceTimersByTimeAsync(5 * checkMs);
+      if (looks > 1) count++;
+    }
+    return count;
+  };
+  expect(await lookedAgain(vainLooksMax + 1)).toBe(vainLooksMax + 1);
+  expect(await lookedAgain(3 * vainLooksMax)).toBe(3);
+  second = 1;
+  await lookedAgain(vainLooksMax);
+  expect(await lookedAgain(vainLooksMax)).toBe(vainLooksMax);
+  loop.stop();
 });
 
 test('no turn follows before the rest that the last one asks for is over; what comes meanwhile waits', async () => {
