@@ -121,11 +121,13 @@ export class LeaderDuties {
     );
   }
 
-  /** Ends a turn: the next one comes with the tick, or earlier if a lease falls due. */
+  /** Ends a turn: the next one comes with the tick, or earlier if a lease or a sweep falls due. */
   sleep(ports: Pick<Ports, 'wakeIn'>): void {
     const { dueMs: nowMs } = this.#clock;
     const dueMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(nowMs + this.#tickMs);
     if (dueMs !== undefined) ports.wakeIn(Math.max(0, dueMs - nowMs));
+    const sweepMs = this.#sweepProposals.dueInMs(this.#clock.nowMs);
+    if (sweepMs !== undefined) ports.wakeIn(sweepMs);
   }
 
   /** Call whenever time or role may have changed, before any use of the primary. Returns queries to answer "unavailable". */

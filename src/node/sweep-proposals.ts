@@ -35,6 +35,14 @@ export class SweepProposals {
     return this.#proposed;
   }
 
+  /** Time until the next sweep is due; undefined if none is left, or the last one is not applied yet. */
+  dueInMs(nowMs: number): number | undefined {
+    if (this.#machine.compaction.position === undefined || this.#proposed !== undefined) return undefined;
+    const leftMs = this.#proposedAtMs + sweepEveryMs - nowMs;
+    // One that is overdue was held back, and waits for the tick.
+    return leftMs > 0 ? leftMs : undefined;
+  }
+
   /** A sweep was applied: forgets it, as the sweeps of the next compaction start at an earlier position. */
   applied(sweep: Sweep): void {
     if (this.#proposed !== undefined && !isBefore(sweep, this.#proposed)) this.undecided();

@@ -35,6 +35,17 @@ test('one sweep at a time, and time for other work in between', () => {
   expect(sweeps.decide(5, 99 * sweepEveryMs)).toBeUndefined();
 });
 
+test('an idle leader wakes for the next sweep, and does not wait for its tick', () => {
+  const lone = new LoneNode().lead().ack();
+  const puts = Array.from({ length: 100 }, (_, i) => put(`k${i}`, 'v'));
+  for (let i = 0; i < (2 * sweepChangesMax) / 100; i++) lone.propose(txn([], puts)).ack();
+  lone.propose({ type: 'compact', revision: lone.node.machine.revision }).ack();
+  lone.nowMs += 3;
+  expect(lone.ack().alarms.at(-1)).toBe(sweepEveryMs - 3);
+  lone.nowMs += sweepEveryMs - 3;
+  expect(lone.turn().ack().node.machine.compaction.position).toBeUndefined();
+});
+
 test('what was not proposed, or by another term, is proposed again', () => {
   const { machine } = compacted(2);
   const sweeps = new SweepProposals(machine);
