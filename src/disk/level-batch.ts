@@ -6,6 +6,7 @@
  */
 import type { FileHandle } from 'node:fs/promises';
 import type { Level } from 'level';
+import { assert } from '../base/assert.ts';
 import { imageOpsPerStepMax } from '../base/limits.ts';
 import { aheadFrom, aheadKey, aheadRecord } from '../state/ahead-record.ts';
 import type { ImageOps } from '../store/image.ts';
@@ -13,6 +14,17 @@ import type { ImageOps } from '../store/image.ts';
 export type Store = Level<Uint8Array, Uint8Array>;
 export type Moment = ReturnType<Store['snapshot']>;
 type Batch = ReturnType<Store['batch']>;
+
+/** Methods that the types of `level` lack, as they also cover other stores. */
+interface Native {
+  compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
+  approximateSize(start: Uint8Array, end: Uint8Array): Promise<number>;
+}
+
+export function nativeOf(store: Store): Native {
+  assert('compactRange' in store && 'approximateSize' in store, 'image: the store is classic-level');
+  return store as Native;
+}
 
 /** Size of one write of those ahead. */
 const partBytes = 1024 * 1024;

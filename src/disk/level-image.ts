@@ -7,13 +7,13 @@
 import { type FileHandle, open as openFile } from 'node:fs/promises';
 import { Level } from 'level';
 import { assert } from '../base/assert.ts';
-import { imageScanRecordsMax } from '../base/limits.ts';
 import type { Image, ImageBatch, ImageRecord } from '../store/image.ts';
 import type { DiskDone } from '../store/wal.ts';
-import { dropAhead, type Moment, SharedMoment, type Store, writeAhead, writeWhole } from './level-batch.ts';
-import { MalformedTable } from './level-files/table.ts';
-import { mergeTables, type TakeRecord } from './level-files/table-merge.ts';
+import { dropAhead, nativeOf, SharedMoment, type Store, writeAhead, writeWhole } from './level-batch.ts';
+import { readChunks } from './level-chunks.ts';
+import { isLeftToLevel, mergeTables, type TakeRecord } from './level-files/table-merge.ts';
 import { levelTrouble } from './level-trouble.ts';
+import { isWorthTables, TableMoment } from './table-moment.ts';
 
 /** Lets tests make a write fail. */
 export interface LevelImageSeam {
@@ -25,26 +25,20 @@ export interface LevelImageSeam {
 export interface ImageSnapshot {
   /** All records in key order, in chunks of limited size. One reader at a time. */
   chunks(): AsyncIterable<ImageRecord[]>;
+  /**
+   * Call it if the records do not verify. Returns true if they came past LevelDB: only what that reads is ever called damaged. From then on
+   * it reads them, for all snapshots of this image.
+   */
+  doubt(): boolean;
   close(): Promise<void>;
 }
 
-/** Limit on native memory for one read of the iterator. */
-const readBytesMax = 1024 * 1024;
 /** Upper bound on the record families; a key begins with its family's number. */
 const familiesMax = 16;
 
 /** Retries of a write while this process has no free descriptor. Connections of strangers, for example, are closed within seconds. */
 const outOfFilesTriesMax = 300;
 const outOfFilesPauseMs = 100;
-
-/** A method that the types of `level` lack, as they also cover other stores. */
-interface Compactable {
-  compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
-}
-
-function isCompactable(store: object): store is Compactable {
-  return 'compactRange' in store;
-}
 
 export class LevelImage implements Image {
   readonly #store: Store;
@@ -58,6 +52,9 @@ export class LevelImage implements Image {
   #before: SharedMoment | undefined;
   /** All records stand in tables: LevelDB makes one of its log when it opens a store. */
   #isInTables = false;
+  /** Writes wait for it, while a snapshot lists the tables. Never rejects. */
+  #held: Promise<unknown> | undefined;
+  #isDoubted = false;
 
   private constructor(store: Store, directory: string, names: FileHandle, seam: LevelImageSeam | undefined) {
     this.#store = store;
@@ -153,7 +150,7 @@ export class LevelImage implements Image {
       const its = (await iterator.next())?.[1];
       return isWhole && first !== undefined && its !== undefined && Buffer.compare(first, its) === 0;
     } catch (error) {
-      if (error instanceof MalformedTable || (error as NodeJS.ErrnoException).code === 'ENOENT') return false;
+      if (isLeftToLevel(error)) return false;
       throw error;
     } finally {
       await iterator.close();
@@ -167,8 +164,27 @@ export class LevelImage implements Image {
     const moment = shared.use();
     return {
       chunks: () => readChunks(store, moment),
+      doubt: () => false,
       close: () => shared.leave(),
     };
+  }
+
+  /** The same for one who reads all of it: a large image is read from its tables, twice as fast. `bytesMin`: for tests. */
+  async wholeSnapshot(bytesMin?: number): Promise<ImageSnapshot> {
+    if (this.#isDoubted || !(await isWorthTables(this.#store, this.#directory, bytesMin))) return this.snapshot();
+    const taking = Promise.all([this.#held, this.#outstanding]).then(() =>
+      TableMoment.take(this.#store, this.#directory),
+    );
+    const held = taking.catch(() => undefined);
+    this.#held = held;
+    await held;
+    if (this.#held === held) this.#held = undefined;
+    const moment = await taking;
+    const doubt = (): boolean => {
+      this.#isDoubted = true;
+      return moment.forgetTables();
+    };
+    return { chunks: () => moment.chunks(), doubt, close: () => moment.close() };
   }
 
   /**
@@ -176,8 +192,7 @@ export class LevelImage implements Image {
    * writes continue. Works family by family, as a running merge delays a close.
    */
   async compact(): Promise<void> {
-    const store: object = this.#store;
-    assert(isCompactable(store), 'image: classic-level merges its tables when asked');
+    const store = nativeOf(this.#store);
     for (let family = 0; family < familiesMax && this.isOpen; family++)
       await store.compactRange(Uint8Array.of(family), Uint8Array.of(family + 1));
   }
@@ -190,6 +205,7 @@ export class LevelImage implements Image {
   }
 
   async #carryOut(batch: ImageBatch): Promise<void> {
+    if (this.#held !== undefined) await this.#held;
     if (this.#failure !== undefined) throw this.#failure;
     if (batch.newFrom === undefined) return this.#untilDone(batch);
     // Readers see the image before it until all of it is there, between two tries too.
@@ -228,36 +244,4 @@ export class LevelImage implements Image {
     if (error !== undefined) this.#failure ??= error;
     done(this.#failure);
   }
-}
-
-async function* readChunks(store: Store, snapshot: Moment): AsyncIterable<ImageRecord[]> {
-  const iterator = store.iterator({ snapshot, fillCache: false, highWaterMarkBytes: readBytesMax });
-  // LevelDB reads the next ones in a thread of its own while the caller works on these, who hears of a failure when he asks for them.
-  const read = () => {
-    const entries = iterator.nextv(imageScanRecordsMax);
-    entries.catch(() => undefined);
-    return entries;
-  };
-  let reading = read();
-  try {
-    for (;;) {
-      const entries = await reading;
-      if (entries.length === 0) return;
-      reading = read();
-      yield entries.map(([key, value]) => ({ key, value }));
-    }
-  } finally {
-    await reading.catch(() => undefined);
-    await forgotten(iterator);
-    await iterator.close();
-  }
-}
-
-/**
- * Releases the iterator's read buffer. A reader that stops early leaves up to 1 MiB of native memory to the garbage collector, which does
- * not hurry for it: a leader that kept sending a snapshot to an unreachable member grew by 300 MB a minute. Reading one more record
- * replaces the buffer. Its result does not matter.
- */
-async function forgotten(iterator: { nextv(size: number): Promise<unknown> }): Promise<void> {
-  await iterator.nextv(1).catch(() => undefined);
 }

@@ -1,7 +1,7 @@
 /**
  * A snapshot file (FORMATS.md) of the image at one moment, in pieces of a fixed size: the format of etcd, so that its tools and leasehold's
  * read it alike. It reads that moment twice: first to verify the records, so that a damaged image is never sent (S2), and to count the
- * file's pages; then to make them. Holds a few pages, one read of LevelDB and a million leases at most, however slow the reader is.
+ * file's pages; then to make them. Holds a few pages, a few tables and a million leases at most, however slow the reader is.
  */
 import { Pauses, type Steps } from '../base/steps.ts';
 import { type AuthItems, authItems } from '../etcd-file/auth-records.ts';
@@ -56,11 +56,18 @@ interface Plan {
 }
 
 /** Rejects with `ImageUnreadable` if the image is damaged. */
-export async function openSnapshotFile(image: LevelImage, perRange = leasesPerRange): Promise<SnapshotFile> {
+export async function openSnapshotFile(
+  image: LevelImage,
+  perRange = leasesPerRange,
+  tableBytesMin?: number,
+): Promise<SnapshotFile> {
   await refuseUnreadable(image);
-  const moment = image.snapshot();
+  const moment = await image.wholeSnapshot(tableBytesMin);
   try {
-    const plan = await planned(image, moment, perRange);
+    const plan = await planned(image, moment, perRange).catch((error: unknown) => {
+      if (error instanceof ImageUnreadable && moment.doubt()) return planned(image, moment, perRange);
+      throw error;
+    });
     const meta = new TreeSize();
     for (const [key, value] of metaItems(plan.meta)) meta.add(key.length, value.length);
     const layout = new FileLayout();

@@ -36,9 +36,11 @@ export class NoImageYet extends Error {
 }
 
 /** Opens the image for streaming. Rejects with `NoImageYet`, or with `ImageUnreadable` if the image is damaged. */
-export async function openSnapshot(image: LevelImage): Promise<SnapshotSource> {
+export async function openSnapshot(image: LevelImage, tableBytesMin?: number): Promise<SnapshotSource> {
   await refuseUnreadable(image);
-  const moment = image.snapshot();
+  const moment = await image
+    .wholeSnapshot(tableBytesMin)
+    .catch((error: unknown) => Promise.reject(judge(image, error)));
   const iterator = moment.chunks()[Symbol.asyncIterator]();
   const close = async (): Promise<void> => {
     await iterator.return?.();
@@ -47,7 +49,10 @@ export async function openSnapshot(image: LevelImage): Promise<SnapshotSource> {
   let damage: ImageUnreadable | undefined;
   const noted = (error: unknown): unknown => {
     const judged = judge(image, error);
-    if (judged instanceof ImageUnreadable) damage = judged;
+    if (!(judged instanceof ImageUnreadable)) return judged;
+    if (moment.doubt())
+      return new Error('the tables of the image do not verify; the next try reads them through LevelDB');
+    damage = judged;
     return judged;
   };
   try {
@@ -66,7 +71,7 @@ export async function openSnapshot(image: LevelImage): Promise<SnapshotSource> {
     };
   } catch (error) {
     await close();
-    throw judge(image, error);
+    throw noted(error);
   }
 }
 

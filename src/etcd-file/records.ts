@@ -3,6 +3,7 @@
  * The readers return undefined for bytes that etcd cannot have written; they skip fields that later releases may add.
  */
 import { emptyBytes } from '../base/bytes.ts';
+import { writeUint64 } from '../state/image-fields.ts';
 
 /** A key of the bucket `key`: revision u64 · `_` · sub u64, big-endian, and a `t` if it is a deletion. */
 export interface RevisionKey {
@@ -36,10 +37,10 @@ const deletionMark = 0x74;
 const revisionBytes = 17;
 
 export function revisionKey({ revision, sub, isDeletion }: RevisionKey): Buffer {
-  const key = Buffer.alloc(isDeletion ? revisionBytes + 1 : revisionBytes);
-  key.writeBigUInt64BE(BigInt(revision), 0);
+  const key = Buffer.allocUnsafe(isDeletion ? revisionBytes + 1 : revisionBytes);
+  writeUint64(key, revision, 0);
   key[8] = separator;
-  key.writeBigUInt64BE(BigInt(sub), 9);
+  writeUint64(key, sub, 9);
   if (isDeletion) key[revisionBytes] = deletionMark;
   return key;
 }

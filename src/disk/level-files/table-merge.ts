@@ -5,23 +5,37 @@
 import { join } from 'node:path';
 import type { ImageRecord } from '../../store/image.ts';
 import { FileReader } from './file-reader.ts';
-import { tablesInUse } from './manifest.ts';
-import { TableCursor } from './table.ts';
+import { type Table, tablesInUse } from './manifest.ts';
+import { MalformedTable, TableCursor } from './table.ts';
 
 /** Gets views that are valid during the call. Returns whether to go on. */
 export type TakeRecord = (record: ImageRecord) => boolean;
 
 /** Passes all records in key order, and returns whether all were taken. Rejects with `MalformedTable`, or an error of the file system. */
 export async function mergeTables(directory: string, take: TakeRecord): Promise<boolean> {
-  const tables = [...(await tablesInUse(directory))].sort(([, a], [, b]) => a.lowest.compare(b.lowest));
+  return (await merging(directory, await tablesInUse(directory), take).next()).done === true;
+}
+
+/** Whether an error of a merge says only that the tables are not as listed, so that LevelDB must read them. */
+export function isLeftToLevel(error: unknown): boolean {
+  return error instanceof MalformedTable || (error as NodeJS.ErrnoException).code === 'ENOENT';
+}
+
+/** Passes the records of these tables. Yields whenever `take` returns false, and then goes on behind that record. */
+export async function* merging(
+  directory: string,
+  listed: ReadonlyMap<string, Table>,
+  take: TakeRecord,
+): AsyncGenerator<void> {
+  const tables = [...listed].sort(([, a], [, b]) => a.lowest.compare(b.lowest));
   const files = new FileReader(tables.map(([name]) => join(directory, name)));
   const merge = new Merge(take, (file) => files.giveBack(file));
   // A table is read when its first key is due, so only those that overlap are in memory together.
   for (const [, { lowest }] of tables) {
-    if (!merge.passBelow(lowest)) return false;
+    while (!merge.passBelow(lowest)) yield;
     merge.add(new TableCursor(await files.next()));
   }
-  return merge.passBelow(undefined);
+  while (!merge.passBelow(undefined)) yield;
 }
 
 class Merge {
