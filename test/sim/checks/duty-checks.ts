@@ -177,7 +177,9 @@ export class DutyChecks {
   /** In the reign's lessor time; undefined if a renewal may have raised it. */
   #deadlineOf(life: Life, reign: Reign): number | undefined {
     const touched = this.#touched.get(life.id);
-    if (this.#open.has(life.id) || (touched !== undefined && touched.term >= reign.term)) return undefined;
+    // One that reached the leader before it was on duty counts too.
+    const touchedTerm = Math.max(touched?.term ?? 0, touched?.aimedAt ?? 0);
+    if (this.#open.has(life.id) || touchedTerm >= reign.term) return undefined;
     const untilMs = this.#reigns.untilAtStart(reign.term, life);
     if (untilMs !== undefined) return untilMs;
     const { born } = this.#careOf(life);

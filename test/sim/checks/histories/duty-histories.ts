@@ -91,6 +91,11 @@ class Reigned {
     this.log({ type: 'expire', term: this.story.term, leases });
   }
 
+  /** A keep-alive reaches the leader of `term`. */
+  touch(id: LeaseId, term: number): void {
+    this.#duty.touched(id, term);
+  }
+
   checkpoint(id: LeaseId, remainingMs: number): void {
     this.log({
       type: 'checkpoint',
@@ -98,6 +103,18 @@ class Reigned {
       leases: [{ id, stamp: this.story.stampOf(id), remainingMs }],
     });
   }
+}
+
+/** Lease 7 is due before 8 under the leader of term 2, and expired after it. Before that is on duty, the leader of `term` is asked. */
+function overtaken(reigned: Reigned, term: number): void {
+  reigned.grant(7n, 60_000);
+  reigned.runTo(31_000);
+  reigned.checkpoint(7n, 30_000);
+  reigned.grant(8n, 59_000);
+  reigned.touch(7n, term);
+  reigned.promoted(2n, 2);
+  reigned.runTo(91_100);
+  reigned.expire(8n, 7n);
 }
 
 function row(name: string, expected: string, tell: (reigned: Reigned) => void): Row {
@@ -166,9 +183,11 @@ export const badDutyHistories: readonly Row[] = [
     reigned.runTo(5_100);
     reigned.expire(8n, 7n);
   }),
+  row('the same after a renewal that only the leader before has heard', 'L14', (reigned) => overtaken(reigned, 1)),
 ];
 
 export const legalDutyHistories: readonly Row[] = [
+  row('a renewal that waits for a promotion changes the order', 'legal', (reigned) => overtaken(reigned, 2)),
   row('each leader gives what was recorded, and the lease ends a little late', 'legal', (reigned) => {
     reigned.grant(7n, 60_000);
     reigned.runTo(31_000);
