@@ -19,8 +19,8 @@ export interface Counts {
 export const countsVariable = 'VITEST_COUNTS_FILE';
 
 /**
- * Tests that only compute: no clock, socket or process is in play, so a delay changes no result. They run beside the others, in the time
- * that those spend waiting.
+ * Tests that only compute: no real clock or socket is in play, so a delay changes no result. They run beside the others, in the time that
+ * those spend waiting.
  */
 const computing = [
   ...['base', 'lock', 'model', 'node', 'primary', 'raft', 'sim', 'state', 'store', 'testing', 'watch'].map(

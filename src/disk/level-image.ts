@@ -55,6 +55,8 @@ export class LevelImage implements Image {
   /** Writes wait for it, while a snapshot lists the tables. Never rejects. */
   #held: Promise<unknown> | undefined;
   #isDoubted = false;
+  /** Calls of `compact` under way. Listing the tables would wait for their merge, and all writes with it. */
+  #compactions = 0;
 
   private constructor(store: Store, directory: string, names: FileHandle, seam: LevelImageSeam | undefined) {
     this.#store = store;
@@ -169,9 +171,10 @@ export class LevelImage implements Image {
     };
   }
 
-  /** The same for one who reads all of it: a large image is read from its tables, twice as fast. `bytesMin`: for tests. */
+  /** The same for one who reads all of it: an image of `bytesMin` or more is read from its tables, twice as fast. */
   async wholeSnapshot(bytesMin?: number): Promise<ImageSnapshot> {
-    if (this.#isDoubted || !(await isWorthTables(this.#store, this.#directory, bytesMin))) return this.snapshot();
+    const isWorth = await isWorthTables(this.#store, this.#directory, bytesMin);
+    if (!isWorth || this.#isDoubted || this.#compactions > 0) return this.snapshot();
     const taking = Promise.all([this.#held, this.#outstanding]).then(() =>
       TableMoment.take(this.#store, this.#directory),
     );
@@ -193,8 +196,13 @@ export class LevelImage implements Image {
    */
   async compact(): Promise<void> {
     const store = nativeOf(this.#store);
-    for (let family = 0; family < familiesMax && this.isOpen; family++)
-      await store.compactRange(Uint8Array.of(family), Uint8Array.of(family + 1));
+    this.#compactions++;
+    try {
+      for (let family = 0; family < familiesMax && this.isOpen; family++)
+        await store.compactRange(Uint8Array.of(family), Uint8Array.of(family + 1));
+    } finally {
+      this.#compactions--;
+    }
   }
 
   /** Waits for the pending write and closes. The store's lock is free afterwards. */

@@ -71,7 +71,8 @@ async function leave(booted: Booted, root: string): Promise<NewCluster | undefin
 
   const clusterId = restoredClusterId(randomBytes(8).readBigUInt64BE(), identity.clusterId);
   disks.moveTo(clusterId);
-  const source = await disks.openSnapshot();
+  // Through LevelDB, as there is no second try.
+  const source = await disks.openSnapshot(Number.POSITIVE_INFINITY);
   const { meta } = source;
   const head = { from: self, to: self, term: hardState.term, meta };
   try {

@@ -35,7 +35,10 @@ export class NoImageYet extends Error {
   override readonly name = 'NoImageYet';
 }
 
-/** Opens the image for streaming. Rejects with `NoImageYet`, or with `ImageUnreadable` if the image is damaged. */
+/**
+ * Opens the image for streaming. Rejects with `NoImageYet`, or with `ImageUnreadable` if the image is damaged. `tableBytesMin`: as for
+ * `LevelImage.wholeSnapshot`.
+ */
 export async function openSnapshot(image: LevelImage, tableBytesMin?: number): Promise<SnapshotSource> {
   await refuseUnreadable(image);
   const moment = await image

@@ -60,6 +60,8 @@ export class TableMoment {
     try {
       for await (const chunk of this.#tables === undefined ? [] : copiedChunks(this.#directory, this.#tables)) {
         if (last === undefined && !(await this.#hasFirst(chunk[0] as ImageRecord))) break;
+        // Once it is closed, the files may be another store's.
+        if (this.#store.status !== 'open') throw new Error('the image was closed while it was read');
         last = (chunk.at(-1) as ImageRecord).key;
         yield chunk;
       }

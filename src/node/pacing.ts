@@ -1,6 +1,6 @@
 /**
  * Decides when the leader sends what nobody waits for. A message and its reply cost both members as much as many commands do.
- * - A higher commit index waits up to 1 ms for the next append, which carries it. `raft/leader.ts` tells a follower at once if its clients
+ * - A higher commit index waits up to 1 ms for the next append, which carries it. `raft/feed.ts` tells a follower at once if its clients
  *   wait for the entry, and so does a quorum round.
  * - Under steady load, followers that no quorum needs (`raft/spares.ts`) get entries and rounds at intervals. A short burst goes at once.
  */
@@ -32,12 +32,11 @@ export class Pacing {
   takeReady(nowMs: number, mayApply: boolean): Ready | undefined {
     const commit = this.#owedSinceMs !== undefined && nowMs - this.#owedSinceMs >= commitNoticeMsMax;
     const ready = this.#raft.takeReady({ commit, spares: nowMs >= this.#sparesFromMs }, mayApply);
-    const { owesCommit, owesCallers, owesSpares, servedSpares } = this.#raft.fed;
+    const { owesCommit, owesSpares, servedSpares } = this.#raft.fed;
     if (servedSpares) this.#sparesFromMs = Math.max(this.#sparesFromMs, nowMs - this.#burstMs) + spareWaitMsMax;
     this.#owedSinceMs = owesCommit ? (this.#owedSinceMs ?? nowMs) : undefined;
-    // Under steady load an append comes sooner, and an alarm for each commit would only cost a turn.
-    if (owesSpares && !owesCallers) this.#ports.wakeIn(this.#sparesFromMs - nowMs);
-    else if (owesCommit) this.#ports.wakeIn(commitNoticeMsMax);
+    if (owesCommit) this.#ports.wakeIn(commitNoticeMsMax);
+    else if (owesSpares) this.#ports.wakeIn(this.#sparesFromMs - nowMs);
     return ready;
   }
 }

@@ -22,8 +22,6 @@ export interface Due {
 export interface Fed {
   /** Some follower could commit more than it has been told. */
   owesCommit: boolean;
-  /** One of these has callers. */
-  owesCallers: boolean;
   owesSpares: boolean;
   servedSpares: boolean;
 }
@@ -31,7 +29,7 @@ export interface Fed {
 export const allDue: Due = { commit: true, spares: true };
 export const nobodyFed: Readonly<Fed> = {
   owesCommit: false,
-  owesCallers: false,
+
   owesSpares: false,
   servedSpares: false,
 };
@@ -51,10 +49,7 @@ export function feedFollowers(core: Core, leading: Leading, due: Due): Fed {
     feed(core, leading, member, progress);
     if (progress.state !== 'replicate' || Math.min(core.commit, progress.match) <= progress.sentCommit) continue;
     if (due.commit || progress.awaited > progress.sentCommit) sendHeartbeat(core, leading, member, progress);
-    else {
-      fed.owesCommit = true;
-      fed.owesCallers ||= progress.callerTicks > 0;
-    }
+    else fed.owesCommit = true;
   }
   return fed;
 }

@@ -1,7 +1,7 @@
 /**
  * Tells which followers a busy leader can do without for a moment (decision 0039): those that were too late for the last quorum, and have
- * no callers of their own. Their messages may wait and go together, which to them is a slow link. Any follower that answers in time for a
- * quorum stops being spare. Entries and rounds are judged apart: a follower whose disk hangs still answers heartbeats.
+ * sent no command or read of their callers lately. Their messages may wait and go together, which to them is a slow link. Any follower that
+ * answers in time for a quorum stops being spare. Entries and rounds are judged apart: a follower whose disk hangs answers heartbeats.
  */
 import type { Index, MemberId } from '../store/entry.ts';
 import { NO_MEMBER } from '../store/entry.ts';

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
+import * as levelBatch from '../../src/disk/level-batch.ts';
 import * as levelChunks from '../../src/disk/level-chunks.ts';
 import * as manifest from '../../src/disk/level-files/manifest.ts';
 import * as tableMerge from '../../src/disk/level-files/table-merge.ts';
@@ -131,6 +132,31 @@ test('no table is made of a small image, or on a disk that is low', async () => 
   vi.spyOn(space, 'measureSpace').mockResolvedValue({ freeBytes: 1, reserveBytes: 2 });
   expect(await closed(await image.wholeSnapshot(0))).toEqual(['AA== AQ==']);
   expect((await manifest.tablesInUse(image.directory)).size).toBe(0);
+});
+
+test('during a defragmentation LevelDB reads, so that no write waits for the merge', async () => {
+  const image = await create();
+  await write(image, drawOps(new Prng(2n, 'moments'), 0));
+  let goOn = (): void => {};
+  const stalled = new Promise<void>((resolve) => (goOn = resolve));
+  vi.spyOn(levelBatch, 'nativeOf').mockReturnValueOnce({ compactRange: () => stalled, approximateSize: async () => 0 });
+  const compacting = image.compact();
+  const listing = vi.spyOn(manifest, 'tablesInUse');
+  await closed(await image.wholeSnapshot(0));
+  expect(listing).not.toHaveBeenCalled();
+  goOn();
+  await compacting;
+  await closed(await image.wholeSnapshot(0));
+  expect(listing).toHaveBeenCalledOnce();
+});
+
+test('a read fails once the image is closed', async () => {
+  const image = await create();
+  await write(image, drawOps(new Prng(2n, 'moments'), 0));
+  const chunks = (await image.wholeSnapshot(0)).chunks()[Symbol.asyncIterator]();
+  await chunks.next();
+  await open.pop()?.close();
+  await expect(chunks.next()).rejects.toThrow(/closed/);
 });
 
 async function imageOfState(): Promise<LevelImage> {

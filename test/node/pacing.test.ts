@@ -99,8 +99,12 @@ describe('a follower that no quorum needs', () => {
     for (let i = 0; i < 5; i++) write(lone).ack();
     expect([count(lone, 2n), count(lone, 3n)]).toEqual([5, 0]);
     expect(lone.said()).toEqual(Array(5).fill('outcome'));
-    expect(lone.alarms.at(-1)).toBe(spareWaitMsMax);
-    lone.nowMs += spareWaitMsMax;
+    // The first follower hears of the last commit as soon as ever.
+    expect(lone.alarms.at(-1)).toBe(commitNoticeMsMax);
+    lone.nowMs += commitNoticeMsMax;
+    expect(told(lone.turn(), 2n).at(-1)).toBe(`heartbeat ${lone.node.raft.commit}`);
+    expect([count(lone, 3n), lone.alarms.at(-1)]).toEqual([0, spareWaitMsMax - commitNoticeMsMax]);
+    lone.nowMs += spareWaitMsMax - commitNoticeMsMax;
     expect(told(lone.turn(), 3n)).toEqual([`append ${lone.node.raft.commit}`]);
     expect(lastSent(lone, 3n)).toBe(lone.node.raft.lastIndex);
   });
