@@ -64,7 +64,10 @@ export class LogOutput {
       if (performance.now() - this.#writingSinceMs > hangingMs) return;
       // The write finishes on its own thread; its callback cannot run meanwhile.
       sleep(10);
+      // It may have failed, and then a torn line still needs its end.
+      const wasTorn = this.#torn;
       this.#written(this.#batch.length);
+      this.#torn = wasTorn;
     }
     while (this.#compose()) {
       try {

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { LogOutput } from '../../src/ops/log-output.ts';
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -70,9 +70,27 @@ test('a reader who stands still costs bounded memory and no time; then he is tol
   const missing = lines.filter(isGap).reduce((sum, line) => sum + Number.parseInt(line, 10), 0);
   expect(missing).toBeGreaterThan(count / 2);
   // What is there is in order, and with what is missing it is all.
-  const numbers = lines.filter((line) => !isGap(line)).map((line) => Number(/^(\d+) x{200}$/.exec(line)?.[1]));
+  // One line is cut short, and counts as missing, if the flush meets a second try of its rest.
+  const whole = lines.filter((line) => line.endsWith('x'.repeat(200)));
+  expect(lines.filter((line) => !isGap(line)).length - whole.length).toBeLessThanOrEqual(1);
+  const numbers = whole.map((line) => Number(/^(\d+) x{200}$/.exec(line)?.[1]));
   expect(numbers).toEqual([...numbers].sort((a, b) => a - b));
   expect(numbers.length + missing).toBe(count);
+});
+
+test('a flush beside a write that fails does not join the next line to a torn one', async () => {
+  const realPause = setTimeout;
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  const output = new LogOutput(writer, gap);
+  output.write(`${'x'.repeat(200_000)}\n`);
+  output.write('next\n');
+  while (vi.getTimerCount() === 0) await new Promise((resolve) => realPause(resolve, 5));
+  // The second try of the rest is under way.
+  vi.runOnlyPendingTimers();
+  vi.useRealTimers();
+  output.flushSync();
+  await pause(100);
+  expect(await readUntil('missing')).toMatch(/^x+\nnext\n1 missing: nobody reads them\n$/);
 });
 
 test('a full device: every line is counted, nothing is thrown, a flush ends at once', async () => {
