@@ -1,6 +1,6 @@
 /**
- * Splits 64-bit integers into two int32 halves, and joins them. V8 compiles accesses to typed arrays into the caller; `DataView` and
- * `Buffer` take two to ten times as long for a bigint. Larger values are cut to their low 64 bits.
+ * Splits 64-bit integers into two int32 halves, and joins them. V8 compiles accesses to typed arrays into the caller; a `DataView` takes
+ * two to five times as long for a bigint. Larger values are cut to their low 64 bits.
  */
 
 const signed = new BigInt64Array(1);

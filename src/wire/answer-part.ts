@@ -23,7 +23,7 @@ const wordsBytesMax = 768;
 /** Of the version that is being measured or written. Not kept over a pause. */
 const fields = new VersionFields();
 
-/** Buffers of parts that are sent. New memory is in no cache of the processor, so that writing to it takes twice as long. */
+/** Buffers of parts that are sent. They are used again, as new memory is in no cache of the processor. */
 const unused: Buffer[] = [];
 const unusedMax = 8;
 /** The buffer of each part that is under way. */

@@ -82,7 +82,8 @@ test('a write waits while the tables are listed', async () => {
   let writing: Promise<unknown> | undefined;
   vi.spyOn(manifest, 'tablesInUse').mockImplementationOnce(async (directory) => {
     writing = write(image, [{ key: Uint8Array.of(0), value: Uint8Array.of(2) }]).then(() => order.push('written'));
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    // A write that is not held ends the wait early. One that is held gives no sign, so only time can show it.
+    await Promise.race([writing, new Promise((resolve) => setTimeout(resolve, 100))]);
     order.push('listed');
     return tablesInUse(directory);
   });

@@ -89,7 +89,6 @@ test('a flush beside a write that fails does not join the next line to a torn on
   vi.runOnlyPendingTimers();
   vi.useRealTimers();
   output.flushSync();
-  await pause(100);
   expect(await readUntil('missing')).toMatch(/^x+\nnext\n1 missing: nobody reads them\n$/);
 });
 
