@@ -2,8 +2,8 @@
  * Maps each int64 to a slot: a small, dense whole number, reused after the id is removed. Uses open addressing over typed arrays (cells
  * hold slots, a column holds ids by slot), so a million ids cost some 17 bytes each and no work for the garbage collector. A cell also
  * holds four bits of its id's hash, so a look-up usually reads one cell and one id: among a million ids each further memory access costs as
- * much as all the rest. Removal moves later cells back instead of leaving tombstones, so churn never slows it down. An id is a bigint at
- * the API or two int32 halves; never a double.
+ * much as all the rest. Removal moves later cells back instead of leaving tombstones, so churn never slows it down. It grows beside its
+ * work, as to move a million ids at once stops a member for long. An id is a bigint at the API or two int32 halves; never a double.
  */
 
 import { assert } from './assert.ts';
@@ -19,9 +19,17 @@ const DEFAULT_SEED = 0x297a2d39;
 /** The bits of a cell that hold the slot, counted from 1; the others are the highest bits of the hash. */
 const SLOT_MASK = 0x0fff_ffff;
 
+/** Up to so many cells the table grows at once. */
+const cellsAtOnceMax = 4_096;
+/** Ids that enter the larger cells with each new id. */
+const copiesPerAdd = 8;
+
 export class IdTable {
-  /** By hash: slot and hash, see `SLOT_MASK`; 0 is an empty cell. At most half of the cells are taken. */
+  /** By hash: slot and hash, see `SLOT_MASK`; 0 is an empty cell. Little more than half of the cells are taken. */
   #cells = new Int32Array(16);
+  /** While it grows: the cells that will replace these. They hold the ids of the slots below `#copied`, which is 0 at other times. */
+  #larger = this.#cells;
+  #copied = 0;
   /** The halves of each slot's id side by side, high before low; in a free slot, the next free one for the low half. */
   readonly #pairs = new Int32Column();
   #slotCount = 0;
@@ -90,25 +98,30 @@ export class IdTable {
 
   /** Removes the id in `slot`, which is taken; the slot may be given out again. */
   remove(slot: number): void {
-    const mask = this.#cells.length - 1;
-    const hash = this.#hashAt(slot);
-    const taken = cellFor(hash, slot);
-    let hole = hash & mask;
-    while (this.#cells[hole] !== taken) {
-      assert(this.#cells[hole] !== 0, 'id-table: only a taken slot is removed');
-      hole = (hole + 1) & mask;
-    }
-    // Move back every later cell of the run whose home does not lie between the hole and the cell.
-    for (let cell = (hole + 1) & mask; this.#cells[cell] !== 0; cell = (cell + 1) & mask) {
-      const home = this.#hashAt(((this.#cells[cell] as number) & SLOT_MASK) - 1) & mask;
-      if (((cell - home) & mask) < ((cell - hole) & mask)) continue;
-      this.#cells[hole] = this.#cells[cell] as number;
-      hole = cell;
-    }
-    this.#cells[hole] = 0;
+    this.#removeFrom(this.#cells, slot);
+    if (slot < this.#copied) this.#removeFrom(this.#larger, slot);
     this.#pairs.set(2 * slot + 1, this.#free);
     this.#free = slot;
     this.#size--;
+  }
+
+  #removeFrom(cells: Int32Array, slot: number): void {
+    const mask = cells.length - 1;
+    const hash = this.#hashAt(slot);
+    const taken = cellFor(hash, slot);
+    let hole = hash & mask;
+    while (cells[hole] !== taken) {
+      assert(cells[hole] !== 0, 'id-table: only a taken slot is removed');
+      hole = (hole + 1) & mask;
+    }
+    // Move back every later cell of the run whose home does not lie between the hole and the cell.
+    for (let cell = (hole + 1) & mask; cells[cell] !== 0; cell = (cell + 1) & mask) {
+      const home = this.#hashAt(((cells[cell] as number) & SLOT_MASK) - 1) & mask;
+      if (((cell - home) & mask) < ((cell - hole) & mask)) continue;
+      cells[hole] = cells[cell] as number;
+      hole = cell;
+    }
+    cells[hole] = 0;
   }
 
   /** The id in a taken slot. */
@@ -149,28 +162,50 @@ export class IdTable {
     this.#cells[cell] = cellFor(hash, slot);
     this.#pairs.set(2 * slot, hi);
     this.#pairs.set(2 * slot + 1, lo);
+    if (slot < this.#copied) enter(this.#larger, hash, slot);
     this.#size++;
   }
 
   #makeRoom(): void {
-    if ((this.#size + 1) * 2 > this.#cells.length) this.#growCells(this.#cells.length * 2);
+    if (this.#larger !== this.#cells) this.#copySome();
+    else if ((this.#size + 1) * 2 > this.#cells.length) {
+      this.#larger = new Int32Array(this.#cells.length * 2);
+      if (this.#cells.length <= cellsAtOnceMax) this.#copyCells();
+    }
   }
 
-  #growCells(length: number): void {
-    const old = this.#cells;
-    const cells = new Int32Array(length);
-    for (const cell of old) {
-      if (cell === 0) continue;
-      let at = this.#hashAt((cell & SLOT_MASK) - 1) & (length - 1);
-      while (cells[at] !== 0) at = (at + 1) & (length - 1);
-      cells[at] = cell;
+  #copyCells(): void {
+    for (const cell of this.#cells) {
+      const slot = (cell & SLOT_MASK) - 1;
+      if (slot !== NO_SLOT) enter(this.#larger, this.#hashAt(slot), slot);
     }
-    this.#cells = cells;
+    this.#cells = this.#larger;
+  }
+
+  /** Goes by slots, whose ids lie side by side. A restored table may have far more slots than ids; steps are as much longer. */
+  #copySome(): void {
+    const slotsPerId = Math.ceil((2 * this.#slotCount) / this.#cells.length - 0.5);
+    const isFull = this.#size * 4 >= this.#cells.length * 3;
+    const end = isFull ? this.#slotCount : Math.min(this.#slotCount, this.#copied + copiesPerAdd * slotsPerId);
+    for (let slot = this.#copied; slot < end; slot++) {
+      const isTaken = this.#free === NO_SLOT || this.findHalves(this.hiAt(slot), this.loAt(slot)) === slot;
+      if (isTaken) enter(this.#larger, this.#hashAt(slot), slot);
+    }
+    this.#copied = end < this.#slotCount ? end : 0;
+    if (this.#copied === 0) this.#cells = this.#larger;
   }
 
   #hashAt(slot: number): number {
     return hashOf(this.#pairs.get(2 * slot), this.#pairs.get(2 * slot + 1), this.#seed);
   }
+}
+
+/** Puts a slot into the first empty cell from its hash on. */
+function enter(cells: Int32Array, hash: number, slot: number): void {
+  const mask = cells.length - 1;
+  let at = hash & mask;
+  while (cells[at] !== 0) at = (at + 1) & mask;
+  cells[at] = cellFor(hash, slot);
 }
 
 /** A cell's value. Slots beyond its range would need 2^28 ids, more than fit in memory. */

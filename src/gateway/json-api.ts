@@ -7,7 +7,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { answerPartBytes, jsonBodiesBytesMax, jsonBytesPerMessageByteMax } from '../base/limits.ts';
 import { RpcError, rpcError, toRpcError } from '../wire/errors.ts';
 import { LongAnswer } from '../wire/long-answer.ts';
-import type { BidiStream, Method, ServiceTable } from '../wire/transport.ts';
+import { answerOf, type BidiStream, type Method, type ServiceTable } from '../wire/transport.ts';
 import { BodyBudget, JsonBody, type NextValue } from './body.ts';
 import { gatewayErrors } from './errors.ts';
 import { HttpCall } from './http-call.ts';
@@ -98,8 +98,7 @@ export class JsonApi {
     else {
       // A client that is gone must not get a lock.
       if (queued.test(call.route.name)) this.#options.connections.whenEnded(call.request, () => call.leave());
-      method
-        .call(message, call)
+      answerOf(method.call, message, call)
         .then(
           (answer) => {
             if (!(answer instanceof Uint8Array)) return call.answerSlowly(answer);

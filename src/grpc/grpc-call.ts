@@ -6,7 +6,7 @@ import type { RequestHead } from '../h2/request-head.ts';
 import type { Stream, StreamUser } from '../h2/stream.ts';
 import { callEnded, codes, RpcError, rpcError, toRpcError } from '../wire/errors.ts';
 import { deliver, lengthOf } from '../wire/framed-messages.ts';
-import type { Answer, CallContext, Incoming, Method, Outgoing, Sink, Unary } from '../wire/transport.ts';
+import type { Answer, CallContext, Incoming, Method, Outgoing, Reply, Sink } from '../wire/transport.ts';
 import { afterNextPoll } from './after-next-poll.ts';
 import { isPackedAtOnce, isPlain, packedAtOnce } from './compression.ts';
 import type { Deadlined } from './deadlines.ts';
@@ -21,7 +21,7 @@ const noSlot = -1;
 const deadlineMsMax = 2 ** 31 - 1;
 
 /** A stream whose head has arrived. Call `begin` or `fail` next. */
-export class Call implements CallContext, Outgoing, Incoming, StreamUser, MessageSink, Deadlined, Receiver {
+export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser, MessageSink, Deadlined, Receiver {
   readonly #stream: Stream;
   readonly connection: Peer;
   readonly metadata: RequestHead;
@@ -33,7 +33,7 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
   #abort: AbortController | undefined;
   /** Answered, failed, cancelled or late. Later input is ignored. */
   #over = false;
-  readonly #listeners: ((why: unknown) => void)[] = [];
+  #listeners: ((why: unknown) => void)[] | undefined;
   /** A message is only partly written. */
   torn = false;
   #method: Method | undefined;
@@ -81,12 +81,10 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
   begin(method: Method): void {
     if (this.#packs) this.#stream.headField = ['grpc-encoding', 'gzip'];
     const header = this.metadata.grpcTimeout;
-    if (header !== undefined && this.timeoutMs === undefined) {
-      this.fail(new RpcError('Internal', `malformed grpc-timeout: ${JSON.stringify(header)}`));
-      return;
-    }
     this.#method = method;
-    if (method.kind === 'bidi') this.#guarded(() => method.call(this, this, this));
+    if (header !== undefined && this.timeoutMs === undefined)
+      this.fail(new RpcError('Internal', `malformed grpc-timeout: ${JSON.stringify(header)}`));
+    else if (method.kind === 'bidi') this.#guarded(() => method.call(this, this, this));
   }
 
   /** Calls the method with its one request. */
@@ -99,19 +97,20 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
     if (this.timeoutMs !== undefined && performance.now() - this.#arrivedMs >= this.timeoutMs)
       this.fail(rpcError('deadlineExceeded'));
     else if (method.kind === 'serverStream') this.#guarded(() => method.call(request, this, this));
-    else if (method.kind === 'unary') this.#unary(method.call, request);
+    else if (method.kind === 'unary') this.#guarded(() => method.call(request, this, this));
   }
 
-  #unary(call: Unary, request: Uint8Array): void {
-    const failed = (error: unknown): void => this.fail(toRpcError(error, this.connection.options.onBug));
-    call(request, this).then((answer) => {
-      if (answer instanceof Uint8Array && !this.#packs) {
-        // Counted but never refused, as the command is done.
-        this.mayKeep(answer.length);
-        if (!this.#over) this.#stream.message(answer);
-        this.end();
-      } else this.writeSlowly(answer).then(() => this.#over || this.end(), failed);
-    }, failed);
+  done(answer: Answer): void {
+    if (answer instanceof Uint8Array && !this.#packs) {
+      // Counted but never refused, as the command is done.
+      this.mayKeep(answer.length);
+      if (!this.#over) this.#stream.message(answer);
+      this.end();
+    } else this.writeSlowly(answer).then(() => this.#over || this.end(), this.failed.bind(this));
+  }
+
+  failed(error: unknown): void {
+    this.fail(toRpcError(error, this.connection.options.onBug));
   }
 
   get over(): boolean {
@@ -119,6 +118,7 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
   }
 
   whenOver(listener: (why: unknown) => void): void {
+    this.#listeners ??= [];
     this.#listeners.push(listener);
   }
 
@@ -238,7 +238,7 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
     try {
       at = reader.push(bytes, from, to);
     } catch (error) {
-      this.fail(toRpcError(error, this.connection.options.onBug));
+      this.failed(error);
     }
     this.#stream.took(at - from);
     this.#keepPart(reader.partBytes);
@@ -277,7 +277,7 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
     try {
       if (!this.#over) step();
     } catch (error) {
-      this.fail(toRpcError(error, this.connection.options.onBug));
+      this.failed(error);
     }
   }
 
@@ -287,7 +287,7 @@ export class Call implements CallContext, Outgoing, Incoming, StreamUser, Messag
     if (this.#deadline !== noSlot) this.connection.deadlines.remove(this.#deadline);
     this.#deadline = noSlot;
     this.#abort?.abort(why ?? callEnded);
-    for (const listener of this.#listeners) listener(why ?? callEnded);
+    if (this.#listeners !== undefined) for (const listener of this.#listeners) listener(why ?? callEnded);
     this.#held.clear();
     this.#reader = undefined;
     this.connection.keepsPart(-this.#partBytes);

@@ -178,7 +178,7 @@ export class GrpcConnection implements ConnectionHost, Peer {
   #write(writer: FrameWriter): void {
     const socket = this.#socket;
     if (this.#direct.isFree) {
-      const taken = this.#direct.offer(writer.written);
+      const taken = this.#direct.offer(writer.bytes, writer.length);
       if (taken === writer.length) writer.clear();
       else socket.write(writer.take(taken));
       return;

@@ -33,6 +33,11 @@ export class FrameWriter {
     this.length = 0;
   }
 
+  /** The whole buffer, which begins with the written bytes. */
+  get bytes(): Buffer {
+    return this.#bytes;
+  }
+
   /** View of the written bytes. Use it at once, or keep its memory by calling `part`. */
   get written(): Buffer {
     return this.#bytes.subarray(0, this.length);

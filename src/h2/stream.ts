@@ -5,6 +5,7 @@
 import { waitingMessageBytes } from '../base/limits.ts';
 import type { AnswerHeads, EndStatus, HeadField } from './answer-heads.ts';
 import type { FrameWriter } from './frame-writer.ts';
+import { LaterMessages } from './later-messages.ts';
 import type { KeptHead } from './stream-room.ts';
 import { frameHeadBytes, framePayloadBytesMax, frameTypes } from './words.ts';
 
@@ -43,8 +44,6 @@ const nothing = new Uint8Array(0);
 const prefixBytes = 5;
 /** Data frames that a stream may write in one turn. */
 const framesPerTurn = 4;
-/** Written messages kept at the front of the array. */
-const writtenMax = 64;
 /** Room for one data frame and two header frames. */
 export const writeRoomBytes = framePayloadBytesMax + 3 * frameHeadBytes + 6 * 1024;
 
@@ -73,12 +72,13 @@ export class Stream {
   /** Bytes of messages, with prefixes, not yet written into frames. */
   unsentBytes = 0;
   #wakeBelow = -1;
-  #messages: Uint8Array[] = [];
-  /** Prefix bytes that each message needs; 0 if it brings its own. */
-  #prefixes: number[] = [];
-  /** Index of the first unwritten message, and its bytes already written, prefix included. */
-  #next = 0;
+  /** Also counts one that is partly written. */
+  unsentMessages = 0;
+  /** The first unsent message, mostly the only one; the prefix bytes that it needs, 0 if it brings its own; its bytes already written. */
+  #first: Uint8Array = nothing;
+  #prefix = 0;
   #written = 0;
+  #later: LaterMessages | undefined;
   #headSent = false;
   #end: EndStatus | undefined;
   #httpStatus = 0;
@@ -116,20 +116,14 @@ export class Stream {
     return this.unsentBytes + this.unsentMessages * waitingMessageBytes;
   }
 
-  /** Also counts one that is partly written. */
-  get unsentMessages(): number {
-    return this.#messages.length - this.#next;
-  }
-
   #send(message: Uint8Array, prefix: number): void {
     if (this.closed || this.ending || message.length + prefix === 0) return;
-    if (this.#messages.length === 0) {
-      // Mostly the only one, and an array that grows reserves room for 17.
-      this.#messages = [message];
-      this.#prefixes = [prefix];
+    if (this.unsentMessages++ === 0) {
+      this.#first = message;
+      this.#prefix = prefix;
     } else {
-      this.#messages.push(message);
-      this.#prefixes.push(prefix);
+      this.#later ??= new LaterMessages();
+      this.#later.add(message, prefix);
     }
     const bytes = message.length + prefix;
     this.unsentBytes += bytes;
@@ -188,9 +182,9 @@ export class Stream {
     this.#home.kept(-this.waitingBytes);
     if (!this.localEnded) this.#home.kept(-(this.#end?.text.length ?? 0));
     this.unsentBytes = 0;
-    this.#messages = [];
-    this.#prefixes = [];
-    this.#next = 0;
+    this.unsentMessages = 0;
+    this.#first = nothing;
+    this.#later = undefined;
   }
 
   #write(out: FrameWriter, heads: AnswerHeads): Stopped {
@@ -237,8 +231,8 @@ export class Stream {
     this.unsentBytes -= bytes;
     let kept = bytes;
     for (let left = bytes; left > 0; ) {
-      const message = this.#messages[this.#next] as Uint8Array;
-      const prefix = this.#prefixes[this.#next] as number;
+      const message = this.#first;
+      const prefix = this.#prefix;
       let at = this.#written;
       const end = Math.min(at + left, message.length + prefix);
       left -= end - at;
@@ -259,16 +253,12 @@ export class Stream {
   /** Removes the first message. */
   #shift(): void {
     this.#written = 0;
-    // Frees its memory before that of its neighbours.
-    this.#messages[this.#next] = nothing;
-    if (++this.#next === this.#messages.length) {
-      this.#messages = [];
-      this.#prefixes = [];
-      this.#next = 0;
-    } else if (this.#next === writtenMax) {
-      this.#messages.splice(0, writtenMax);
-      this.#prefixes.splice(0, writtenMax);
-      this.#next = 0;
+    if (--this.unsentMessages === 0 || this.#later === undefined) {
+      this.#first = nothing;
+      this.#later = undefined;
+    } else {
+      this.#prefix = this.#later.prefix;
+      this.#first = this.#later.take();
     }
   }
 }

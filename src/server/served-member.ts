@@ -1,4 +1,4 @@
-/** The interface of the services to the node. The only place where callbacks become promises. Owns no rule. */
+/** The interface of the services to the node. Owns no rule. */
 import { randomBytes } from 'node:crypto';
 import type { Steps } from '../base/steps.ts';
 import type { BarrierAnswer, ClientLeaseReply, Unavailable } from '../node/answer.ts';
@@ -29,7 +29,10 @@ import { NO_MEMBER } from '../store/entry.ts';
 import { decodeMembership } from '../store/membership.ts';
 import type { Hub } from '../watch/hub.ts';
 import { UnavailableError } from '../wire/errors.ts';
+import { promised, type Waiter } from '../wire/waiter.ts';
+import { AfterTurn } from './after-turn.ts';
 import { LargeWrites } from './large-writes.ts';
+import { LeaseIds } from './lease-ids.ts';
 import type { Upkeep } from './upkeep.ts';
 
 export interface ServedMemberOptions extends Omit<MemberOptions, 'newLeaseId' | 'minTtlSeconds' | 'minTtlMs'> {
@@ -62,6 +65,7 @@ export class ServedMember implements Member {
   readonly #requestTimeoutMs: number;
   readonly #upkeep: ServedMemberOptions['upkeep'];
   readonly #largeWrites: LargeWrites;
+  readonly #afterTurn = new AfterTurn();
   readonly #onUnavailable: () => void;
   readonly #withheldListeners: (() => void)[] = [];
 
@@ -139,26 +143,29 @@ export class ServedMember implements Member {
   }
 
   propose(command: Command, patience: Patience): Promise<Outcome> {
-    const waiting = this.#largeWrites.wait(command, this.#timeoutMs(patience), patience);
-    if (waiting === undefined) return this.#propose(command, patience, 0);
-    return waiting.then((waited) => {
-      if (typeof waited === 'string') throw this.#failure(waited);
-      return this.#propose(command, patience, waited);
-    });
+    return promised((waiter) => this.proposeFor(waiter, command, patience));
   }
 
-  #propose(command: Command, patience: Patience, waitedMs: number): Promise<Outcome> {
-    return new Promise((resolve, reject) => {
-      this.#node.enqueue({
-        type: 'propose',
-        command,
-        caller: patience.caller,
-        timeoutMs: this.#timeoutMs(patience, waitedMs),
-        reply: (answer) => {
-          if (answer.type === 'outcome') resolve(answer.outcome);
-          else reject(this.#failure(answer.why));
-        },
+  proposeFor(waiter: Waiter<Outcome>, command: Command, patience: Patience): void {
+    const waiting = this.#largeWrites.wait(command, this.#timeoutMs(patience), patience);
+    if (waiting === undefined) this.#propose(waiter, command, patience, 0);
+    else
+      void waiting.then((waited) => {
+        if (typeof waited === 'string') waiter.failed(this.#failure(waited));
+        else this.#propose(waiter, command, patience, waited);
       });
+  }
+
+  #propose(waiter: Waiter<Outcome>, command: Command, patience: Patience, waitedMs: number): void {
+    this.#node.enqueue({
+      type: 'propose',
+      command,
+      caller: patience.caller,
+      timeoutMs: this.#timeoutMs(patience, waitedMs),
+      reply: (answer) => {
+        if (answer.type === 'outcome') this.#afterTurn.tell(waiter, answer.outcome);
+        else this.#afterTurn.fail(waiter, this.#failure(answer.why));
+      },
     });
   }
 
@@ -168,11 +175,15 @@ export class ServedMember implements Member {
   }
 
   barrier(patience: Patience): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const reply = (answer: BarrierAnswer): void =>
-        answer.type === 'unavailable' ? reject(new UnavailableError(answer.why)) : resolve();
-      this.#node.enqueue({ type: 'barrier', timeoutMs: this.#timeoutMs(patience), reply });
-    });
+    return promised((waiter) => this.barrierFor(waiter, patience));
+  }
+
+  barrierFor(waiter: Waiter<void>, patience: Patience): void {
+    const reply = (answer: BarrierAnswer): void => {
+      if (answer.type === 'reached') this.#afterTurn.tell(waiter, undefined);
+      else this.#afterTurn.fail(waiter, new UnavailableError(answer.why));
+    };
+    this.#node.enqueue({ type: 'barrier', timeoutMs: this.#timeoutMs(patience), reply });
   }
 
   get frozenLeftMs(): number {
@@ -201,9 +212,12 @@ export class ServedMember implements Member {
   }
 
   timeToLive(id: LeaseId, patience: Patience): Promise<ClientLeaseReply> {
-    return new Promise((reply) => {
-      this.#node.enqueue({ type: 'question', kind: 'timeToLive', id, timeoutMs: this.#timeoutMs(patience), reply });
-    });
+    return promised((waiter) => this.timeToLiveFor(waiter, id, patience));
+  }
+
+  timeToLiveFor(waiter: Waiter<ClientLeaseReply>, id: LeaseId, patience: Patience): void {
+    const reply = (answer: ClientLeaseReply): void => this.#afterTurn.tell(waiter, answer);
+    this.#node.enqueue({ type: 'question', kind: 'timeToLive', id, timeoutMs: this.#timeoutMs(patience), reply });
   }
 
   readingSoonest(countMax: number): Steps<readonly LeaseId[]> {
@@ -277,20 +291,4 @@ export class ServedMember implements Member {
 /** The quota as etcd shows it: negative for none. */
 export function shownQuota(quotaBytes: number): number {
   return Number.isFinite(quotaBytes) ? quotaBytes : -1;
-}
-
-/** Positive int64s, unique across members (etcd's idutil): 15 bits of the member's id, then 48 bits that start at random and count up. */
-class LeaseIds {
-  readonly #prefix: bigint;
-  #next: bigint;
-
-  constructor(member: MemberId, firstNumber: bigint) {
-    this.#prefix = (member & 0x7fffn) << 48n;
-    this.#next = firstNumber;
-  }
-
-  next(): LeaseId {
-    this.#next = (this.#next + 1n) & 0xffff_ffff_ffffn;
-    return this.#prefix | this.#next || 1n;
-  }
 }

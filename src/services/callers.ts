@@ -7,7 +7,8 @@ import { assert } from '../base/assert.ts';
 import type { AccessMetrics } from '../ops/access-metrics.ts';
 import type { Denial } from '../state/auth/caller.ts';
 import { type RpcError, rpcError } from '../wire/errors.ts';
-import type { CallContext, Method, ServiceTable } from '../wire/transport.ts';
+import { answerOf, type CallContext, type Method, type ServiceTable } from '../wire/transport.ts';
+import { Before } from '../wire/waiter.ts';
 import type { Logins } from './auth/logins.ts';
 import { guarded } from './guarded.ts';
 import type { Member } from './member.ts';
@@ -41,10 +42,11 @@ function judged(method: Method, need: Need, member: Member, logins: Logins, metr
   const { call } = guardedMethod;
   return {
     kind: 'unary',
-    call: (request, ctx) => {
+    call: (request, ctx, reply) => {
       // A new password may have been applied elsewhere first.
       const waits = member.state.permits.enabled && logins.isAhead(ctx);
-      return waits ? member.barrier(ctx).then(() => call(request, ctx)) : call(request, ctx);
+      if (waits) member.barrierFor(new Before(reply, () => answerOf(call, request, ctx)), ctx);
+      else call(request, ctx, reply);
     },
   };
 }

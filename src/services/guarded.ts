@@ -20,9 +20,10 @@ export function guarded(method: Method, { refusal, admitted }: Guard): Method {
     case 'unary':
       return {
         kind: 'unary',
-        call: (request, ctx) => {
+        call: (request, ctx, reply) => {
           const refused = refusal(ctx, request);
-          return refused === undefined ? method.call(request, ctx) : Promise.reject(refused);
+          if (refused === undefined) method.call(request, ctx, reply);
+          else reply.failed(refused);
         },
       };
     case 'serverStream':

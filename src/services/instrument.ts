@@ -11,11 +11,13 @@ import { errorText, RpcError, toRpcError } from '../wire/errors.ts';
 import { deliver, lengthOf, sendFramed, sendLong } from '../wire/framed-messages.ts';
 import type { LongAnswer } from '../wire/long-answer.ts';
 import {
+  type Answer,
   type BidiStream,
   type CallContext,
   grpcHeadBytes,
   type Method,
   type Outgoing,
+  type Reply,
   type ServerStream,
   type ServiceTable,
   type Sink,
@@ -89,21 +91,41 @@ function countedMethod(method: Method, meter: Meter, onBug: (error: unknown) => 
 }
 
 function countedUnary(call: Unary, meter: Meter, onBug: (error: unknown) => void): Unary {
-  return async (request, ctx) => {
-    const startedMs = performance.now();
+  return (request, ctx, reply) => {
+    const counted = new CountedReply(reply, meter, onBug);
     meter.started(ctx.metadata.get(clientVersionName));
     meter.received(request.length);
     try {
-      const answer = await call(request, ctx);
-      meter.sent(answer.length);
-      meter.handled('OK', startedMs);
-      return answer;
+      call(request, ctx, counted);
     } catch (error) {
-      const status = toRpcError(error, onBug);
-      meter.failed(status, startedMs);
-      throw status;
+      counted.failed(error);
     }
   };
+}
+
+class CountedReply implements Reply {
+  readonly #reply: Reply;
+  readonly #meter: Meter;
+  readonly #onBug: (error: unknown) => void;
+  readonly #startedMs = performance.now();
+
+  constructor(reply: Reply, meter: Meter, onBug: (error: unknown) => void) {
+    this.#reply = reply;
+    this.#meter = meter;
+    this.#onBug = onBug;
+  }
+
+  done(answer: Answer): void {
+    this.#meter.sent(answer.length);
+    this.#meter.handled('OK', this.#startedMs);
+    this.#reply.done(answer);
+  }
+
+  failed(error: unknown): void {
+    const status = toRpcError(error, this.#onBug);
+    this.#meter.failed(status, this.#startedMs);
+    this.#reply.failed(status);
+  }
 }
 
 /** Errors thrown by the sink end the stream. */

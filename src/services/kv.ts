@@ -7,10 +7,13 @@ import { extrasDataFormat } from '../base/data-format.ts';
 import type { Steps } from '../base/steps.ts';
 import { encodingAhead } from '../state/codec.ts';
 import { type NewLease, type Range, type Txn, withLeases } from '../state/command.ts';
+import { isSmall } from '../state/found.ts';
 import { measuringGrowth } from '../state/growth.ts';
-import type { TxnResult } from '../state/outcome.ts';
+import type { Refused } from '../state/kv.ts';
+import type { RangeResult } from '../state/outcome.ts';
 import { isReadOnly } from '../state/txn.ts';
 import { deleteRangeAnswer, putAnswer, rangeAnswer, txnAnswer } from '../wire/answer-encode.ts';
+import { keyAnswer } from '../wire/answer-part.ts';
 import { wireType } from '../wire/codec.ts';
 import { convertingTxn, deleteRangeOf, putOf, rangeOf, txnResponse } from '../wire/convert.ts';
 import { refusalError, rpcError } from '../wire/errors.ts';
@@ -20,18 +23,19 @@ import { type TxnRequest, wire } from '../wire/messages.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { Answer, CallContext } from '../wire/transport.ts';
 import { type FlatTxnRequest, flatTxnRequest, isUnfolded, unfolding } from '../wire/txn-steps.ts';
+import { promised, type Soon, settle } from '../wire/waiter.ts';
 import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
 import { leaseCallerOf } from './lease-callers.ts';
-import { mayRead } from './may-read.ts';
+import { mayRead, whenMayRead } from './may-read.ts';
 import type { Member, MemberState } from './member.ts';
-import { hotUnary, unary, weighed } from './method.ts';
+import { encodingUnary, hotUnary, unary, weighed } from './method.ts';
 import type { Served } from './needs.ts';
 import { rangeStreamMethod } from './range-stream.ts';
 import { openFor, steppedRead } from './stepped-reads.ts';
 import { checkingTxn } from './txn-check.ts';
 import { checkDeleteRange, checkPut, checkRange } from './validate.ts';
-import { propose, resultOf, tells, write } from './write.ts';
+import { type Written, write, writeFor } from './write.ts';
 
 /** Txns from this size on are encoded and measured in steps. */
 const largeTxnBytes = 16 * 1024;
@@ -42,73 +46,104 @@ const leasedTxnRequest = wireType<{
   readonly shortcut: boolean;
 }>('etcdserverpb.FlatLeasedTxnRequest');
 
+interface ReadTxn {
+  readonly txn: Txn;
+  /** It only reads. */
+  readonly reads: boolean;
+  readonly serializable: boolean;
+}
+
 /** `onBug`: see `toRpcError`. */
 export function kvService(member: Member, onBug: (error: unknown) => void): Served {
   const headers = new Headers(member);
-  const txnBytes = (result: TxnResult, revision: number): Answer =>
-    longAnswer(headers.field(revision).bytes, result, revision) ??
-    txnAnswer(headers.field(revision).bytes, result, revision) ??
-    wire.TxnResponse.encode(txnResponse(result, headers.at(revision), revision));
+  const answerRange = (result: RangeResult | Refused, revision: number, ctx: CallContext): Soon<Answer> => {
+    if (result.type === 'refused') throw refusalError(result.refusal);
+    const header = headers.field(revision).bytes;
+    return weighed(longAnswer(header, result, revision) ?? rangeAnswer(header, result), ctx);
+  };
+  const answerKey = (range: Range, ctx: CallContext): Soon<Answer> => {
+    const { state } = member;
+    mustPass(state.permits.readDenial(ctx.caller, range));
+    const found = state.findKey(range);
+    if ('refusal' in found) throw refusalError(found.refusal);
+    if (!isSmall(found.versions)) return answerRange(state.range(range), state.revision, ctx);
+    return weighed(
+      keyAnswer(headers.field(state.revision).bytes, found.versions.at(0), !range.keysOnly, found.count),
+      ctx,
+    );
+  };
+  const answerPut = ({ result, revision }: Written<'put'>, ctx: CallContext): Soon<Answer> => {
+    const header = headers.field(revision).bytes;
+    return weighed(longAnswer(header, result, revision) ?? putAnswer(header, result), ctx);
+  };
+  const answerDelete = ({ result, revision }: Written<'deleteRange'>, ctx: CallContext): Soon<Answer> => {
+    const header = headers.field(revision).bytes;
+    return weighed(longAnswer(header, result, revision) ?? deleteRangeAnswer(header, result), ctx);
+  };
+  const answerTxn = ({ result, revision }: Written<'txn'>, ctx: CallContext): Soon<Answer> => {
+    const header = headers.field(revision).bytes;
+    const answer =
+      longAnswer(header, result, revision) ??
+      txnAnswer(header, result, revision) ??
+      wire.TxnResponse.encode(txnResponse(result, headers.at(revision), revision));
+    return weighed(answer, ctx);
+  };
+  const readTxn = (flat: FlatTxnRequest, ctx: CallContext): Soon<ReadTxn> =>
+    readTurns.workSoon(readingTxn(flat, member.options.maxTxnOps), ctx.peer);
   const runTxn = async (
-    flat: FlatTxnRequest,
+    read: Soon<ReadTxn>,
     leases: readonly NewLease[],
     ctx: CallContext,
     requestBytes: number,
   ): Promise<Answer> => {
-    const { txn, serializable } = await readTurns.work(readingTxn(flat, member.options.maxTxnOps), ctx.peer);
-    if (isReadOnly(txn)) {
+    const { txn, reads, serializable } = await read;
+    if (reads) {
       await mayRead(member, ctx, serializable);
       const { result, revision } = await steppedRead(member, ctx, (state) => {
         mustPass(state.permits.txnDenial(ctx.caller, txn));
         return state.openTxn(txn);
       });
       if (result.type === 'refused') throw refusalError(result.refusal);
-      return weighed(txnBytes(result, revision), ctx);
+      return answerTxn({ result, revision }, ctx);
     }
     const whole = leases.length === 0 ? txn : withLeases(txn, leases);
     const command =
       requestBytes < largeTxnBytes ? whole : await readTurns.work(preparing(whole, member.state), ctx.peer);
-    const { result, revision } = resultOf(await propose(member, command, ctx, requestBytes), 'txn');
-    if (tells(result)) await readTurns.take(ctx.peer);
-    return weighed(txnBytes(result, revision), ctx);
+    return promised((reply) => writeFor(reply, member, command, 'txn', ctx, requestBytes, answerTxn));
   };
   return {
-    '/etcdserverpb.KV/Range': hotUnary(wire.RangeRequest, async (message, ctx) => {
+    '/etcdserverpb.KV/Range': hotUnary(wire.RangeRequest, (message, ctx, reply) => {
       checkRange(message);
       const range = rangeOf(message);
-      await mayRead(member, ctx, message.serializable);
-      const { state } = member;
-      const { result, revision } =
-        range.rangeEnd.length === 0
-          ? { result: readFor(state, ctx, range), revision: state.revision }
-          : await steppedRead(member, ctx, (each) => openFor(each, ctx, range));
-      if (result.type === 'refused') throw refusalError(result.refusal);
-      const header = headers.field(revision).bytes;
-      return weighed(longAnswer(header, result, revision) ?? rangeAnswer(header, result), ctx);
+      whenMayRead(member, ctx, message.serializable, reply, () => {
+        if (range.rangeEnd.length === 0) return answerKey(range, ctx);
+        const read = steppedRead(member, ctx, (each) => openFor(each, ctx, range));
+        return read.then(({ result, revision }) => answerRange(result, revision, ctx));
+      });
     }),
     '/etcdserverpb.KV/RangeStream': rangeStreamMethod(member, headers, onBug),
-    '/etcdserverpb.KV/Put': hotUnary(wire.PutRequest, async (message, ctx, requestBytes) => {
+    '/etcdserverpb.KV/Put': hotUnary(wire.PutRequest, (message, ctx, reply, requestBytes) => {
       checkPut(message);
-      const { result, revision } = resultOf(await propose(member, putOf(message), ctx, requestBytes), 'put');
-      if (tells(result)) await readTurns.take(ctx.peer);
-      const header = headers.field(revision).bytes;
-      return weighed(longAnswer(header, result, revision) ?? putAnswer(header, result), ctx);
+      writeFor(reply, member, putOf(message), 'put', ctx, requestBytes, answerPut);
     }),
-    '/etcdserverpb.KV/DeleteRange': hotUnary(wire.DeleteRangeRequest, async (message, ctx, requestBytes) => {
+    '/etcdserverpb.KV/DeleteRange': hotUnary(wire.DeleteRangeRequest, (message, ctx, reply, requestBytes) => {
       checkDeleteRange(message);
-      const { result, revision } = await write(member, deleteRangeOf(message), 'deleteRange', ctx, requestBytes);
-      const header = headers.field(revision).bytes;
-      return weighed(longAnswer(header, result, revision) ?? deleteRangeAnswer(header, result), ctx);
+      writeFor(reply, member, deleteRangeOf(message), 'deleteRange', ctx, requestBytes, answerDelete);
     }),
-    '/etcdserverpb.KV/Txn': hotUnary(flatTxnRequest, (flat, ctx, requestBytes) => runTxn(flat, [], ctx, requestBytes)),
-    '/leasehold.v1.KV/Txn': hotUnary(leasedTxnRequest, async ({ txn, leases, shortcut }, ctx, requestBytes) => {
+    '/etcdserverpb.KV/Txn': hotUnary(flatTxnRequest, (flat, ctx, reply, requestBytes) => {
+      const read = readTxn(flat, ctx);
+      const isShortWrite = !(read instanceof Promise) && !read.reads && requestBytes < largeTxnBytes;
+      if (isShortWrite) writeFor(reply, member, read.txn, 'txn', ctx, requestBytes, answerTxn);
+      else settle(reply, runTxn(read, [], ctx, requestBytes));
+    }),
+    '/leasehold.v1.KV/Txn': encodingUnary(leasedTxnRequest, async ({ txn, leases, shortcut }, ctx, requestBytes) => {
       if (leases.length > member.options.maxTxnOps) throw rpcError('tooManyOps');
       const made = leases.map(({ id, ttlMs }) => ({
         id: bigintOf(id),
         ttlMs: Math.max(numberOf(ttlMs), member.options.minTtlMs),
       }));
       if (shortcut && !isLikeGrant(member, made)) throw rpcError('noShortcut');
-      const answer = await runTxn(flatTxnRequest.decode(txn), made, ctx, requestBytes);
+      const answer = await runTxn(readTxn(flatTxnRequest.decode(txn), ctx), made, ctx, requestBytes);
       for (const { id } of made)
         if (shortcut && member.state.lessor.slotOf(id) >= 0)
           member.leaseCallers.granted(id, leaseCallerOf(ctx, true), member.clock.nowMs());
@@ -134,21 +169,13 @@ function isLikeGrant({ state, options }: Member, leases: readonly NewLease[]): b
   return hasRisen && leases.every(({ ttlMs }) => ttlMs >= options.minTtlSeconds * 1_000);
 }
 
-/** Reads a single key, if the caller may. */
-function readFor(state: MemberState, { caller }: CallContext, range: Range): ReturnType<MemberState['range']> {
-  mustPass(state.permits.readDenial(caller, range));
-  return state.range(range);
-}
-
 /** Checks and converts a txn in steps. Nothing else of its message is kept, which takes several times its memory. */
-function* readingTxn(
-  flat: FlatTxnRequest,
-  opsMax: number,
-): Steps<{ readonly txn: Txn; readonly serializable: boolean }> {
+function* readingTxn(flat: FlatTxnRequest, opsMax: number): Steps<ReadTxn> {
   const message = isUnfolded(flat) ? flat : yield* unfolding(flat);
   yield* checkingTxn(message, opsMax);
   const txn = yield* convertingTxn(message);
-  return { txn, serializable: isReadOnly(txn) && isSerializable(message) };
+  const reads = isReadOnly(txn);
+  return { txn, reads, serializable: reads && isSerializable(message) };
 }
 
 /** Does ahead, in steps, what the node would do with a large txn in one go. */

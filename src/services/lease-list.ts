@@ -19,7 +19,7 @@ import type { CallContext } from '../wire/transport.ts';
 import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
 import type { Member } from './member.ts';
-import { hotUnary, weighed } from './method.ts';
+import { encodingUnary, weighed } from './method.ts';
 import type { Served } from './needs.ts';
 
 interface ListRequest {
@@ -38,7 +38,7 @@ export const listWire = { ListRequest: wireType<ListRequest>('leasehold.v1.ListR
 export function leaseListService(member: Member): Served {
   const headers = new Headers(member);
   return {
-    '/leasehold.v1.Lease/List': hotUnary(listWire.ListRequest, async (message, ctx) => {
+    '/leasehold.v1.Lease/List': encodingUnary(listWire.ListRequest, async (message, ctx) => {
       const { key, rangeEnd, withoutKeys } = message;
       const search = {
         keys: key.length === 0 ? undefined : intervalOf(byteString(key), byteString(rangeEnd)),

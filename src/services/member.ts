@@ -22,8 +22,10 @@ import type { FoundLeases, LeaseSearch } from '../state/lease-search.ts';
 import type { Numbers } from '../state/numbers.ts';
 import type { OpenRead } from '../state/open-read.ts';
 import type { Outcome, RangeResult, TxnResult } from '../state/outcome.ts';
+import type { Selected } from '../state/range.ts';
 import type { MemberId } from '../store/entry.ts';
 import type { Hub } from '../watch/hub.ts';
+import type { Waiter } from '../wire/waiter.ts';
 import type { HostClock } from './host-clock.ts';
 import type { LeaseCallers } from './lease-callers.ts';
 import type { LostLeases } from './lost-leases.ts';
@@ -57,7 +59,9 @@ export interface MemberState {
   readonly permits: Permits;
   readonly numbers: Pick<Numbers, 'get'>;
   range(range: Range): RangeResult | Refused;
-  /** The same in steps, with entries applied in between. Close it. */
+  /** For a range of one key, without a copy. */
+  findKey(range: Range): Selected | Refused;
+  /** A range in steps, with entries applied in between. Close it. */
   openRange(range: Range): OpenRead<RangeResult | Refused>;
   /** A txn that only reads (`isReadOnly`). */
   openTxn(txn: Txn): OpenRead<TxnResult | Refused>;
@@ -144,6 +148,10 @@ export interface Member {
   propose(command: Command, patience: Patience): Promise<Outcome>;
   /** Resolves when this member has applied all that was committed at the time of the call. Throws `UnavailableError`. */
   barrier(patience: Patience): Promise<void>;
+  /** These two and `timeToLive` without a promise. The waiter hears in a later step, outside the node's turn. */
+  proposeFor(waiter: Waiter<Outcome>, command: Command, patience: Patience): void;
+  barrierFor(waiter: Waiter<void>, patience: Patience): void;
+  timeToLiveFor(waiter: Waiter<ClientLeaseReply>, id: LeaseId, patience: Patience): void;
   /**
    * Resolves when the data removed by a compaction at `revision` is gone from this member's memory and its image on disk. Throws
    * `UnavailableError`, but the compaction is done.

@@ -1,42 +1,56 @@
-/** A client's command on its way through the log, and its result. The busiest methods call the parts of `write`, which saves a promise. */
+/** A client's command on its way through the log, and its result. */
 import { unreachable } from '../base/assert.ts';
 import type { Command } from '../state/command.ts';
 import type { Outcome, Result } from '../state/outcome.ts';
 import { refusalError, rpcError } from '../wire/errors.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext } from '../wire/transport.ts';
+import { Before, promised, type Soon, type Waiter } from '../wire/waiter.ts';
 import type { Member } from './member.ts';
 
 /** Answers within a txn's that one step looks at. */
 const looksMax = 512;
 
-interface Written<Type extends Result['type']> {
+export interface Written<Type extends Result['type']> {
   readonly result: Extract<Result, { type: Type }>;
   readonly revision: number;
 }
 
 /** Proposes a command and returns its result of `type`. */
-export async function write<Type extends Result['type']>(
+export function write<Type extends Result['type']>(
   member: Member,
   command: Command,
   type: Type,
   ctx: CallContext,
   requestBytes: number,
 ): Promise<Written<Type>> {
-  const written = resultOf(await propose(member, command, ctx, requestBytes), type);
-  // The command is done, so it is answered however much the caller has left unread. Large answers take turns.
-  if (tells(written.result)) await readTurns.take(ctx.peer);
-  return written;
+  return promised((waiter) => writeFor(waiter, member, command, type, ctx, requestBytes, (written) => written));
 }
 
-/** Throws if `requestBytes` is above the limit of the log (etcd: MaxRequestBytes), which is below the limit for receiving. */
-export function propose(member: Member, command: Command, ctx: CallContext, requestBytes: number): Promise<Outcome> {
+/**
+ * The same without a promise: the waiter gets what `next` makes of the result. Throws if `requestBytes` is above the limit of the log
+ * (etcd: MaxRequestBytes), which is below the limit for receiving.
+ */
+export function writeFor<Type extends Result['type'], Made>(
+  waiter: Waiter<Made>,
+  member: Member,
+  command: Command,
+  type: Type,
+  ctx: CallContext,
+  requestBytes: number,
+  next: (written: Written<Type>, ctx: CallContext) => Soon<Made>,
+): void {
   if (requestBytes > member.options.maxRequestBytes) throw rpcError('requestTooLarge');
-  return member.propose(command, ctx);
+  const applied = (outcome: Outcome): Soon<Made> => {
+    const written = resultOf(outcome, type);
+    // The command is done, so it is answered however much the caller has left unread. Large answers take turns.
+    return tells(written.result) ? readTurns.inTurn(ctx.peer, () => next(written, ctx)) : next(written, ctx);
+  };
+  member.proposeFor(new Before(waiter, applied), command, ctx);
 }
 
 /** Throws the refusal of a command that has no result. */
-export function resultOf<Type extends Result['type']>(outcome: Outcome, type: Type): Written<Type> {
+function resultOf<Type extends Result['type']>(outcome: Outcome, type: Type): Written<Type> {
   if (!outcome.ok) throw refusalError(outcome.refusal);
   const { result, revision } = outcome;
   if (!isOf(result, type)) throw new Error(`a command came to a ${result.type} instead of a ${type}`);
@@ -48,7 +62,7 @@ function isOf<Type extends Result['type']>(result: Result, type: Type): result i
 }
 
 /** Whether the answer may contain keys and values of the store, or is long. */
-export function tells(result: Result): boolean {
+function tells(result: Result): boolean {
   let left = looksMax;
   const tellsEach = (each: Result): boolean => {
     switch (each.type) {

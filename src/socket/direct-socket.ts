@@ -65,11 +65,11 @@ export class DirectSocket {
     return this.#fd >= 0 && socket.writableLength === 0 && !socket.destroyed && !socket.writableEnded;
   }
 
-  /** Gives the kernel as much of `bytes` as it takes at once, and returns how much that is. Write the rest to the socket. */
-  offer(bytes: Uint8Array): number {
+  /** Gives the kernel as much of `length` bytes as it takes at once, and returns how much that is. Write the rest to the socket. */
+  offer(bytes: Uint8Array, length = bytes.length): number {
     if (!this.isFree) return 0;
     try {
-      return writeSync(this.#fd, bytes, 0, bytes.length);
+      return writeSync(this.#fd, bytes, 0, length);
     } catch {
       // The kernel is full, or the connection broken: the stream finds out which.
       return 0;

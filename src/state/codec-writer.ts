@@ -19,7 +19,8 @@ export class TupleWriter {
 
   /** The bytes, a private copy. */
   end(): Uint8Array {
-    const copy = Buffer.from(this.#bytes.subarray(0, this.#at));
+    const copy = Buffer.allocUnsafe(this.#at);
+    copyShort(this.#bytes, copy);
     // Drop the buffer of a single huge command.
     if (this.#bytes.length > 64 * ROOM_BYTES) {
       this.#bytes = Buffer.allocUnsafeSlow(ROOM_BYTES);
@@ -141,6 +142,12 @@ export class TupleWriter {
     this.#bytes = wider;
     this.#view = viewOf(wider);
   }
+}
+
+/** Fills `to` with the first bytes of `from`. Up to 64, a loop is faster than a view and a call into native code. */
+function copyShort(from: Buffer, to: Buffer): void {
+  if (to.length > 64) from.copy(to);
+  else for (let at = 0; at < to.length; at++) to[at] = from[at] as number;
 }
 
 function viewOf(bytes: Buffer): DataView {

@@ -35,7 +35,7 @@ import { Members } from './members.ts';
 import { Numbers } from './numbers.ts';
 import { OpenRead } from './open-read.ts';
 import type { AppliedCommand, RangeResult, TxnResult } from './outcome.ts';
-import { read, reading } from './reads.ts';
+import { findKey, read, reading } from './reads.ts';
 import { Recount } from './recount.ts';
 import { Revisions } from './revision.ts';
 import { type StateCounters, stateDigest } from './state-digest.ts';
@@ -158,6 +158,9 @@ export class Machine {
   range(range: Range): RangeResult | Refused {
     return read(this.#kv, range);
   }
+
+  /** The same for a range of one key, without a copy. */
+  readonly findKey = (range: Range) => findKey(this.#kv, range);
 
   /** Executes a read-only txn on the current state. */
   readTxn(txn: Txn): TxnResult | Refused {

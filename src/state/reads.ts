@@ -31,13 +31,17 @@ export function refusesInTxn(kv: Kv, range: Range): Refusal | undefined {
 
 /** Reads the present, or the end of an older revision, from outside. */
 export function read(kv: Kv, range: Range): RangeResult | Refused {
-  if (range.rangeEnd.length > 0) return finish(reading(kv, range));
-  // A single key needs no steps, and most reads are of one.
-  const refusal = refusesRange(kv, range);
-  return refusal === undefined ? readKey(kv, range, kv.revisions.current) : refused(refusal);
+  return finish(reading(kv, range));
 }
 
-/** The same in steps. */
+/** Selects a single key so, and copies nothing. That needs no steps, and most reads are of one. */
+export function findKey(kv: Kv, range: Range): Selected | Refused {
+  const refusal = refusesRange(kv, range);
+  if (refusal !== undefined) return refused(refusal);
+  return selectKey(kv, range, range.revision > 0 ? range.revision : kv.revisions.current);
+}
+
+/** A range in steps. */
 export function* reading(kv: Kv, range: Range): Steps<RangeResult | Refused> {
   const refusal = refusesRange(kv, range);
   if (refusal !== undefined) return refused(refusal);

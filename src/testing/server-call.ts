@@ -10,6 +10,7 @@ import type { Member } from '../services/member.ts';
 import { codes, type RpcError, rpcError, toRpcError } from '../wire/errors.ts';
 import {
   type Answer,
+  answerOf,
   type CallContext,
   type Incoming,
   type Method,
@@ -177,7 +178,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
     // A call that is already late on arrival must have no effect, as its client no longer waits.
     if (this.timeoutMs === 0) this.fail(rpcError('deadlineExceeded'));
     else if (method.kind === 'serverStream') this.#guarded(() => method.call(request, this, this));
-    else void this.#unary(method.call(request, this));
+    else void this.#unary(answerOf(method.call, request, this));
   }
 
   // ── Outgoing ─────────────────────────────────────────────────────────────────────────────────────────────────────────

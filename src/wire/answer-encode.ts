@@ -3,6 +3,7 @@
  * protobufjs makes of `convert.ts`'s messages. `header` is a whole field (`Headers.field`). A result may copy its keys and values at each
  * access, so it is read once.
  */
+import type { KeyVersion } from '../state/key-version.ts';
 import type { DeleteRangeResult, KeyValue, PutResult, RangeResult, TxnResult } from '../state/outcome.ts';
 import { keyValueSize, putKeyValue } from './key-value-encode.ts';
 import {
@@ -76,22 +77,24 @@ export function grantAnswer(header: Uint8Array, id: bigint, ttlSeconds: number):
   return bytes;
 }
 
-/** `ttlSeconds` may be negative. */
+/** `ttlSeconds` may be negative. `key`: the only one of the lease; `lease-answers.ts` adds many. */
 export function timeToLiveAnswer(
   header: Uint8Array,
   id: bigint,
   ttlSeconds: number,
   grantedSeconds: number,
+  key?: KeyVersion,
 ): Uint8Array {
   const { hi, lo } = halvesOf(id);
   const ttl =
     ttlSeconds >= 0 ? { hi: Math.floor(ttlSeconds / 2 ** 32), lo: ttlSeconds | 0 } : halvesOf(BigInt(ttlSeconds));
   let size = header.length + halvesFieldSize(hi, lo) + halvesFieldSize(ttl.hi, ttl.lo);
-  size += numberFieldSize(grantedSeconds);
+  size += numberFieldSize(grantedSeconds) + (key === undefined ? 0 : lengthFieldSize(key.keyLength));
   const bytes = Buffer.allocUnsafe(size);
   let at = putHalvesField(bytes, putCopy(bytes, 0, header), 2, hi, lo);
   at = putHalvesField(bytes, at, 3, ttl.hi, ttl.lo);
-  putNumberField(bytes, at, 4, grantedSeconds);
+  at = putNumberField(bytes, at, 4, grantedSeconds);
+  key?.copyKey(bytes, putLength(bytes, at, 5, key.keyLength));
   return bytes;
 }
 

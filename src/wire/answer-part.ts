@@ -44,6 +44,26 @@ export function versionFieldSize(version: KeyVersion, withValue: boolean): numbe
   return lengthFieldSize(sizeOf(fields.read(version), withValue));
 }
 
+/** RangeResponse for a single key: its version if it is shown, and `count`. `header` is a whole field. */
+export function keyAnswer(
+  header: Uint8Array,
+  version: KeyVersion | undefined,
+  withValue: boolean,
+  count: number,
+): Uint8Array {
+  const size = version === undefined ? 0 : sizeOf(fields.read(version), withValue);
+  const bytes = Buffer.allocUnsafe(header.length + (size === 0 ? 0 : lengthFieldSize(size)) + numberFieldSize(count));
+  let at = putCopy(bytes, 0, header);
+  if (version !== undefined) {
+    at = version.copyKey(bytes, putBytesHead(bytes, putLength(bytes, at, 2, size), 1, fields.keyLength));
+    at = putNumbers(bytes, at, fields);
+    if (withValue) at = version.copyValue(bytes, putBytesHead(bytes, at, 5, fields.valueLength));
+    at = putHalvesField(bytes, at, 6, fields.leaseHigh, fields.leaseLow);
+  }
+  putNumberField(bytes, at, 4, count);
+  return bytes;
+}
+
 export class Part {
   buffer: Buffer;
   #view: DataView;

@@ -73,15 +73,7 @@ export function* listAnswer(header: Uint8Array, leases: readonly ListedLease[], 
   return bytes;
 }
 
-/** The only key of a LeaseTimeToLiveResponse, if any, behind its other fields. */
-export function withKey(answer: Uint8Array, key: KeyVersion | undefined): Uint8Array {
-  if (key === undefined) return answer;
-  const bytes = Buffer.allocUnsafe(answer.length + lengthFieldSize(key.keyLength));
-  key.copyKey(bytes, putLength(bytes, putCopy(bytes, 0, answer), 5, key.keyLength));
-  return bytes;
-}
-
-/** The same for any number of keys. */
+/** Puts the keys of a LeaseTimeToLiveResponse behind its other fields. */
 export function* withKeys(answer: Uint8Array, keys: Sequence<KeyVersion>): Steps<Uint8Array> {
   if (keys.length === 0) return answer;
   const pauses = new Pauses(itemsPerStep);

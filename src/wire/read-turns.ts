@@ -6,6 +6,7 @@
 import { answerBytesPerTurnMax, readsPerTurnMax } from '../base/limits.ts';
 import { type Steps, stepsMsMax } from '../base/steps.ts';
 import { RightOfWay } from './right-of-way.ts';
+import type { Soon } from './waiter.ts';
 
 /** A step takes about a millisecond, as encoding so many bytes does. */
 const stepBytes = answerBytesPerTurnMax / 4;
@@ -34,18 +35,18 @@ export class ReadTurns {
 
   /** Resolves when it is the caller's turn. `caller` may be any name. */
   take(caller: string): Promise<void> {
-    if (this.#spentBytes < this.#bytesMax && this.#taken < readsPerTurnMax && this.#waiting.size === 0) {
-      // Counted at once, as many reads may ask before the first answer is made.
-      if (this.#taken++ === 0) this.#beganMs = performance.now();
-      this.#schedule();
-      return now;
-    }
+    if (this.#takesNow()) return now;
     return new Promise<void>((resolve) => {
       const before = this.#waiting.get(caller);
       if (before === undefined) this.#waiting.set(caller, [resolve]);
       else before.push(resolve);
       this.#schedule();
     });
+  }
+
+  /** Runs `read` in the caller's turn: at once, if that is now. */
+  inTurn<T>(caller: string, read: () => Soon<T>): Soon<T> {
+    return this.#takesNow() ? read() : this.take(caller).then(read);
   }
 
   /** Resolves when the caller may do the next step of long work, which counts like encoding some bytes. */
@@ -61,12 +62,21 @@ export class ReadTurns {
 
   /** Does long work, in turns with other callers. */
   async work<T>(steps: Steps<T>, caller: string): Promise<T> {
-    let step = steps.next();
-    while (step.done !== true) {
+    return this.workSoon(steps, caller);
+  }
+
+  /** The same without a promise for work of one step. */
+  workSoon<T>(steps: Steps<T>, caller: string): Soon<T> {
+    const step = steps.next();
+    return step.done === true ? step.value : this.#goOnWith(steps, caller);
+  }
+
+  async #goOnWith<T>(steps: Steps<T>, caller: string): Promise<T> {
+    for (;;) {
       await this.step(caller);
-      step = steps.next();
+      const step = steps.next();
+      if (step.done === true) return step.value;
     }
-    return step.value;
   }
 
   /** Counts an answer of `bytes`. A large one ends a turn that has had its time. */
@@ -75,6 +85,14 @@ export class ReadTurns {
     if (bytes >= stepBytes && this.#isLong()) this.#spentBytes = this.#bytesMax;
     this.#largestBytes = Math.max(this.#largestBytes, bytes);
     this.#schedule();
+  }
+
+  #takesNow(): boolean {
+    if (this.#spentBytes >= this.#bytesMax || this.#taken >= readsPerTurnMax || this.#waiting.size > 0) return false;
+    // Counted at once, as many reads may ask before the first answer is made.
+    if (this.#taken++ === 0) this.#beganMs = performance.now();
+    this.#schedule();
+    return true;
   }
 
   #isLong(): boolean {

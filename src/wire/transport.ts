@@ -5,6 +5,7 @@
 import type { Caller } from '../state/auth/caller.ts';
 import type { RpcError } from './errors.ts';
 import type { LongAnswer } from './long-answer.ts';
+import { promised, type Waiter } from './waiter.ts';
 
 /** Size of gRPC's head before each message: a flag and a length. */
 export const grpcHeadBytes = 5;
@@ -50,8 +51,11 @@ export interface CallContext {
 /** Answer to a unary call: a message, or one so long that it is made in parts. */
 export type Answer = Uint8Array | LongAnswer;
 
-/** One request, one answer. Rejects with `RpcError` or `UnavailableError`; anything else is a bug of ours. */
-export type Unary = (request: Uint8Array, ctx: CallContext) => Promise<Answer>;
+/** Takes the end of a unary call. It fails with `RpcError` or `UnavailableError`; anything else is a bug of ours. */
+export type Reply = Waiter<Answer>;
+
+/** One request, one reply, in this step or a later one. To throw is to fail. */
+export type Unary = (request: Uint8Array, ctx: CallContext, reply: Reply) => void;
 
 /** The sending half of a stream. Does nothing after `end`, `fail` or the caller's cancel. */
 export interface Outgoing {
@@ -104,6 +108,11 @@ export type Method =
 
 /** Methods by full name, e.g. `/etcdserverpb.Lease/LeaseGrant`. All others are Unimplemented. */
 export type ServiceTable = Readonly<Record<string, Method>>;
+
+/** Makes a unary call, for one who wants a promise. */
+export function answerOf(call: Unary, request: Uint8Array, ctx: CallContext): Promise<Answer> {
+  return promised((reply) => call(request, ctx, reply));
+}
 
 /** `/package.Service/Method` → `['package.Service', 'Method']`. */
 export function splitMethodName(fullName: string): readonly [string, string] {

@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { Int32Column } from '../../src/base/columns.ts';
 import { hashOf, IdTable, NO_SLOT } from '../../src/base/id-table.ts';
 import { Prng } from '../../src/base/prng.ts';
 
@@ -96,4 +97,55 @@ it('ids chosen to fall into one run of cells under one seed do not under another
   const homes = (seed: number): number => new Set(chosen.map(([hi, lo]) => hashOf(hi, lo, seed) & 0x3fff)).size;
   expect(homes(defaultSeed)).toBe(1);
   for (const seed of [1, 0x1234_5678, 0xffff_ffff]) expect(homes(seed), `seed ${seed}`).toBeGreaterThan(4_000);
+});
+
+describe('a table that grows beside its work', () => {
+  it.each([1, 2, 3])('does what a Map does while ids come and go, seed %i', (seed) => {
+    const prng = new Prng(seed, 'id-table');
+    const table = new IdTable(seed);
+    const model = new Map<bigint, number>();
+    const wrong: bigint[] = [];
+    for (let i = 0; i < 150_000; i++) {
+      const id = BigInt(prng.below(1_000 + i));
+      const slot = model.get(id);
+      if (table.find(id) !== (slot ?? NO_SLOT)) wrong.push(id);
+      if (slot === undefined) model.set(id, table.add(id));
+      else {
+        table.remove(slot);
+        model.delete(id);
+      }
+    }
+    for (const [id, slot] of model) if (table.find(id) !== slot) wrong.push(id);
+    expect(wrong).toEqual([]);
+    expect(model.size).toBeGreaterThan(40_000);
+  });
+
+  it.each([1, 7, 300])('finds what was restored with a slot in %i taken', (every) => {
+    const table = new IdTable();
+    const ids = Array.from({ length: 20_000 }, (_, n) => n + 1);
+    expect(ids.filter((id) => !table.restoreHalves(id * every, 0, id))).toEqual([]);
+    expect(ids.filter((id) => table.findHalves(0, id) !== id * every)).toEqual([]);
+    expect(table.findHalves(0, 0)).toBe(NO_SLOT);
+  });
+
+  it('reads few ids for each new one, however many it holds', () => {
+    const table = new IdTable();
+    let reads = 0;
+    const { get } = Int32Column.prototype;
+    Int32Column.prototype.get = function (slot) {
+      reads++;
+      return get.call(this, slot);
+    };
+    onTestFinished(() => {
+      Int32Column.prototype.get = get;
+    });
+    let readsMax = 0;
+    for (let id = 1; id <= 300_000; id++) {
+      reads = 0;
+      table.addHalves(0, id);
+      if (id > 5_000) readsMax = Math.max(readsMax, reads);
+    }
+    expect(readsMax).toBeGreaterThan(0);
+    expect(readsMax).toBeLessThan(64);
+  });
 });

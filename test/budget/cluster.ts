@@ -8,6 +8,7 @@ import { MessageReader } from '../../src/grpc/grpc-frames.ts';
 import { plansOf } from '../../src/testing/member.ts';
 import { lengthOf } from '../../src/wire/framed-messages.ts';
 import type { BidiStream, CallContext, Incoming, Outgoing } from '../../src/wire/transport.ts';
+import { answerOf } from '../../src/wire/transport.ts';
 import { type Counters, noWork } from './counters.ts';
 import { CountedMember } from './member.ts';
 
@@ -95,7 +96,7 @@ export class CountedCluster {
     const method = member.table[path];
     if (method?.kind !== 'unary') throw new Error(`${path} is no unary call`);
     const answers = requests.map(async (request) => {
-      const answer = await method.call(request, new Context());
+      const answer = await answerOf(method.call, request, new Context());
       return answer instanceof Uint8Array ? answer : answer.whole();
     });
     const all = Promise.all(answers);

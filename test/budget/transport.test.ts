@@ -5,7 +5,7 @@ import { ask, Listening } from '../../scripts/bench/load/ask.ts';
 import { Connection } from '../../scripts/bench/load/connection.ts';
 import { GrpcServer } from '../../src/grpc/grpc-server.ts';
 import { DirectSocket } from '../../src/socket/direct-socket.ts';
-import type { Outgoing, ServiceTable } from '../../src/wire/transport.ts';
+import type { Outgoing, ServiceTable, Unary } from '../../src/wire/transport.ts';
 
 const answer = Buffer.alloc(40, 'a');
 const framed = Buffer.concat([Buffer.from([0, 0, 0, 0, 40]), answer]);
@@ -69,8 +69,8 @@ function count(socket: Socket, counted: Counted): void {
     return write(chunk);
   }) as Socket['write'];
   const { offer } = DirectSocket.prototype;
-  DirectSocket.prototype.offer = function (bytes) {
-    const taken = offer.call(this, bytes);
+  DirectSocket.prototype.offer = function (bytes, length) {
+    const taken = offer.call(this, bytes, length);
     counted.writes++;
     counted.bytes += taken;
     return taken;
@@ -107,7 +107,7 @@ class Held {
 describe('answers of one turn', () => {
   it('leave in one write, a hundred calls of one connection', async () => {
     const held = new Held();
-    const call = (): Promise<Uint8Array> => new Promise((resolve) => held.hold(() => resolve(answer)));
+    const call: Unary = (_request, _ctx, reply) => held.hold(() => reply.done(answer));
     const { connection, counted } = await serve({ '/a.B/C': { kind: 'unary', call } });
     for (const calls of [1, 100, 1]) {
       const answers = Array.from({ length: calls }, () => ask(connection, '/a.B/C', framed));

@@ -37,10 +37,10 @@ const seen: Seen = { ran: 0, aborted: 0, metadata: [], blocked: false };
 const table: ServiceTable = {
   '/t/echo': {
     kind: 'unary',
-    call: (request, ctx) => {
+    call: (request, ctx, reply) => {
       seen.ran++;
       seen.metadata.push(ctx.metadata.get('x-word'));
-      return Promise.resolve(request);
+      reply.done(request);
     },
   },
   '/t/echoes': {
@@ -63,14 +63,13 @@ const table: ServiceTable = {
   },
   '/t/waits': {
     kind: 'unary',
-    call: (_request, ctx) =>
-      new Promise((_resolve, reject) => {
-        seen.ran++;
-        ctx.signal.addEventListener('abort', () => {
-          seen.aborted++;
-          reject(new RpcError('Canceled', 'nobody hears it'));
-        });
-      }),
+    call: (_request, ctx, reply) => {
+      seen.ran++;
+      ctx.signal.addEventListener('abort', () => {
+        seen.aborted++;
+        reply.failed(new RpcError('Canceled', 'nobody hears it'));
+      });
+    },
   },
   '/t/one-by-one': {
     kind: 'bidi',
@@ -90,7 +89,7 @@ const table: ServiceTable = {
       });
     },
   },
-  '/t/fails': { kind: 'unary', call: (request) => Promise.reject(new RpcError('Internal', text(request))) },
+  '/t/fails': { kind: 'unary', call: (request, _ctx, reply) => reply.failed(new RpcError('Internal', text(request))) },
   '/t/much': {
     kind: 'serverStream',
     call: (request, outgoing) => {

@@ -9,6 +9,7 @@ import { authChange } from '../../src/state/auth/change.ts';
 import { numberOf } from '../../src/wire/int64.ts';
 import { wire } from '../../src/wire/messages.ts';
 import type { Line } from '../../src/wire/transport.ts';
+import { answerOf, type Unary } from '../../src/wire/transport.ts';
 import { put } from '../state/commands.ts';
 import { FakeMember } from './fake-member.ts';
 import { Fixture, text, type WireClient } from './wire-client.ts';
@@ -90,11 +91,12 @@ test('with users, names of others and keys that the caller may not read are left
   change('enable', { secret: Buffer.from('key') });
   const { call } = (await import('../../src/services/explain.ts')).explainService(member)[
     '/leasehold.v1.Lease/Explain'
-  ] as { call: (request: Uint8Array, ctx: object) => Promise<Uint8Array> };
+  ] as { call: Unary };
   const toldTo = async (user: string) => {
     const caller = { user, since: member.state.users.user(user)?.since ?? 0 };
-    const ctx = { peer: 'x', caller, signal: new AbortController().signal };
-    return ExplainResponse.decode(await call(ExplainRequest.encode({ id: 5 }), ctx));
+    const { signal } = new AbortController();
+    const ctx = { peer: 'x', caller, signal, metadata: new Map<string, string>(), timeoutMs: undefined };
+    return ExplainResponse.decode((await answerOf(call, ExplainRequest.encode({ id: 5 }), ctx)) as Uint8Array);
   };
   const [root, ann] = [await toldTo('root'), await toldTo('ann')];
   expect([text(root.end.key), root.renewals.address === '']).toEqual(['a', false]);

@@ -30,6 +30,7 @@ import type { Outcome } from '../../src/state/outcome.ts';
 import type { Entry } from '../../src/store/entry.ts';
 import { Hub } from '../../src/watch/hub.ts';
 import { UnavailableError } from '../../src/wire/errors.ts';
+import { settle, type Waiter } from '../../src/wire/waiter.ts';
 
 export const memberId = 0xddd6_7b31_2462_fd7bn;
 export const clusterId = 12_101_053_776_118_486_841n;
@@ -133,6 +134,18 @@ export class FakeMember implements Member {
     this.barriers++;
     await undefined;
     if (this.refuseWith !== undefined) throw new UnavailableError(this.refuseWith);
+  }
+
+  proposeFor(waiter: Waiter<Outcome>, command: Command, patience: Patience): void {
+    settle(waiter, this.propose(command, patience));
+  }
+
+  barrierFor(waiter: Waiter<void>): void {
+    settle(waiter, this.barrier());
+  }
+
+  timeToLiveFor(waiter: Waiter<ClientLeaseReply>, id: LeaseId): void {
+    settle(waiter, this.timeToLive(id));
   }
 
   async whole(): Promise<void> {

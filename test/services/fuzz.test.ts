@@ -12,6 +12,7 @@ import { errorTable, errorText, RpcError } from '../../src/wire/errors.ts';
 import { LongAnswer } from '../../src/wire/long-answer.ts';
 import { wire } from '../../src/wire/messages.ts';
 import type { CallContext, Method, Outgoing } from '../../src/wire/transport.ts';
+import { answerOf } from '../../src/wire/transport.ts';
 import { FakeMember } from './fake-member.ts';
 import { randomRequest } from './random-requests.ts';
 import { bytes, Fixture } from './wire-client.ts';
@@ -73,7 +74,7 @@ test(`${count} requests to all methods, in process`, { timeout: 300_000 }, async
     let ended: unknown;
     if (method.kind === 'unary') {
       if (queues.test(name)) setImmediate(() => call.hangUp());
-      const answer = await method.call(request, call).catch((error: unknown) => error);
+      const answer = await answerOf(method.call, request, call).catch((error: unknown) => error);
       if (answer instanceof Uint8Array || answer instanceof LongAnswer) {
         wireType(types.answer).decode(answer instanceof Uint8Array ? answer : answer.whole());
         ended = 'OK';

@@ -5,6 +5,7 @@ import { kvService } from '../../src/services/kv.ts';
 import type { Sparse } from '../../src/wire/codec.ts';
 import { bigintOf, numberOf } from '../../src/wire/int64.ts';
 import { type RequestOp, type TxnRequest, wire } from '../../src/wire/messages.ts';
+import { answerOf } from '../../src/wire/transport.ts';
 import { clusterId, FakeMember, memberId } from './fake-member.ts';
 import { bytes, Fixture, text, type WireClient } from './wire-client.ts';
 
@@ -45,7 +46,7 @@ describe('what is done', () => {
     const context = { peer: 'one', metadata: { get: () => undefined }, signal, timeoutMs: undefined };
     const asked = wire.PutRequest.encode({ key: key('k'), value: Buffer.alloc(64 * 1024), prevKv: true });
     let answered = 0;
-    const calls = Array.from({ length: 400 }, () => method.call(asked, context).then(() => answered++));
+    const calls = Array.from({ length: 400 }, () => answerOf(method.call, asked, context).then(() => answered++));
     const perTurn: number[] = [];
     for (let before = 0; answered < calls.length && perTurn.length < 1_000; before = answered) {
       await new Promise<void>((resolve) => setImmediate(resolve));
