@@ -32,14 +32,14 @@ export function leaseBatchService(member: Member, observer: LeaseObserver, keepA
 }
 
 const batches: KeepAliveMessages = {
-  read: (bytes, from, to, take) => {
+  read: (bytes, from, to, taker) => {
     const request = bytes.subarray(from, to);
-    if (readKeepAliveBatch(request, leasesPerKeepAliveMax, take)) return;
+    if (readKeepAliveBatch(request, leasesPerKeepAliveMax, taker)) return;
     const { ids } = batchWire.KeepAliveRequest.decode(request);
     if (ids.length > leasesPerKeepAliveMax) throw rpcError('tooManyKeepAlives');
     for (const id of ids) {
       const { hi, lo } = halvesOf(bigintOf(id));
-      take(hi, lo);
+      taker.takeId(hi, lo);
     }
   },
   ttlOf: (ttlMs) => ttlMs,

@@ -12,13 +12,14 @@ import type { Denial } from '../state/auth/caller.ts';
 import { onceOver } from '../wire/call-end.ts';
 import { rpcError, unavailableError } from '../wire/errors.ts';
 import type { FramedMessages } from '../wire/framed-messages.ts';
-import type { TakeId } from '../wire/keep-alive-codec.ts';
+import type { IdTaker } from '../wire/keep-alive-codec.ts';
 import { readTurns } from '../wire/read-turns.ts';
-import type { CallContext, Incoming, Method, Outgoing } from '../wire/transport.ts';
+import type { CallContext, Incoming, Method, Outgoing, Sink } from '../wire/transport.ts';
 import type { HeaderField, Headers } from './header.ts';
 import { type LeaseCaller, leaseCallerOf } from './lease-callers.ts';
 import type { LeaseObserver } from './lease-wire.ts';
 import type { Member } from './member.ts';
+import { type Flushed, RenewalTurns } from './renewal-turns.ts';
 
 /** Leases of one stream after which other work gets the event loop. */
 const askedPerTurnMax = 1_000;
@@ -44,8 +45,8 @@ export class Renewal extends ClientLeaseQuery {
 
 /** Reads and writes the messages of a stream. */
 export interface KeepAliveMessages {
-  /** Calls `take` with each lease that the request in `bytes[from, to)` names. Throws `RpcError`, which ends the stream. */
-  read(bytes: Uint8Array, from: number, to: number, take: TakeId): void;
+  /** Gives `taker` each lease that the request in `bytes[from, to)` names. Throws `RpcError`, which ends the stream. */
+  read(bytes: Uint8Array, from: number, to: number, taker: IdTaker): void;
   /** Converts a TTL into the answer's unit. */
   ttlOf(ttlMs: number): number;
   /** Responses for at least one renewal, in the same order. */
@@ -60,27 +61,31 @@ export function keepAliveStream(
   observer: LeaseObserver,
   unansweredMax = keepAlivesPerStreamMax,
 ): Method {
-  return {
-    kind: 'bidi',
-    call: (incoming, outgoing, ctx) =>
-      new KeepAliveStream(messages, member, headers, observer, unansweredMax, incoming, outgoing, ctx),
-  };
+  const shared = { messages, member, headers, observer, unansweredMax, turns: new RenewalTurns(member) };
+  return { kind: 'bidi', call: (incoming, outgoing, ctx) => new KeepAliveStream(shared, incoming, outgoing, ctx) };
 }
 
-class KeepAliveStream implements QuerySource {
-  readonly #messages: KeepAliveMessages;
-  readonly #member: Member;
-  readonly #headers: Headers;
-  readonly #observer: LeaseObserver;
-  readonly #unansweredMax: number;
+/** By all streams of a method. */
+interface Shared {
+  readonly messages: KeepAliveMessages;
+  readonly member: Member;
+  readonly headers: Headers;
+  readonly observer: LeaseObserver;
+  readonly unansweredMax: number;
+  readonly turns: RenewalTurns;
+}
+
+class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
+  readonly #shared: Shared;
   readonly #incoming: Incoming;
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
   readonly #caller: LeaseCaller;
   /** When the last request came. */
   #receivedMs = 0;
-  /** Queries for the next turn. */
-  #query: LeaseQueryBatch | undefined;
+  /** The batch with its last query, and the number of those that wait with it for a turn. */
+  #batch: LeaseQueryBatch | undefined;
+  #queued = 0;
   /** Header from the last request. */
   #header: HeaderField;
   /** Renewals without a sent answer, oldest first. */
@@ -97,50 +102,40 @@ class KeepAliveStream implements QuerySource {
   #rests = false;
   #paused = false;
 
-  constructor(
-    messages: KeepAliveMessages,
-    member: Member,
-    headers: Headers,
-    observer: LeaseObserver,
-    unansweredMax: number,
-    incoming: Incoming,
-    outgoing: Outgoing,
-    ctx: CallContext,
-  ) {
-    this.#messages = messages;
-    this.#member = member;
-    this.#headers = headers;
-    this.#header = headers.field();
-    this.#observer = observer;
+  constructor(shared: Shared, incoming: Incoming, outgoing: Outgoing, ctx: CallContext) {
+    this.#shared = shared;
+    this.#header = shared.headers.field();
     this.#caller = leaseCallerOf(ctx);
-    this.#unansweredMax = unansweredMax;
     this.#incoming = incoming;
     this.#outgoing = outgoing;
     this.#ctx = ctx;
     onceOver(ctx, () => this.#close());
-    incoming.listen({
-      message: (bytes) => this.#receive(bytes, 0, bytes.length),
-      messageIn: (bytes, from, to) => this.#receive(bytes, from, to),
-      end: () => {
-        this.#halfClosed = true;
-        this.#endIfDone();
-      },
-    });
+    incoming.listen(this);
   }
 
-  #receive(bytes: Uint8Array, from: number, to: number): void {
+  message(bytes: Uint8Array): void {
+    this.messageIn(bytes, 0, bytes.length);
+  }
+
+  messageIn(bytes: Uint8Array, from: number, to: number): void {
     if (this.#over) return;
-    this.#header = this.#headers.field();
-    this.#judges = this.#member.state.permits.enabled;
-    this.#receivedMs = this.#caller.line?.heardMs ?? this.#member.clock.nowMs();
-    this.#messages.read(bytes, from, to, this.#ask);
-    if (this.#query?.taken === false && this.#query.count >= askedPerTurnMax) this.#rest();
+    const { headers, member, messages } = this.#shared;
+    this.#header = headers.field();
+    this.#judges = member.state.permits.enabled;
+    this.#receivedMs = this.#caller.line?.heardMs ?? member.clock.nowMs();
+    messages.read(bytes, from, to, this);
+    if (this.#queued >= askedPerTurnMax) this.#rest();
     this.#adjustReading();
   }
 
-  /** Reads on in the next turn of the event loop, into a new batch. */
+  end(): void {
+    this.#halfClosed = true;
+    this.#endIfDone();
+  }
+
+  /** Reads on in the next turn of the event loop. */
   #rest(): void {
-    this.#query = undefined;
+    this.#queued = 0;
     this.#rests = true;
     setImmediate(() => {
       this.#rests = false;
@@ -148,22 +143,24 @@ class KeepAliveStream implements QuerySource {
     });
   }
 
-  readonly #ask = (hi: number, lo: number): void => {
-    this.#member.leaseCallers.renews(hi, lo, this.#caller, this.#receivedMs);
+  takeId(hi: number, lo: number): void {
+    this.#shared.member.leaseCallers.renews(hi, lo, this.#caller, this.#receivedMs);
     const renewal = new Renewal(hi, lo, this.#header, this);
-    this.#asked.push(renewal);
+    // Mostly the only one, and an array that grows reserves room for 17.
+    if (this.#asked.length === 0) this.#asked = [renewal];
+    else this.#asked.push(renewal);
     if (this.#judges) this.#judge(renewal);
     else this.#renew(renewal);
-  };
+  }
 
   #renew(renewal: Renewal): void {
-    if (this.#query === undefined || this.#query.taken) this.#query = this.#member.leaseQueries(this.#ctx);
-    this.#query.add(renewal);
+    this.#queued = this.#batch?.taken === false ? this.#queued + 1 : 1;
+    this.#batch = this.#shared.turns.ask(renewal, this.#ctx);
   }
 
   /** Users may renew leases whose keys they may all write. Only a lease of thousands takes more than one step. */
   #judge(renewal: Renewal): void {
-    const judging = this.#member.state.permits.leaseDenial(this.#ctx.caller, renewal.id, 'write');
+    const judging = this.#shared.member.state.permits.leaseDenial(this.#ctx.caller, renewal.id, 'write');
     const judged = (denial: Denial | undefined): void => {
       if (this.#over) return;
       if (denial === undefined) this.#renew(renewal);
@@ -180,25 +177,26 @@ class KeepAliveStream implements QuerySource {
     if (answer.type === 'unavailable') this.#unavailable ??= answer.why;
     else {
       renewal.answered = true;
-      if (answer.type === 'alive') renewal.ttl = this.#messages.ttlOf(answer.grantedMs);
+      if (answer.type === 'alive') renewal.ttl = this.#shared.messages.ttlOf(answer.grantedMs);
       this.#answered++;
     }
     if (this.#flushing) return;
     this.#flushing = true;
-    // `queueMicrotask` makes an async resource each time.
-    void Promise.resolve().then(this.#flush);
+    this.#shared.turns.flushSoon(this);
   }
 
-  readonly #flush = (): void => {
+  flush(): void {
     this.#flushing = false;
+    // A shared batch holds the queries of others.
+    if (this.#batch?.taken === true) this.#batch = undefined;
     if (this.#over) return;
     const renewals = this.#takeAnswered();
     let taken = true;
     if (renewals.length > 0) {
       let alive = 0;
       for (const { ttl } of renewals) if (ttl > 0) alive++;
-      this.#observer.leaseRenewed(alive);
-      for (const response of this.#messages.responses(renewals)) taken = response.send(this.#outgoing) && taken;
+      this.#shared.observer.leaseRenewed(alive);
+      for (const response of this.#shared.messages.responses(renewals)) taken = response.send(this.#outgoing) && taken;
     }
     if (this.#unavailable !== undefined) {
       this.#outgoing.fail(unavailableError(this.#unavailable));
@@ -213,7 +211,7 @@ class KeepAliveStream implements QuerySource {
     }
     this.#adjustReading();
     this.#endIfDone();
-  };
+  }
 
   /** Takes the renewals whose answers may be sent: mostly all up to some place. */
   #takeAnswered(): readonly Renewal[] {
@@ -244,7 +242,7 @@ class KeepAliveStream implements QuerySource {
   /** Pauses reading while the caller does not take its answers, or is owed too many. */
   #adjustReading(): void {
     if (this.#over) return;
-    const pause = this.#blocked || this.#rests || this.#asked.length >= this.#unansweredMax;
+    const pause = this.#blocked || this.#rests || this.#asked.length >= this.#shared.unansweredMax;
     if (pause === this.#paused) return;
     this.#paused = pause;
     if (pause) this.#incoming.pause();

@@ -7,7 +7,7 @@ import { wholeSeconds } from './lease-wire.ts';
 const byProtobufjs = (request: Uint8Array) => wire.LeaseKeepAliveRequest.decode(request).ID;
 
 export const keepAlives: KeepAliveMessages = {
-  read: (bytes, from, to, take) => readKeepAlive(bytes, from, to, take, byProtobufjs),
+  read: (bytes, from, to, taker) => readKeepAlive(bytes, from, to, taker, byProtobufjs),
   ttlOf: wholeSeconds,
   responses: (renewals) => [keepAliveResponses(renewals)],
 };

@@ -12,8 +12,8 @@ export class FramedMessages {
   at = grpcHeadBytes;
   /** Complete messages. */
   count = 0;
-  /** Finished pieces, in order. */
-  readonly #pieces: Uint8Array[] = [];
+  /** Finished pieces, in order; none unless something is shared. */
+  #pieces: Uint8Array[] | undefined;
   /** Start of the next piece in the buffer. */
   #from = 0;
 
@@ -31,6 +31,7 @@ export class FramedMessages {
   /** Completes the message from `at` to `end` with `shared`, which must not change any more. */
   closeWith(end: number, shared: Uint8Array): void {
     this.#head(end - this.at + shared.length);
+    this.#pieces ??= [];
     this.#pieces.push(this.bytes.subarray(this.#from, end), shared);
     this.#from = end;
     this.at = end + grpcHeadBytes;
@@ -39,7 +40,8 @@ export class FramedMessages {
   /** Sends all messages. Returns false as `Outgoing.write` does. */
   send(outgoing: Outgoing): boolean {
     const end = this.at - grpcHeadBytes;
-    const pieces = this.#pieces;
+    if (this.#pieces === undefined && end === this.bytes.length) return sendFramed(outgoing, [this.bytes], this.count);
+    const pieces = this.#pieces ?? [];
     // The last piece, or the only one if nothing is shared.
     if (end > this.#from) pieces.push(this.bytes.subarray(this.#from, end));
     this.#from = end;

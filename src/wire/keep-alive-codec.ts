@@ -23,7 +23,9 @@ import {
 import { grpcHeadBytes } from './transport.ts';
 
 /** Takes the id of a lease, as int32 halves. */
-export type TakeId = (hi: number, lo: number) => void;
+export interface IdTaker {
+  takeId(hi: number, lo: number): void;
+}
 
 /** Answer for one lease: its id in halves, the field `header`, and the TTL. */
 export interface Answered {
@@ -41,17 +43,17 @@ export function readKeepAlive(
   bytes: Uint8Array,
   from: number,
   to: number,
-  take: TakeId,
+  taker: IdTaker,
   otherwise: (bytes: Uint8Array) => Int,
 ): void {
-  if (bytes[from] === idTag && readVarints(bytes, from + 1, to, 1, take)) return;
+  if (bytes[from] === idTag && readVarints(bytes, from + 1, to, 1, taker)) return;
   const id = otherwise(bytes.subarray(from, to));
-  if (typeof id === 'number') take(Math.floor(id / 2 ** 32) | 0, id | 0);
-  else take(id.high | 0, id.low | 0);
+  if (typeof id === 'number') taker.takeId(Math.floor(id / 2 ** 32) | 0, id | 0);
+  else taker.takeId(id.high | 0, id.low | 0);
 }
 
 /** Reads the ids of a leasehold.v1.KeepAliveRequest. Returns false unless they are one packed field of at most `idsMax`. */
-export function readKeepAliveBatch(bytes: Uint8Array, idsMax: number, take: TakeId): boolean {
+export function readKeepAliveBatch(bytes: Uint8Array, idsMax: number, taker: IdTaker): boolean {
   if (bytes[0] !== idsTag) return false;
   // The length must be in its shortest form and cover the rest of the message.
   const { length } = bytes;
@@ -64,7 +66,7 @@ export function readKeepAliveBatch(bytes: Uint8Array, idsMax: number, take: Take
   let count = 0;
   for (let at = start; at < length; at++) if ((bytes[at] as number) < 0x80) count++;
   if (count > idsMax || !areVarints(bytes, start)) return false;
-  return readVarints(bytes, start, length, count, take);
+  return readVarints(bytes, start, length, count, taker);
 }
 
 /** Whether all bytes from `start` on are varints of at most ten bytes. */
@@ -79,7 +81,7 @@ function areVarints(bytes: Uint8Array, start: number): boolean {
 }
 
 /** Reads `count` varints that must fill the bytes. Otherwise returns false, at the latest before it takes the last. */
-function readVarints(bytes: Uint8Array, start: number, end: number, count: number, take: TakeId): boolean {
+function readVarints(bytes: Uint8Array, start: number, end: number, count: number, taker: IdTaker): boolean {
   let at = start;
   for (let read = 1; read <= count; read++) {
     let lo = 0;
@@ -98,7 +100,7 @@ function readVarints(bytes: Uint8Array, start: number, end: number, count: numbe
       shift += 7;
     }
     if (read === count && at !== end) return false;
-    take(hi, lo);
+    taker.takeId(hi, lo);
   }
   return true;
 }

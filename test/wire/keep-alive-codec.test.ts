@@ -46,7 +46,7 @@ function single(bytes: Uint8Array): bigint | undefined {
     Buffer.concat([Buffer.of(8, 1), bytes, Buffer.of(8, 1)]),
     2,
     2 + bytes.length,
-    (hi, lo) => taken.push(idFrom(hi, lo)),
+    { takeId: (hi, lo) => taken.push(idFrom(hi, lo)) },
     (left) => wire.LeaseKeepAliveRequest.decode(left).ID,
   );
   expect(taken).toHaveLength(1);
@@ -55,7 +55,7 @@ function single(bytes: Uint8Array): bigint | undefined {
 
 function batch(bytes: Uint8Array, idsMax = 1_000): bigint[] | undefined {
   const taken: bigint[] = [];
-  return readKeepAliveBatch(bytes, idsMax, (hi, lo) => taken.push(idFrom(hi, lo))) ? taken : undefined;
+  return readKeepAliveBatch(bytes, idsMax, { takeId: (hi, lo) => taken.push(idFrom(hi, lo)) }) ? taken : undefined;
 }
 
 test('a request reads as protobufjs reads it', () => {

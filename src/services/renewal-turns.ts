@@ -1,0 +1,55 @@
+/**
+ * What the keep-alive streams of one method share in a turn: one batch of queries, and one microtask for their answers. Most streams renew
+ * one lease at a time, and a batch and a microtask for each would cost more than the renewal.
+ */
+import type { ClientLeaseQuery, LeaseQueryBatch } from '../node/lease-query.ts';
+import type { Member, Patience } from './member.ts';
+
+/** A turn takes a batch whole. */
+const sharedQueriesMax = 256;
+
+const now = Promise.resolve();
+
+export interface Flushed {
+  flush(): void;
+}
+
+export class RenewalTurns {
+  readonly #member: Member;
+  #batch: LeaseQueryBatch | undefined;
+  /** That of its callers. */
+  #timeoutMs: number | undefined;
+  #due: Flushed[] = [];
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  /** Adds a query to the newest batch, so that queries reach the node in their order. Returns that batch. */
+  ask(query: ClientLeaseQuery, patience: Patience): LeaseQueryBatch {
+    let batch = this.#batch;
+    if (
+      batch === undefined ||
+      batch.taken ||
+      batch.count >= sharedQueriesMax ||
+      patience.timeoutMs !== this.#timeoutMs
+    ) {
+      batch = this.#member.leaseQueries(patience);
+      this.#batch = batch;
+      this.#timeoutMs = patience.timeoutMs;
+    }
+    batch.add(query);
+    return batch;
+  }
+
+  /** May be called inside a turn: flushes the stream after it. */
+  flushSoon(stream: Flushed): void {
+    if (this.#due.push(stream) === 1) void now.then(this.#flushAll);
+  }
+
+  readonly #flushAll = (): void => {
+    const streams = this.#due;
+    this.#due = [];
+    for (const stream of streams) stream.flush();
+  };
+}
