@@ -9,7 +9,9 @@ export type ByteString = string;
 
 /** The bytes as a `ByteString`. Copies. */
 export function byteString(bytes: Uint8Array): ByteString {
-  return asBuffer(bytes).toString('latin1');
+  const buffer: Buffer & { latin1Slice?(): string } = asBuffer(bytes);
+  // What `toString` calls, after looking at its arguments for as long again. It has no documentation.
+  return buffer.latin1Slice?.() ?? buffer.toString('latin1');
 }
 
 /** The bytes of a `ByteString`. Copies. */

@@ -6,21 +6,26 @@
 /** From this length on a view that reads whole words is worth its making. */
 const viewedMin = 512;
 
-/** Hashes `bytes[start, end)` into `lanes`, four 32-bit words, and overwrites their old contents. */
-export function hashBytes(bytes: Uint8Array, start: number, end: number, lanes: Uint32Array): void {
+/** Hashes `bytes[start, end)` into `lanes`, four 32-bit words, and overwrites their old contents. `known`: a view of the same bytes. */
+export function hashBytes(bytes: Uint8Array, start: number, end: number, lanes: Uint32Array, known?: DataView): void {
   const length = end - start;
   let a = 0x2545f491 ^ length;
   let b = 0x9e3779b9;
   let c = 0x7f4a7c15;
   let d = 0x85157af5 ^ length;
   let at = start;
-  if (length >= viewedMin) {
-    const view = new DataView(bytes.buffer, bytes.byteOffset, end);
+  if (known !== undefined || length >= viewedMin) {
+    const view = known ?? new DataView(bytes.buffer, bytes.byteOffset, end);
+    // The same steps as below, with `rotate` written out: V8 stops inlining before it gets to all of them.
     for (; at + 16 <= end; at += 16) {
-      a = Math.imul(rotate(a ^ Math.imul(view.getInt32(at, true), 0x85ebca6b), 13) + b, 0x9e3779b1);
-      b = Math.imul(rotate(b ^ Math.imul(view.getInt32(at + 4, true), 0xc2b2ae35), 15) + c, 0x85ebca77);
-      c = Math.imul(rotate(c ^ Math.imul(view.getInt32(at + 8, true), 0x27d4eb2f), 17) + d, 0xc2b2ae3d);
-      d = Math.imul(rotate(d ^ Math.imul(view.getInt32(at + 12, true), 0x165667b1), 19) + a, 0x27d4eb2f);
+      a ^= Math.imul(view.getInt32(at, true), 0x85ebca6b);
+      a = Math.imul(((a << 13) | (a >>> 19)) + b, 0x9e3779b1);
+      b ^= Math.imul(view.getInt32(at + 4, true), 0xc2b2ae35);
+      b = Math.imul(((b << 15) | (b >>> 17)) + c, 0x85ebca77);
+      c ^= Math.imul(view.getInt32(at + 8, true), 0x27d4eb2f);
+      c = Math.imul(((c << 17) | (c >>> 15)) + d, 0xc2b2ae3d);
+      d ^= Math.imul(view.getInt32(at + 12, true), 0x165667b1);
+      d = Math.imul(((d << 19) | (d >>> 13)) + a, 0x27d4eb2f);
     }
   }
   for (; at + 16 <= end; at += 16) {

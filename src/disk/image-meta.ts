@@ -4,8 +4,9 @@
  */
 
 import type { SnapshotMeta } from '../raft/types.ts';
-import { decodeRecord, Opener } from '../state/image-records.ts';
+import { decodeRecord } from '../state/image-records.ts';
 import { ImageDamage, UnknownImage } from '../state/image-verifier.ts';
+import { Opener } from '../state/opener.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { decodeMembership } from '../store/membership.ts';
 

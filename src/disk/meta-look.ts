@@ -6,7 +6,8 @@
 import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MetaRecord, UnknownRecord } from '../state/image-meta.ts';
-import { decodeRecord, Opener } from '../state/image-records.ts';
+import { decodeRecord } from '../state/image-records.ts';
+import { Opener } from '../state/opener.ts';
 import { recordsOf } from './level-files/log-records.ts';
 import { VarintReader } from './level-files/varint-reader.ts';
 

@@ -16,10 +16,10 @@ import {
 } from '../etcd-file/image-items.ts';
 import { FileLayout, TreeSize, TreeWriter } from '../etcd-file/writer.ts';
 import type { AuthRecord } from '../state/auth/codec.ts';
-import type { Unsealed } from '../state/image-fields.ts';
 import type { ImageMeta } from '../state/image-meta.ts';
-import { decodeRecord, leasesIn, Opener, readVersion } from '../state/image-records.ts';
+import { decodeRecord, leasesIn, readVersion } from '../state/image-records.ts';
 import { ImageDamage, ImageVerifier } from '../state/image-verifier.ts';
+import { type Opened, Opener } from '../state/opener.ts';
 import type { ImageRecord } from '../store/image.ts';
 import type { ImageSnapshot, LevelImage } from './level-image.ts';
 import { levelTrouble } from './level-trouble.ts';
@@ -195,7 +195,7 @@ function workOf({ key, value }: ImageRecord): number {
 }
 
 /** A record that `planned` found to be whole; valid until the next one. */
-function opened(opener: Opener, record: ImageRecord): Unsealed {
+function opened(opener: Opener, record: ImageRecord): Opened {
   const bytes = opener.open(record);
   if (bytes === undefined) throw new Error('an image changed while it was read');
   return bytes;

@@ -6,7 +6,8 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { availableMemory, holdsMore } from '../ops/memory.ts';
 import { versionQuotaBytes } from '../state/growth.ts';
-import { Opener, readVersion } from '../state/image-records.ts';
+import { readVersion } from '../state/image-records.ts';
+import { Opener } from '../state/opener.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { StartFailure } from './start-failure.ts';
 

@@ -15,13 +15,13 @@ export interface Flushed {
 }
 
 export class RenewalTurns {
-  readonly #member: Member;
+  readonly #member: Pick<Member, 'leaseQueries'>;
   #batch: LeaseQueryBatch | undefined;
   /** That of its callers. */
   #timeoutMs: number | undefined;
   #due: Flushed[] = [];
 
-  constructor(member: Member) {
+  constructor(member: Pick<Member, 'leaseQueries'>) {
     this.#member = member;
   }
 

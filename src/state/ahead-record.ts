@@ -4,7 +4,8 @@
  */
 import type { ImageRecord } from '../store/image.ts';
 import { CRC_BYTES } from './image-fields.ts';
-import { AHEAD_FAMILY, Opener, sealed } from './image-records.ts';
+import { AHEAD_FAMILY, sealed } from './image-records.ts';
+import { Opener } from './opener.ts';
 
 export const aheadKey = Uint8Array.of(AHEAD_FAMILY);
 

@@ -6,6 +6,7 @@
 
 import { asBuffer } from '../base/bytes.ts';
 import { int64From, uint64From } from '../base/halves.ts';
+import { Viewed } from '../base/viewed.ts';
 
 /** Bytes that are not a command. Where they come from a peer, `codec.ts` returns it as a value. */
 export class MalformedCommand extends Error {
@@ -13,16 +14,13 @@ export class MalformedCommand extends Error {
 }
 
 /** A read position in untrusted bytes. */
-export class Cursor {
-  readonly bytes: Buffer;
-  readonly view: DataView;
+export class Cursor extends Viewed {
   at: number;
   /** Reads stay below this offset. */
   end: number;
 
   constructor(bytes: Uint8Array) {
-    this.bytes = asBuffer(bytes);
-    this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    super(asBuffer(bytes));
     this.at = 0;
     this.end = bytes.length;
   }
@@ -122,7 +120,7 @@ export class Fields {
     else if (first === 0xc6) length = view.getUint32(cursor.take(4));
     else throw new MalformedCommand('bytes are expected');
     const start = cursor.take(length);
-    return length === 0 ? noBytes : cursor.bytes.subarray(start, start + length);
+    return length === 0 ? noBytes : cursor.part(start, start + length);
   }
 
   text(): string {

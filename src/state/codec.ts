@@ -13,7 +13,8 @@ import { finish, Pauses, type Steps } from '../base/steps.ts';
 import { Cursor, Fields, MalformedCommand } from './codec-fields.ts';
 import { entryFormatOf } from './codec-kinds.ts';
 import { readTexts, writeTexts } from './codec-members.ts';
-import { encodingTxn, readingCommand, writeCommand } from './codec-tuple.ts';
+import { readCommand } from './codec-read.ts';
+import { encodingTxn, writeCommand } from './codec-tuple.ts';
 import { TupleWriter } from './codec-writer.ts';
 import type { Origin, OriginatedCommand, Txn } from './command.ts';
 
@@ -53,7 +54,8 @@ export function* readingForwarded(encoded: readonly Uint8Array[]): Steps<(Origin
 
 function* decoding(encoded: Uint8Array, pauses: Pauses): Steps<OriginatedCommand | MalformedCommand> {
   try {
-    return yield* readingCommand(new Cursor(encoded), pauses);
+    const read = readCommand(new Cursor(encoded), pauses);
+    return 'origin' in read ? read : yield* read;
   } catch (error) {
     return error instanceof MalformedCommand ? error : new MalformedCommand(String(error));
   }
@@ -119,7 +121,8 @@ export function* readingCommands(payload: Uint8Array): Steps<OriginatedCommand[]
     cursor.at = at + LENGTH_BYTES;
     cursor.end = end;
     try {
-      commands.push(yield* readingCommand(cursor, pauses));
+      const read = readCommand(cursor, pauses);
+      commands.push('origin' in read ? read : yield* read);
     } catch (error) {
       return `D1: every command of an entry can be read: ${error instanceof Error ? error.message : String(error)}`;
     }

@@ -9,9 +9,9 @@ export class RecordSum {
   readonly lanes = new Uint32Array(4);
   readonly #hash = new Uint32Array(4);
 
-  /** Adds a record: `bytes[start, end)` is its key and body, without the checksum. */
-  add(bytes: Uint8Array, start: number, end: number): void {
-    hashBytes(bytes, start, end, this.#hash);
+  /** Adds a record: `bytes[start, end)` is its key and body, without the checksum. `view`, of the same bytes, makes it faster. */
+  add(bytes: Uint8Array, start: number, end: number, view?: DataView): void {
+    hashBytes(bytes, start, end, this.#hash, view);
     for (let lane = 0; lane < 4; lane++) this.lanes[lane] = (this.lanes[lane] as number) + (this.#hash[lane] as number);
   }
 

@@ -3,10 +3,12 @@
  * large buffers: thousands of small ones, alive until the next batch, were most of the garbage collector's work. Splits them only as the
  * batch is read: at once, a full batch blocked everything for 10 to 40 ms. Knows nothing of their meaning.
  */
+import { crc32Viewed } from '../base/crc.ts';
 import type { GrowingList } from '../base/pages.ts';
+import { Viewed } from '../base/viewed.ts';
 import type { ImageOp, ImageOps } from '../store/image.ts';
 import { RecordSum } from './digest.ts';
-import { CRC_BYTES, type Maker, type Unsealed } from './image-fields.ts';
+import { CRC_BYTES, type Maker, type Unsealed, writeWord } from './image-fields.ts';
 import { hashedLength, writeChecksum } from './image-records.ts';
 
 /** A larger record gets a buffer of its own. */
@@ -21,23 +23,18 @@ interface Part {
 }
 
 /** A buffer and its records: start, end of key and end of each. A record that ends with its key is a deletion. */
-class Chunk implements Part {
-  readonly bytes: Buffer;
+class Chunk extends Viewed implements Part {
   readonly marks: number[] = [];
-
-  constructor(bytes: Buffer) {
-    this.bytes = bytes;
-  }
 
   get length(): number {
     return this.marks.length / 3;
   }
 
   *ops(): Generator<ImageOp> {
-    const { bytes, marks } = this;
+    const { marks } = this;
     for (let i = 0; i < marks.length; i += 3) {
-      const [start, keyEnd, end] = [marks[i], marks[i + 1], marks[i + 2]];
-      yield { key: bytes.subarray(start, keyEnd), value: keyEnd === end ? undefined : bytes.subarray(keyEnd, end) };
+      const [start, keyEnd, end] = [marks[i] as number, marks[i + 1] as number, marks[i + 2] as number];
+      yield { key: this.part(start, keyEnd), value: keyEnd === end ? undefined : this.part(keyEnd, end) };
     }
   }
 }
@@ -97,12 +94,13 @@ export class ImageQueue {
 
   /** Queues a new record and adds it to the sum. `write` fills `length` bytes at the given offset, except the checksum. */
   put(length: number, keyLength: number, write: (bytes: Buffer, at: number) => void): void {
-    const { bytes, marks } = this.#chunkFor(length);
+    const chunk = this.#chunkFor(length);
+    const { bytes, marks } = chunk;
     const start = this.#at;
     const end = start + length;
     write(bytes, start);
-    writeChecksum(bytes, start, end);
-    this.sum.add(bytes, start, end - CRC_BYTES);
+    writeWord(bytes, crc32Viewed(chunk, start, end - CRC_BYTES), end - CRC_BYTES);
+    this.sum.add(bytes, start, end - CRC_BYTES, chunk.view);
     marks.push(start, start + keyLength, end);
     this.#at = end;
     this.#bytes += length;

@@ -28,6 +28,7 @@ import { NO_LEASE } from './command.ts';
 import { CRC_BYTES, type Maker, readUint64, readWord, type Unsealed, writeUint64, writeWord } from './image-fields.ts';
 import { decodeMeta, type MetaRecord, type UnknownRecord } from './image-meta.ts';
 import type { KeyVersion, VersionContent } from './key-version.ts';
+import type { Opened } from './opener.ts';
 import { newList } from './version-list.ts';
 
 const FAMILY = { meta: 0, lease: 1, version: 2, member: 3, alarms: 4 } as const;
@@ -209,25 +210,8 @@ export function numberRecord(id: number, value: number): Unsealed {
   return { bytes, keyLength: 2 };
 }
 
-/** Joins the keys and values of records, one at a time, in a reused buffer. */
-export class Opener {
-  #room = Buffer.alloc(4096);
-
-  /** The record, valid until the next call; undefined if the checksum is wrong. */
-  open({ key, value }: ImageRecord): Unsealed | undefined {
-    const length = key.length + value.length;
-    if (key.length === 0 || value.length < CRC_BYTES) return undefined;
-    if (length > this.#room.length) this.#room = Buffer.alloc(length * 2);
-    const bytes = this.#room.subarray(0, length);
-    bytes.set(key, 0);
-    bytes.set(value, key.length);
-    const end = length - CRC_BYTES;
-    return crc32Between(bytes, 0, end, 0) === readWord(bytes, end) ? { bytes, keyLength: key.length } : undefined;
-  }
-}
-
 /** Reads a record of a version with a good checksum; undefined for any other record. */
-export function readVersion({ bytes, keyLength }: Unsealed): VersionRecord | undefined {
+export function readVersion({ bytes, keyLength, room }: Opened): VersionRecord | undefined {
   const end = bytes.length - CRC_BYTES;
   if (bytes[0] !== FAMILY.version || keyLength !== VERSION_KEY_BYTES || end < VERSION_HEAD_BYTES) return undefined;
   const keyEnd = VERSION_HEAD_BYTES + readWord(bytes, 37);
@@ -239,13 +223,14 @@ export function readVersion({ bytes, keyLength }: Unsealed): VersionRecord | und
     createRevision: readUint64(bytes, 13),
     version: readUint64(bytes, 21),
     lease: readUint64(bytes, 29) === 0 ? NO_LEASE : bytes.readBigInt64BE(29),
-    key: bytes.subarray(VERSION_HEAD_BYTES, keyEnd),
-    value: bytes.subarray(keyEnd, end),
+    key: room.part(VERSION_HEAD_BYTES, keyEnd),
+    value: room.part(keyEnd, end),
   };
 }
 
 /** Decodes a record with a good checksum. Returns a text if it is invalid. Versions and lease pages are views of `bytes`. */
-export function decodeRecord({ bytes, keyLength }: Unsealed): KnownRecord | UnknownRecord | string {
+export function decodeRecord(opened: Opened): KnownRecord | UnknownRecord | string {
+  const { bytes, keyLength } = opened;
   const end = bytes.length - CRC_BYTES;
   switch (bytes[0]) {
     case FAMILY.meta:
@@ -258,7 +243,7 @@ export function decodeRecord({ bytes, keyLength }: Unsealed): KnownRecord | Unkn
       return firstSlot < leasesMax ? page : 'a lease page beyond all slots';
     }
     case FAMILY.version:
-      return readVersion({ bytes, keyLength }) ?? 'a key record of the wrong size';
+      return readVersion(opened) ?? 'a key record of the wrong size';
     case FAMILY.member: {
       const attributes = keyLength === 9 ? decodeAttributes(bytes.subarray(9, end)) : undefined;
       if (attributes === undefined) return 'a member record that cannot be read';

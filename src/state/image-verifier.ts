@@ -15,8 +15,8 @@ import {
   LEASE_PAGE_HEAD_BYTES,
   type LeasePage,
   leasesIn,
-  Opener,
 } from './image-records.ts';
+import { Opener } from './opener.ts';
 import { stateDigest } from './state-digest.ts';
 
 /** The reason why an image cannot be used. A value, never thrown. */
@@ -67,7 +67,7 @@ export class ImageVerifier {
     if (decoded.type === 'number') this.dataFormat = extrasDataFormat;
     if (decoded.type === 'meta') this.#meta = decoded;
     else if (decoded.type === 'lease') this.#addLeases(decoded);
-    else this.sums[decoded.type].add(bytes.bytes, 0, hashedLength(bytes));
+    else this.sums[decoded.type].add(bytes.bytes, 0, hashedLength(bytes), bytes.room.view);
     return decoded;
   }
 

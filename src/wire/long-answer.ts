@@ -8,9 +8,10 @@ import { answerPartBytes } from '../base/limits.ts';
 import { Pauses, type Steps } from '../base/steps.ts';
 import type { KeyVersion } from '../state/key-version.ts';
 import type { Found } from '../state/outcome.ts';
-import { Part, piecesPerPartMax, versionFieldSize, versionHeadBytesMax } from './answer-part.ts';
+import { Part, piecesPerPartMax, versionHeadBytesMax } from './answer-part.ts';
 import { lengthFieldSize, putCopy, putLength } from './proto-fields.ts';
 import { readTurns } from './read-turns.ts';
+import { versionFieldSize } from './version-encode.ts';
 
 /** Fields of a message, in order. */
 export type Piece = Uint8Array | Listed | Inner | Many;

@@ -1,5 +1,5 @@
 /**
- * Callbacks in place of promises, for the busiest calls: the four promises of a short call take a seventh of its time. All others use
+ * Callbacks in place of promises, for the busiest calls: a short call would make four, which is a good part of its time. All others use
  * promises, and this file converts between the two.
  */
 

@@ -89,6 +89,10 @@ test('answers are the bytes of protobufjs', () => {
         wire.LeaseTimeToLiveResponse.encode({ header, ID, TTL: ttl, grantedTTL: granted, keys }),
       );
       same(
+        timeToLiveAnswer(bytes, id, ttl, granted, keys.map(keyOf)[0]),
+        wire.LeaseTimeToLiveResponse.encode({ header, ID, TTL: ttl, grantedTTL: granted, keys: keys.slice(0, 1) }),
+      );
+      same(
         finish(leasesAnswer(bytes, [id, 1n])),
         wire.LeaseLeasesResponse.encode({ header, leases: [{ ID }, { ID: 1 }] }),
       );

@@ -13,6 +13,7 @@ import { deleteRangeResponse, putResponse, rangeResponse, txnResponse } from '..
 import type { LongAnswer } from '../../src/wire/long-answer.ts';
 import { longAnswer } from '../../src/wire/long-kv-answers.ts';
 import { wire } from '../../src/wire/messages.ts';
+import { keyAnswer } from '../../src/wire/version-encode.ts';
 import { FakeMember } from '../services/fake-member.ts';
 
 const texts = fc.oneof(
@@ -36,7 +37,12 @@ const contents = fc.record({
   value: texts,
   lease: fc.oneof(fc.constant(0n), fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n })),
 });
-const versions: fc.Arbitrary<KeyVersion> = contents.map(loneVersion);
+/** Around the lengths of a varint, up to the first that is written in another way. */
+const edges = fc.constantFrom(1, ...[7, 14, 21, 28].flatMap((bits) => [2 ** bits - 1, 2 ** bits]), 0x0555_5555);
+const usual = fc.tuple(contents, edges, edges, edges).map(([content, a, b, version]) => {
+  return { ...content, createRevision: Math.min(a, b), modRevision: Math.max(a, b), version };
+});
+const versions: fc.Arbitrary<KeyVersion> = fc.oneof(contents, usual).map(loneVersion);
 const lists = fc.array(versions, { maxLength: 12 });
 const founds: fc.Arbitrary<Found> = fc.record({ versions: lists, withValues: fc.boolean() });
 const results = fc.letrec<{ result: TxnOpResult; one: TxnOpResult; txn: TxnOpResult }>((tie) => ({
@@ -97,12 +103,27 @@ test('they are the bytes of protobufjs and the JSON of those, in parts', () => {
               ? wire.DeleteRangeResponse.encode(deleteRangeResponse(result, header))
               : wire.TxnResponse.encode(txnResponse(result, header, revision));
       expect(Buffer.compare(whole(answer), theirs)).toBe(0);
+      expect(Buffer.compare(answer.whole(), theirs)).toBe(0);
       const json = [...jsonParts(messages[result.type], answer)];
       expect(json.join('')).toBe(messageJson(messages[result.type], theirs));
     }),
     { numRuns: 300 },
   );
   expect(long).toBeGreaterThan(100);
+});
+
+test('the answer for a single key has the bytes of protobufjs', () => {
+  const headers = new Headers(new FakeMember());
+  fc.assert(
+    fc.property(fc.option(versions, { nil: undefined }), fc.boolean(), fc.nat(1), (version, withValues, count) => {
+      const kvs = copiesOf({ versions: version === undefined ? [] : [version], withValues });
+      const theirs = wire.RangeResponse.encode(
+        rangeResponse({ type: 'range', kvs, more: false, count }, headers.at(9)),
+      );
+      expect(Buffer.compare(keyAnswer(headers.field(9).bytes, version, withValues, count), theirs)).toBe(0);
+    }),
+    { numRuns: 1_000 },
+  );
 });
 
 test('a large value and many small ones are cut into parts of a bounded size', () => {

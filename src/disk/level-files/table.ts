@@ -2,6 +2,7 @@
  * Reads the entries of one of LevelDB's tables (LevelDB doc/table_format.md), which is not compressed. Checks no checksum, and reads
  * nothing outside the file.
  */
+import { Viewed } from '../../base/viewed.ts';
 import type { ImageRecord } from '../../store/image.ts';
 import { keyTagBytes } from './manifest.ts';
 import { type Block, VarintReader } from './varint-reader.ts';
@@ -42,6 +43,9 @@ export class TableCursor {
   /** The key and its tag begin here; an entry has only the part that differs from the key before. */
   key = Buffer.alloc(64);
   keyLength = 0;
+  /** Of `key`; most keys are as long as the one before. */
+  #keyView = this.key;
+  readonly #viewed: Viewed;
   readonly #blocks: Iterator<Block>;
   #valueStart = 0;
   /** End of this entry, and of the last one in its block. */
@@ -51,6 +55,7 @@ export class TableCursor {
   /** Stands before the first entry. */
   constructor(file: Buffer) {
     this.file = file;
+    this.#viewed = new Viewed(file);
     const footer = new VarintReader(file, file.length - footerBytes, file.length);
     const index = footer.block() && footer.block();
     const isInside = ({ offset, size }: Block): boolean => size >= 4 && offset + size <= file.length;
@@ -70,7 +75,8 @@ export class TableCursor {
 
   /** Views, valid until the cursor moves. */
   get record(): ImageRecord {
-    return { key: this.key.subarray(0, this.keyLength), value: this.file.subarray(this.#valueStart, this.#at) };
+    if (this.#keyView.length !== this.keyLength) this.#keyView = this.key.subarray(0, this.keyLength);
+    return { key: this.#keyView, value: this.#viewed.part(this.#valueStart, this.#at) };
   }
 
   /** Order of its key and the first `length` bytes of `other`. */
@@ -90,7 +96,10 @@ export class TableCursor {
     const from = this.#at - shared;
     if (shared > this.keyLength + keyTagBytes || length < keyTagBytes || from + length + valueLength > this.#end)
       throw new MalformedTable('an entry of the wrong size');
-    if (length > this.key.length) this.key = Buffer.concat([this.key], 2 * length);
+    if (length > this.key.length) {
+      this.key = Buffer.concat([this.key], 2 * length);
+      this.#keyView = this.key;
+    }
     const { key, file } = this;
     for (let i = shared; i < length; i++) key[i] = file[from + i] as number;
     this.keyLength = length - keyTagBytes;

@@ -1,0 +1,170 @@
+/**
+ * Reads commands from the tuples of `codec-tuple.ts`. Trusts nothing: anything but an exact command raises `MalformedCommand`, which
+ * `codec.ts` turns into a value.
+ */
+import { txnDepthMax } from '../base/limits.ts';
+import type { Pauses, Steps } from '../base/steps.ts';
+import type { Caller } from './auth/caller.ts';
+import { readAuthChange } from './auth/change.ts';
+import { type Cursor, Fields, MalformedCommand } from './codec-fields.ts';
+import { BY, BY_ABOVE, KIND } from './codec-kinds.ts';
+import { readAlarm, readChangeMember, readPublish } from './codec-members.ts';
+import { results, sortOrders, sortTargets, targets } from './codec-tuple.ts';
+import type {
+  Command,
+  Compare,
+  DeleteRange,
+  NewLease,
+  OriginatedCommand,
+  Put,
+  Range,
+  StampedLease,
+  Txn,
+  TxnOp,
+} from './command.ts';
+import { withLeases } from './command.ts';
+
+/** Reads the command whose tuple fills the cursor's bytes; a txn in steps. Raises `MalformedCommand`. */
+export function readCommand(cursor: Cursor, pauses: Pauses): OriginatedCommand | Steps<OriginatedCommand> {
+  const fields = new Fields(cursor);
+  const origin = { member: fields.uint64(), boot: fields.count(), seq: fields.count() };
+  let kind = fields.count();
+  let caller: Caller | undefined;
+  if (kind === BY || kind === BY_ABOVE) {
+    caller = { user: fields.text(), since: fields.count() };
+    kind = fields.count();
+  }
+  const ended = (command: Command): OriginatedCommand => {
+    fields.end();
+    cursor.finish();
+    return { origin, command, caller };
+  };
+  if (kind !== KIND.txn && kind !== KIND.txnWithLeases) return ended(readFields(fields, kind));
+  return readingOutermost(fields, kind === KIND.txnWithLeases, pauses, ended);
+}
+
+function* readingOutermost<T>(fields: Fields, hasLeases: boolean, pauses: Pauses, ended: (txn: Txn) => T): Steps<T> {
+  const txn = yield* readingTxn(fields, 1, pauses);
+  return ended(hasLeases ? withLeases(txn, fields.inner().rest(readNewLease)) : txn);
+}
+
+function readFields(fields: Fields, kind: number): Command {
+  switch (kind) {
+    case KIND.grant:
+      return { type: 'grant', id: fields.int64(), ttlMs: fields.whole() };
+    case KIND.revoke:
+      return { type: 'revoke', id: fields.int64() };
+    case KIND.put:
+      return readPut(fields);
+    case KIND.deleteRange:
+      return readDeleteRange(fields);
+    case KIND.expire:
+      return { type: 'expire', term: fields.count(), leases: fields.inner().rest(readStamped) };
+    case KIND.checkpoint: {
+      const term = fields.count();
+      const leases = fields
+        .inner()
+        .rest((lease) => ({ id: lease.int64(), stamp: lease.count(), remainingMs: lease.whole() }));
+      return { type: 'checkpoint', term, leases };
+    }
+    case KIND.clear:
+      return { type: 'clear', term: fields.count(), leases: fields.inner().rest(readStamped) };
+    case KIND.publish:
+      return readPublish(fields);
+    case KIND.alarm:
+      return readAlarm(fields);
+    case KIND.compact:
+      return { type: 'compact', revision: fields.whole() };
+    case KIND.sweep:
+      return { type: 'sweep', revision: fields.whole(), sub: fields.whole() };
+    case KIND.changeMember:
+      return readChangeMember(fields);
+    case KIND.authChange:
+      return readAuthChange(fields);
+    case KIND.raise:
+      return { type: 'raise', format: fields.count() };
+    case KIND.freeze:
+      return { type: 'freeze', forMs: fields.whole(), by: fields.text(), why: fields.text() };
+    case KIND.frozen:
+      return { type: 'frozen', beforeMs: fields.whole(), leftMs: fields.whole() };
+    default:
+      throw new MalformedCommand(`unknown kind ${kind}`);
+  }
+}
+
+/** `depth`: 1 for an outermost txn. */
+function* readingTxn(fields: Fields, depth: number, pauses: Pauses): Steps<Txn> {
+  if (depth > txnDepthMax) throw new MalformedCommand('a txn too deep');
+  const compares = fields.list(readCompare);
+  const success = yield* readingOps(fields.inner(), depth, pauses);
+  const otherwise = fields.inner();
+  const failure = otherwise.done ? [] : yield* readingOps(otherwise, depth, pauses);
+  return { type: 'txn', compares, success, failure };
+}
+
+function* readingOps(list: Fields, depth: number, pauses: Pauses): Steps<TxnOp[]> {
+  const ops: TxnOp[] = [];
+  while (!list.done) {
+    const fields = list.inner();
+    const kind = fields.count();
+    ops.push(kind === KIND.txn ? yield* readingTxn(fields, depth + 1, pauses) : readOp(fields, kind));
+    fields.end();
+    if (pauses.due()) yield true;
+  }
+  // The copy is of exact length: an array that has grown reserves room for 17.
+  return ops.slice();
+}
+
+function readOp(fields: Fields, kind: number): Put | DeleteRange | Range {
+  if (kind === KIND.put) return readPut(fields);
+  if (kind === KIND.deleteRange) return readDeleteRange(fields);
+  if (kind === KIND.range) return readRange(fields);
+  throw new MalformedCommand(`unknown kind ${kind} in a txn`);
+}
+
+function readPut(fields: Fields): Put {
+  const key = fields.bytes();
+  const value = fields.bytes();
+  const lease = fields.int64();
+  const flags = fields.flags(3);
+  const prevKv = (flags & 1) !== 0;
+  return { type: 'put', key, value, lease, prevKv, ignoreValue: (flags & 2) !== 0, ignoreLease: (flags & 4) !== 0 };
+}
+
+function readDeleteRange(fields: Fields): DeleteRange {
+  return { type: 'deleteRange', key: fields.bytes(), rangeEnd: fields.bytes(), prevKv: fields.flags(1) === 1 };
+}
+
+function readRange(fields: Fields): Range {
+  const [key, rangeEnd, limit, revision] = [fields.bytes(), fields.bytes(), fields.whole(), fields.whole()];
+  const [sortOrder, sortTarget, flags] = [fields.choice(sortOrders), fields.choice(sortTargets), fields.flags(2)];
+  return {
+    type: 'range',
+    key,
+    rangeEnd,
+    limit,
+    revision,
+    sortOrder,
+    sortTarget,
+    keysOnly: (flags & 1) !== 0,
+    countOnly: (flags & 2) !== 0,
+    minModRevision: fields.whole(),
+    maxModRevision: fields.whole(),
+    minCreateRevision: fields.whole(),
+    maxCreateRevision: fields.whole(),
+  };
+}
+
+function readCompare(fields: Fields): Compare {
+  const [target, result] = [fields.choice(targets), fields.choice(results)];
+  const [key, rangeEnd] = [fields.bytes(), fields.bytes()];
+  return { target, result, key, rangeEnd, operand: fields.scalar() };
+}
+
+function readNewLease(fields: Fields): NewLease {
+  return { id: fields.int64(), ttlMs: fields.whole() };
+}
+
+function readStamped(fields: Fields): StampedLease {
+  return { id: fields.int64(), stamp: fields.count() };
+}
