@@ -32,7 +32,7 @@ export class ClientLeaseQuery implements PeerQuery {
   }
 }
 
-/** Queries of one caller: an `Input` that accepts more of them until its turn comes. */
+/** Queries with one timeout: an `Input` that accepts more of them until its turn comes. */
 export class LeaseQueryBatch {
   readonly type = 'leaseQueries';
   readonly timeoutMs: number;

@@ -1,6 +1,6 @@
 /**
- * A stream of keep-alives, in etcd's messages (`keep-alive.ts`) or ours (`keep-alive-batches.ts`). Requests that arrive before the next
- * turn of the node are asked together. A lease that must wait (a forward, a clear, an expiry under way) delays no other. Answers for one
+ * A stream of keep-alives, in etcd's messages (`keep-alive.ts`) or ours (`keep-alive-batches.ts`). Requests join batches that all
+ * streams share (`renewal-turns.ts`). A lease that must wait (a forward, a clear, an expiry under way) delays no other. Answers for one
  * lease keep their order; those of one turn leave together. A dead lease gets TTL 0 and the stream stays open. The header is taken before
  * the renewal. L2, L3.
  */

@@ -11,6 +11,7 @@ import { isSmall } from '../state/found.ts';
 import { measuringGrowth } from '../state/growth.ts';
 import type { Refused } from '../state/kv.ts';
 import type { RangeResult } from '../state/outcome.ts';
+import { resultOf } from '../state/reads.ts';
 import { isReadOnly } from '../state/txn.ts';
 import { deleteRangeAnswer, putAnswer, rangeAnswer, txnAnswer } from '../wire/answer-encode.ts';
 import { wireType } from '../wire/codec.ts';
@@ -66,7 +67,7 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
     mustPass(state.permits.readDenial(ctx.caller, range));
     const found = state.findKey(range);
     if ('refusal' in found) throw refusalError(found.refusal);
-    if (!isSmall(found.versions)) return answerRange(state.range(range), state.revision, ctx);
+    if (!isSmall(found.versions)) return answerRange(resultOf(range, found), state.revision, ctx);
     return weighed(
       keyAnswer(headers.field(state.revision).bytes, found.versions.at(0), !range.keysOnly, found.count),
       ctx,

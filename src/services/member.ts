@@ -148,7 +148,7 @@ export interface Member {
   propose(command: Command, patience: Patience): Promise<Outcome>;
   /** Resolves when this member has applied all that was committed at the time of the call. Throws `UnavailableError`. */
   barrier(patience: Patience): Promise<void>;
-  /** These two and `timeToLive` without a promise. The waiter hears in a later step, outside the node's turn. */
+  /** `propose`, `barrier` and `timeToLive` without a promise. The waiter hears in a later step, outside the node's turn. */
   proposeFor(waiter: Waiter<Outcome>, command: Command, patience: Patience): void;
   barrierFor(waiter: Waiter<void>, patience: Patience): void;
   timeToLiveFor(waiter: Waiter<ClientLeaseReply>, id: LeaseId, patience: Patience): void;

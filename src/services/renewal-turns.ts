@@ -50,6 +50,8 @@ export class RenewalTurns {
   readonly #flushAll = (): void => {
     const streams = this.#due;
     this.#due = [];
+    // It would keep its streams for as long as nobody renews.
+    if (this.#batch?.taken === true) this.#batch = undefined;
     for (const stream of streams) stream.flush();
   };
 }

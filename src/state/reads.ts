@@ -31,7 +31,9 @@ export function refusesInTxn(kv: Kv, range: Range): Refusal | undefined {
 
 /** Reads the present, or the end of an older revision, from outside. */
 export function read(kv: Kv, range: Range): RangeResult | Refused {
-  return finish(reading(kv, range));
+  if (range.rangeEnd.length > 0) return finish(reading(kv, range));
+  const found = findKey(kv, range);
+  return 'refusal' in found ? found : resultOf(range, found);
 }
 
 /** Selects a single key so, and copies nothing. That needs no steps, and most reads are of one. */
@@ -63,7 +65,8 @@ function* readingKeys(kv: Kv, range: Range, present: number): Steps<RangeResult>
   return resultOf(range, yield* selecting(kv, range, range.revision > 0 ? range.revision : present));
 }
 
-function resultOf(range: Range, { versions, more, count }: Selected): RangeResult {
+/** Copies what is small. */
+export function resultOf(range: Range, { versions, more, count }: Selected): RangeResult {
   const found: Found = { versions, withValues: !range.keysOnly };
   if (isSmall(versions)) return { type: 'range', kvs: copiesOf(found), more, count };
   return madeOf({ type: 'range', more, count }, 'kvs', found);

@@ -3,7 +3,7 @@
  * promises, and this file converts between the two.
  */
 
-/** Hears once how something has ended. */
+/** Hears once how something has ended. Neither method may throw: others wait behind it. `Before` catches. */
 export interface Waiter<T> {
   done(value: T): void;
   failed(error: unknown): void;
