@@ -23,6 +23,7 @@ const SLOT_MASK = 0x0fff_ffff;
 const cellsAtOnceMax = 4_096;
 /** Ids that enter the larger cells with each new id. */
 const copiesPerAdd = 8;
+const cellsPerPage = 1_024;
 
 export class IdTable {
   /** By hash: slot and hash, see `SLOT_MASK`; 0 is an empty cell. Little more than half of the cells are taken. */
@@ -30,6 +31,8 @@ export class IdTable {
   /** While it grows: the cells that will replace these. They hold the ids of the slots below `#copied`, which is 0 at other times. */
   #larger = this.#cells;
   #copied = 0;
+  /** Cells of them that have got their memory. */
+  #touched = 0;
   /** The halves of each slot's id side by side, high before low; in a free slot, the next free one for the low half. */
   readonly #pairs = new Int32Column();
   #slotCount = 0;
@@ -167,11 +170,20 @@ export class IdTable {
   }
 
   #makeRoom(): void {
-    if (this.#larger !== this.#cells) this.#copySome();
-    else if ((this.#size + 1) * 2 > this.#cells.length) {
+    if (this.#larger !== this.#cells) {
+      if (this.#touched < this.#larger.length) this.#touchPage();
+      else this.#copySome();
+    } else if ((this.#size + 1) * 2 > this.#cells.length) {
       this.#larger = new Int32Array(this.#cells.length * 2);
+      this.#touched = 0;
       if (this.#cells.length <= cellsAtOnceMax) this.#copyCells();
     }
+  }
+
+  /** The system gives memory at its first use. Ids would use all pages in no time. */
+  #touchPage(): void {
+    this.#larger[this.#touched] = 0;
+    this.#touched += cellsPerPage;
   }
 
   #copyCells(): void {
