@@ -3,13 +3,14 @@
  * Detects damage (S2); it is no defence against forgery.
  */
 import { crc32 as zlibCrc32 } from 'node:zlib';
+import { crcOfView, crcTables, tableLength } from './crc-tables.ts';
 import type { Viewed } from './viewed.ts';
 
 /** Up to this length the tables are faster: a call into zlib and a view of the bytes cost more than the sum itself. */
 const shortBytesMax = 256;
+/** The same where a view reads whole words. */
 const viewedBytesMax = 384;
-const tableLength = 256;
-const tables = makeTables();
+const tables = crcTables(0xedb88320);
 
 /** CRC-32 of `bytes` as a uint32, continued from `seed` (an earlier CRC, or any uint32 as a key). */
 export function crc32(bytes: Uint8Array, seed = 0): number {
@@ -40,36 +41,5 @@ export function crc32Between(bytes: Uint8Array, start: number, end: number, seed
 /** The same from 0 for bytes with a view, which reads eight at a time. */
 export function crc32Viewed(viewed: Viewed, start: number, end: number): number {
   if (end - start > viewedBytesMax) return zlibCrc32(viewed.part(start, end));
-  const { view } = viewed;
-  let crc = ~0;
-  let at = start;
-  for (const whole = end - 8; at <= whole; at += 8) {
-    const low = crc ^ view.getInt32(at, true);
-    const high = view.getInt32(at + 4, true);
-    crc =
-      (tables[7 * tableLength + (low & 0xff)] as number) ^
-      (tables[6 * tableLength + ((low >>> 8) & 0xff)] as number) ^
-      (tables[5 * tableLength + ((low >>> 16) & 0xff)] as number) ^
-      (tables[4 * tableLength + (low >>> 24)] as number) ^
-      (tables[3 * tableLength + (high & 0xff)] as number) ^
-      (tables[2 * tableLength + ((high >>> 8) & 0xff)] as number) ^
-      (tables[tableLength + ((high >>> 16) & 0xff)] as number) ^
-      (tables[high >>> 24] as number);
-  }
-  return crc32Between(viewed.bytes, at, end, ~crc);
-}
-
-/** Table n serves a byte that n more bytes follow. */
-function makeTables(): Int32Array {
-  const made = new Int32Array(8 * tableLength);
-  for (let byte = 0; byte < tableLength; byte++) {
-    let crc = byte;
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0xedb88320 : 0);
-    made[byte] = crc;
-  }
-  for (let at = tableLength; at < made.length; at++) {
-    const before = made[at - tableLength] as number;
-    made[at] = (before >>> 8) ^ (made[before & 0xff] as number);
-  }
-  return made;
+  return crcOfView(tables, viewed.view, start, end, 0);
 }

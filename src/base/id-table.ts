@@ -180,7 +180,7 @@ export class IdTable {
     }
   }
 
-  /** The system gives memory at its first use. Ids would use all pages in no time. */
+  /** The system gives a page at its first use. Copied ids would land on all pages within one turn, which would pay for them all. */
   #touchPage(): void {
     this.#larger[this.#touched] = 0;
     this.#touched += cellsPerPage;

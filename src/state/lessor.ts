@@ -10,7 +10,6 @@ import { Float64Column } from '../base/columns.ts';
 import { IdTable, NO_SLOT } from '../base/id-table.ts';
 import type { Sequence } from '../base/pages.ts';
 import { finish, type Steps } from '../base/steps.ts';
-import { Viewed } from '../base/viewed.ts';
 import type { ImageOp } from '../store/image.ts';
 import type { LeaseId } from './command.ts';
 import { RecordSum } from './digest.ts';
@@ -46,7 +45,7 @@ export class Lessor {
   readonly #pages = new LeasePages();
   readonly #sum = new RecordSum();
   /** Room for one encoded lease, for the sum. */
-  readonly #room = new Viewed(Buffer.alloc(LEASE_BYTES));
+  readonly #room = Buffer.alloc(LEASE_BYTES);
 
   /** `seed` as for `IdTable`: it may differ between members. Clients choose ids, so they must not know it. */
   constructor(seed?: number, keys = new KeyTable()) {
@@ -144,10 +143,11 @@ export class Lessor {
 
   /** Creates a lease with a new stamp. The id must be unused. `withKeys`: it ends with its last key. Returns its slot. */
   grant(id: LeaseId, ttlMs: number, withKeys = false): number {
+    const grantedMs = withKeys ? ttlMs + WITH_KEYS : ttlMs;
     this.#stampsGiven += 1;
     this.changes++;
     const slot = this.#ids.add(id);
-    this.#fill(slot, this.#stampsGiven, withKeys ? ttlMs + WITH_KEYS : ttlMs, 0);
+    this.#fill(slot, this.#stampsGiven, grantedMs, 0);
     this.#record(slot);
     this.#pages.granted(slot);
     return slot;
@@ -269,13 +269,13 @@ export class Lessor {
   }
 
   #record(slot: number): void {
-    this.#write(slot, this.#room.bytes, 0);
-    this.#sum.add(this.#room.bytes, 0, LEASE_BYTES, this.#room.view);
+    this.#write(slot, this.#room, 0);
+    this.#sum.add(this.#room, 0, LEASE_BYTES);
   }
 
   #unrecord(slot: number): void {
-    this.#write(slot, this.#room.bytes, 0);
-    this.#sum.subtract(this.#room.bytes, 0, LEASE_BYTES);
+    this.#write(slot, this.#room, 0);
+    this.#sum.subtract(this.#room, 0, LEASE_BYTES);
   }
 
   #rerecord(slot: number, stamp: number, remainingMs: number): void {

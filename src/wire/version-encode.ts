@@ -2,7 +2,6 @@
 import type { KeyVersion } from '../state/key-version.ts';
 import { VersionFields } from '../state/version-fields.ts';
 import {
-  bytesType,
   halvesFieldSize,
   lengthFieldSize,
   numberFieldSize,
@@ -10,15 +9,10 @@ import {
   putHalvesField,
   putLength,
   putNumberField,
-  varintType,
 } from './proto-fields.ts';
 
 /** Above this length a loop over words is slower than a call into native code. Values that are kept apart are far longer. */
 const wordsBytesMax = 768;
-/** Numbers below this have a varint that fits a word. */
-const shortMax = 2 ** 28;
-/** To write a word for such a varint touches up to so many bytes behind it. */
-const beyondBytesMax = 3;
 
 /** Of the version that is being measured or written. Not kept over a pause. */
 const fields = new VersionFields();
@@ -30,17 +24,12 @@ export function versionFieldSize(version: KeyVersion, withValue: boolean): numbe
 
 /** Size of the KeyValue. */
 export function sizeOf(of: VersionFields, withValue: boolean): number {
-  const valueLength = withValue ? of.valueLength : 0;
-  const size = of.keyLength + valueLength + halvesFieldSize(of.leaseHigh, of.leaseLow);
-  if (isUsual(of)) {
-    const numbers = shortSize(of.createRevision) + shortSize(of.modRevision) + shortSize(of.version);
-    return size + 4 + shortSize(of.keyLength) + numbers + (valueLength === 0 ? 0 : 1 + shortSize(valueLength));
-  }
   const numbers = numberFieldSize(of.createRevision) + numberFieldSize(of.modRevision) + numberFieldSize(of.version);
-  return size + numberFieldSize(of.keyLength) + numbers + numberFieldSize(valueLength);
+  const bytes = bytesFieldSize(of.keyLength) + (withValue ? bytesFieldSize(of.valueLength) : 0);
+  return numbers + bytes + halvesFieldSize(of.leaseHigh, of.leaseLow);
 }
 
-/** Writes a version and returns its end; -1 if there is no room for it. `view` is of `bytes`; what follows `at` there is unused. */
+/** Writes a version and returns its end; -1 if there is no room for it. `view` is of `bytes`. */
 export function putVersion(
   bytes: Buffer,
   view: DataView,
@@ -50,26 +39,14 @@ export function putVersion(
   withValue: boolean,
 ): number {
   const size = sizeOf(fields.read(version), withValue);
-  const spareBytes = bytes.length - start - lengthFieldSize(size);
-  if (spareBytes < 0) return -1;
-  const { keyStart, keyLength } = fields;
-  const valueLength = withValue ? fields.valueLength : 0;
-  if (spareBytes < beyondBytesMax || !isUsual(fields) || keyLength + valueLength > wordsBytesMax)
-    return putFields(bytes, putLength(bytes, start, field, size), version, withValue);
+  if (lengthFieldSize(size) > bytes.length - start) return -1;
+  const { keyStart, keyLength, valueLength } = fields;
+  let at = putLength(bytes, start, field, size);
+  if (keyLength + (withValue ? valueLength : 0) > wordsBytesMax) return putFields(bytes, at, version, withValue);
   const from = version.block.view;
-  let at = putShort(view, putShort(view, start, (field << 3) | bytesType, size), (1 << 3) | bytesType, keyLength);
-  at = copyWords(from, keyStart, keyLength, view, at);
-  at = putShort(view, at, (2 << 3) | varintType, fields.createRevision);
-  at = putShort(view, at, (3 << 3) | varintType, fields.modRevision);
-  at = putShort(view, at, (4 << 3) | varintType, fields.version);
-  if (valueLength > 0)
-    at = copyWords(
-      from,
-      keyStart + keyLength,
-      valueLength,
-      view,
-      putShort(view, at, (5 << 3) | bytesType, valueLength),
-    );
+  at = copyWords(from, keyStart, keyLength, view, putBytesHead(bytes, at, 1, keyLength));
+  at = putNumbers(bytes, at, fields);
+  if (withValue) at = copyWords(from, keyStart + keyLength, valueLength, view, putBytesHead(bytes, at, 5, valueLength));
   return putHalvesField(bytes, at, 6, fields.leaseHigh, fields.leaseLow);
 }
 
@@ -97,30 +74,8 @@ function putFields(bytes: Buffer, start: number, version: KeyVersion, withValue:
   return putHalvesField(bytes, at, 6, fields.leaseHigh, fields.leaseLow);
 }
 
-/** A put of a key with short numbers, none of them 0. */
-function isUsual({ keyLength, createRevision, modRevision, version }: VersionFields): boolean {
-  return (
-    keyLength > 0 &&
-    createRevision > 0 &&
-    version > 0 &&
-    createRevision <= modRevision &&
-    modRevision < shortMax &&
-    version < shortMax
-  );
-}
-
-/** Of a short number above 0: seven bits a byte, and 37 / 256 is a seventh. */
-function shortSize(value: number): number {
-  return ((38 - Math.clz32(value)) * 37) >>> 8;
-}
-
-/** Writes a tag and such a number, without a loop. */
-function putShort(view: DataView, at: number, tag: number, value: number): number {
-  const size = shortSize(value);
-  const bits = (value & 0x7f) | ((value << 1) & 0x7f00) | ((value << 2) & 0x7f_0000) | ((value << 3) & 0x7f00_0000);
-  view.setUint8(at, tag);
-  view.setInt32(at + 1, bits | (0x80_8080 >>> (32 - 8 * size)), true);
-  return at + 1 + size;
+function bytesFieldSize(length: number): number {
+  return length === 0 ? 0 : lengthFieldSize(length);
 }
 
 export function putBytesHead(bytes: Buffer, at: number, field: number, length: number): number {

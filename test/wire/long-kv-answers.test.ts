@@ -37,7 +37,7 @@ const contents = fc.record({
   value: texts,
   lease: fc.oneof(fc.constant(0n), fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n })),
 });
-/** Around the lengths of a varint, up to the first that is written in another way. */
+/** Around the lengths of a varint: random numbers are nearly all long. */
 const edges = fc.constantFrom(1, ...[7, 14, 21, 28].flatMap((bits) => [2 ** bits - 1, 2 ** bits]), 0x0555_5555);
 const usual = fc.tuple(contents, edges, edges, edges).map(([content, a, b, version]) => {
   return { ...content, createRevision: Math.min(a, b), modRevision: Math.max(a, b), version };
