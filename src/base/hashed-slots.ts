@@ -14,6 +14,10 @@ const partsMax = 2 ** (32 - PART_SHIFT);
 const cellsMin = 8;
 /** A part of so many splits instead of growing. */
 const cellsMax = 2_048;
+/** Slots of a part when their number is known ahead: few parts then get so many more that they split. */
+const reservedSlots = 1_440;
+const slotsPerStep = 128;
+const slotsPerSearch = 8;
 /** The bits of a cell that hold the slot, counted from 1; the others are of the hash. 0 is an empty cell. */
 const SLOT_MASK = 0x0fff_ffff;
 
@@ -31,6 +35,8 @@ export class HashedSlots {
   readonly #hashes = new Int32Column();
   /** For parts that come of a split. None is given back, so all are cleared. */
   readonly #pieces = new IntPieces(cellsMax);
+  /** Takes cells that are only read to have them in the processor's cache. */
+  readonly #ahead = new Int32Array(1);
   readonly #seed: number;
   /** The key that was hashed last: one command looks at the same key several times. */
   #hashed: ByteString | undefined;
@@ -59,8 +65,43 @@ export class HashedSlots {
   /** Adds a slot whose key is missing. */
   add(key: ByteString, slot: number): void {
     const hash = this.#hashOf(key);
-    const part = this.#partOf(hash);
     this.#hashes.set(slot, hash);
+    this.#add(hash, slot);
+  }
+
+  /** Notes that `bytes[start, +length)` is the key of a slot, for `addingNoted`. */
+  note(bytes: DataView, start: number, length: number, slot: number): void {
+    this.#hashes.set(slot, hashKey(bytes, start, length, this.#seed));
+  }
+
+  /** Adds the slots below `count`, all noted and of different keys, to an empty table. Each step yields its work, in searches of a key. */
+  *addingNoted(count: number): Generator<number, void> {
+    let partCount = 1;
+    while (partCount * reservedSlots < count && partCount < partsMax) partCount *= 2;
+    if (partCount > 1) this.#directory = [];
+    while (this.#directory.length < partCount) {
+      // The system gives a page at its first use: here, and not for thousands of them in one step below.
+      this.#directory.push({ cells: this.#pieces.take().fill(0), size: 0, stride: partCount });
+      yield slotsPerStep / slotsPerSearch;
+    }
+    for (let from = 0; from < count; from += slotsPerStep) {
+      this.#addNoted(from, Math.min(count, from + slotsPerStep));
+      yield slotsPerStep / slotsPerSearch;
+    }
+  }
+
+  #addNoted(from: number, to: number): void {
+    // Nothing depends on these reads, so the processor waits for all their cells at once.
+    for (let slot = from; slot < to; slot++) {
+      const hash = this.#hashes.get(slot);
+      const { cells } = this.#partOf(hash);
+      this.#ahead[0] = cells[hash & (cells.length - 1)] as number;
+    }
+    for (let slot = from; slot < to; slot++) this.#add(this.#hashes.get(slot), slot);
+  }
+
+  #add(hash: number, slot: number): void {
+    const part = this.#partOf(hash);
     put(part, hash, slot);
     if (part.size * 4 > part.cells.length * 3) this.#replace(part, (hash >>> PART_SHIFT) % part.stride);
   }
@@ -120,7 +161,7 @@ export class HashedSlots {
   }
 
   #hashOf(key: ByteString): number {
-    if (key !== this.#hashed) this.#hash = hashKey(key, this.#seed);
+    if (key !== this.#hashed) this.#hash = hashKey(key, 0, key.length, this.#seed);
     this.#hashed = key;
     return this.#hash;
   }
@@ -144,14 +185,14 @@ function put(part: Part, hash: number, slot: number): void {
 }
 
 /** HalfSipHash-1-3: short keys are fast, and whoever does not know the seed finds no keys of equal hash. */
-function hashKey(key: ByteString, seed: number): number {
-  const words = key.length >>> 2;
+function hashKey(key: ByteString | DataView, start: number, length: number, seed: number): number {
+  const words = length >>> 2;
   let a = seed;
   let b = ~seed;
   let c = 0x6c796765 ^ a;
   let d = 0x74656462 ^ b;
   for (let n = 0; n <= words + 3; n++) {
-    const word = n <= words ? wordAt(key, n * 4, n === words) : 0;
+    const word = n < words ? wordAt(key, start + n * 4) : n === words ? lastWord(key, start + n * 4, length) : 0;
     d ^= word;
     if (n === words + 1) c ^= 0xff;
     a = (a + b) | 0;
@@ -169,16 +210,17 @@ function hashKey(key: ByteString, seed: number): number {
   return b ^ d;
 }
 
-/** Four bytes of a key; the last word has what is left, and the length. */
-function wordAt(key: ByteString, at: number, isLast: boolean): number {
-  if (!isLast)
-    return (
-      key.charCodeAt(at) |
-      (key.charCodeAt(at + 1) << 8) |
-      (key.charCodeAt(at + 2) << 16) |
-      (key.charCodeAt(at + 3) << 24)
-    );
-  let word = key.length << 24;
-  for (let i = at; i < key.length; i++) word |= key.charCodeAt(i) << ((i - at) * 8);
+function wordAt(key: ByteString | DataView, at: number): number {
+  if (typeof key !== 'string') return key.getInt32(at, true);
+  return (
+    key.charCodeAt(at) | (key.charCodeAt(at + 1) << 8) | (key.charCodeAt(at + 2) << 16) | (key.charCodeAt(at + 3) << 24)
+  );
+}
+
+/** What is left of a key behind its whole words, and its length. */
+function lastWord(key: ByteString | DataView, at: number, length: number): number {
+  let word = length << 24;
+  for (let i = 0; i < (length & 3); i++)
+    word |= (typeof key === 'string' ? key.charCodeAt(at + i) : key.getUint8(at + i)) << (i * 8);
   return word;
 }

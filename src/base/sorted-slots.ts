@@ -49,8 +49,8 @@ export class SortedSlots {
     return this.#root.size;
   }
 
-  /** Adds a slot whose key is missing. */
-  add(key: ByteString, slot: number): void {
+  /** Adds a slot whose key is missing. Without `key`, it is above all others. */
+  add(key: ByteString | undefined, slot: number): void {
     const split = this.#insert(this.#root, key, slot);
     if (split === undefined) return;
     const root = new Branch();
@@ -84,9 +84,9 @@ export class SortedSlots {
     this.#check(this.#root, true);
   }
 
-  #insert(node: Tree, key: ByteString, slot: number): Split | undefined {
+  #insert(node: Tree, key: ByteString | undefined, slot: number): Split | undefined {
     if (node instanceof Leaf) {
-      const at = node.isFollowedBy(this.#keys, key) ? node.size : ~placeOf(this.#keys, node, key);
+      const at = key === undefined || node.isFollowedBy(this.#keys, key) ? node.size : ~placeOf(this.#keys, node, key);
       assert(at >= 0, 'sorted-slots: a key has one slot');
       if (node.size < LEAF_MAX) {
         node.insert(at, slot);
@@ -96,7 +96,7 @@ export class SortedSlots {
       node.split(right, at, slot);
       return { separator: this.#keys.keyOf(right.slots[0] as number), right };
     }
-    const at = childIndex(node.separators, key);
+    const at = key === undefined ? node.separators.length : childIndex(node.separators, key);
     const child = node.children[at] as Tree;
     node.size += 1;
     const split = this.#insert(child, key, slot);

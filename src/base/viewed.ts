@@ -28,3 +28,52 @@ export class Viewed {
     return new (Part as BufferClass)(this.#memory, this.#offset + start, end - start);
   }
 }
+
+/** Above this length a loop over words is slower than a call into native code. */
+export const wordsBytesMax = 768;
+
+/** Copies eight bytes at a time as doubles, up to the first NaN, whose bits V8 may change. Returns the end of the copy. */
+export function copyWords(from: DataView, start: number, length: number, to: DataView, at: number): number {
+  let i = 0;
+  for (; i + 32 <= length; i += 32) {
+    const a = from.getFloat64(start + i, true);
+    const b = from.getFloat64(start + i + 8, true);
+    const c = from.getFloat64(start + i + 16, true);
+    const d = from.getFloat64(start + i + 24, true);
+    if (Number.isNaN(a) || Number.isNaN(b) || Number.isNaN(c) || Number.isNaN(d)) break;
+    to.setFloat64(at + i, a, true);
+    to.setFloat64(at + i + 8, b, true);
+    to.setFloat64(at + i + 16, c, true);
+    to.setFloat64(at + i + 24, d, true);
+  }
+  for (; i + 4 <= length; i += 4) to.setInt32(at + i, from.getInt32(start + i, true), true);
+  for (; i < length; i++) to.setInt8(at + i, from.getInt8(start + i));
+  return at + length;
+}
+
+/** Byte order of `a[aStart, +aLength)` and `b[0, bLength)`: negative, zero or positive. */
+export function compareViews(a: DataView, aStart: number, aLength: number, b: DataView, bLength: number): number {
+  const shared = Math.min(aLength, bLength);
+  let i = 0;
+  while (i + 4 <= shared && a.getInt32(aStart + i, true) === b.getInt32(i, true)) i += 4;
+  for (; i < shared; i++) {
+    const difference = a.getUint8(aStart + i) - b.getUint8(i);
+    if (difference !== 0) return difference;
+  }
+  return aLength - bLength;
+}
+
+/** A copy of the key before, for whoever reads keys in order. */
+export class LastKey {
+  #copy = new Viewed(Buffer.alloc(64));
+  /** -1 before the first. */
+  #length = -1;
+
+  /** Whether `key[start, +length)` is above it. Takes its place if so. */
+  ascendsTo(key: DataView, start: number, length: number): boolean {
+    if (compareViews(key, start, length, this.#copy.view, this.#length) <= 0) return false;
+    if (length > this.#copy.bytes.length) this.#copy = new Viewed(Buffer.alloc(2 * length));
+    this.#length = copyWords(key, start, length, this.#copy.view, 0);
+    return true;
+  }
+}

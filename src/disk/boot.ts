@@ -17,6 +17,7 @@ import { fsLogDisk } from './fs-log-disk.ts';
 import { type Identity, nextBoot, writeIdentity } from './identity.ts';
 import { chooseImage, placeImage } from './image-choice.ts';
 import { readImage, type WeighImage } from './image-directory.ts';
+import { ImageThreads, type ThreadsFor } from './image-threads.ts';
 import { ImagesAside } from './images-aside.ts';
 import { KnownBoots } from './known-boots.ts';
 import { refuseUnknownFormats } from './known-formats.ts';
@@ -33,6 +34,8 @@ export interface BootOptions {
   readonly logs?: LogDisk;
   /** Checks that an image fits into memory before it is loaded. If it throws, the start ends with nothing changed. */
   readonly weigh?: WeighImage | undefined;
+  /** Number of threads that help to read an image of so many bytes; none if this is missing. */
+  readonly threadsFor?: ThreadsFor | undefined;
   /** Lines for the operator about damage and its repair. `urgent`: the machine needs attention. */
   readonly notice?: (line: string, urgent?: boolean) => void;
   /** Receives the named steps of a snapshot install, so that tests can stop there. */
@@ -92,7 +95,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
   await refuseUnknownFormats(generation);
 
   // 2. The image, if it is intact. Its applied index proves how far the log reached.
-  const found = await readImage(generation.image, before, options.weigh);
+  const found = await readImage(generation.image, before, options.weigh, new ImageThreads(options.threadsFor));
   if (found.type === 'good') opened.push(found.image);
 
   // 3. The log, which must reach at least that far.

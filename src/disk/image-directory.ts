@@ -12,9 +12,10 @@ import type { WalIdentity } from '../store/wal-format.ts';
 import { DataDirError } from './data-dir-error.ts';
 import { isThere, makeDirectory } from './durable.ts';
 import { whyNotOurs, writeOwner } from './image-owner.ts';
+import { ImageThreads } from './image-threads.ts';
 import { LevelImage } from './level-image.ts';
 import { levelTrouble } from './level-trouble.ts';
-import { damagedTable } from './table-check.ts';
+import { damagedTable, loadTables } from './table-load.ts';
 
 export interface GoodImage {
   readonly type: 'good';
@@ -47,25 +48,33 @@ export async function createImage(directory: string, identity: WalIdentity): Pro
 
 /**
  * Opens and reads the whole image, and has the state machine check every record, the meta record and the digest (S2). Throws only if the
- * bytes may be intact: for errors of the machine (permissions, a lock), an unknown format, or `weigh`.
+ * bytes may be intact: for errors of the machine (permissions, a lock), an unknown format, or `weigh`. Closes `threads`.
  */
-export async function readImage(directory: string, identity: WalIdentity, weigh?: WeighImage): Promise<FoundImage> {
+export async function readImage(
+  directory: string,
+  identity: WalIdentity,
+  weigh?: WeighImage,
+  threads = new ImageThreads(),
+): Promise<FoundImage> {
   try {
     if (!(await isThere(directory))) return lost('its directory is missing');
-    const why = (await whyNotOurs(directory, identity)) ?? (await damagedTable(directory));
-    return why === undefined ? await openImage(directory, weigh) : lost(why);
+    const why = (await whyNotOurs(directory, identity)) ?? (await damagedTable(directory, threads));
+    return why === undefined ? await openImage(directory, weigh, threads) : lost(why);
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'EIO') return lost(error.message, true);
     throw error;
+  } finally {
+    await threads.close();
   }
 }
 
-async function openImage(directory: string, weigh: WeighImage | undefined): Promise<FoundImage> {
+async function openImage(directory: string, weigh: WeighImage | undefined, threads: ImageThreads): Promise<FoundImage> {
   let image: LevelImage | undefined;
   try {
     image = await LevelImage.open(directory);
     await weigh?.(image);
-    const loaded = (await loadTables(image)) ?? (await load(image.scan()));
+    // Only what LevelDB itself reads is ever called damaged.
+    const loaded = (await image.readTables((all) => loadTables(all, threads))) ?? (await load(image.scan()));
     if (!(loaded instanceof ImageDamage)) return { type: 'good', image, ...loaded };
     await image.close();
     if (loaded instanceof UnknownImage) throw new DataDirError('format', directory, loaded.what);
@@ -89,14 +98,6 @@ async function openImage(directory: string, weigh: WeighImage | undefined): Prom
         return unreachable(kind);
     }
   }
-}
-
-/** The state, if the quick way finds a whole one. Only what LevelDB itself reads is ever called damaged. */
-async function loadTables(image: LevelImage): Promise<Pick<GoodImage, 'machine' | 'format'> | undefined> {
-  const loader = new MachineLoader(randomInt(2 ** 32));
-  if (!(await image.scanTables((record) => loader.add(record) === undefined))) return undefined;
-  const machine = loader.finish();
-  return machine instanceof ImageDamage ? undefined : { machine, format: loader.imageFormat };
 }
 
 /** The state of the records; empty for an image that was never written. */

@@ -11,7 +11,8 @@ import type { Image, ImageBatch, ImageRecord } from '../store/image.ts';
 import type { DiskDone } from '../store/wal.ts';
 import { dropAhead, nativeOf, SharedMoment, type Store, writeAhead, writeWhole } from './level-batch.ts';
 import { readChunks } from './level-chunks.ts';
-import { isLeftToLevel, mergeTables, type TakeRecord } from './level-files/table-merge.ts';
+import { tablesInUse } from './level-files/manifest.ts';
+import { isLeftToLevel, mergeTables, type TableRange } from './level-files/table-merge.ts';
 import { levelTrouble } from './level-trouble.ts';
 import { isWorthTables, TableMoment } from './table-moment.ts';
 
@@ -135,24 +136,25 @@ export class LevelImage implements Image {
   }
 
   /**
-   * The same several times faster, for an image that was just opened. Returns whether all records were read and taken; if not, `scan`
-   * tells what the image holds.
+   * Lets `read` take the records from the tables, several times faster, if the image was just opened. Undefined if that does not work, or
+   * `read` says so: `scan` then tells what the image holds.
    */
-  async scanTables(take: TakeRecord): Promise<boolean> {
-    if (!this.#isInTables) return false;
+  async readTables<T>(read: (all: TableRange) => Promise<T | undefined>): Promise<T | undefined> {
+    if (!this.#isInTables) return undefined;
     // LevelDB removes no table that an iterator may read.
     const iterator = this.#store.iterator({ limit: 1, fillCache: false });
     try {
-      let first: Uint8Array | undefined;
-      const isWhole = await mergeTables(this.#directory, (record) => {
-        first ??= Buffer.from(record.value);
-        return take(record);
-      });
+      const all = { directory: this.#directory, tables: await tablesInUse(this.#directory) };
       // The first record has the digest of all others, so it shows that LevelDB sees the same.
       const its = (await iterator.next())?.[1];
-      return isWhole && first !== undefined && its !== undefined && Buffer.compare(first, its) === 0;
+      let isSame = false;
+      await mergeTables(all, ({ value }) => {
+        isSame = its !== undefined && value.equals(its);
+        return false;
+      });
+      return isSame ? await read(all) : undefined;
     } catch (error) {
-      if (isLeftToLevel(error)) return false;
+      if (isLeftToLevel(error)) return undefined;
       throw error;
     } finally {
       await iterator.close();

@@ -17,9 +17,10 @@ import {
 import { FileLayout, TreeSize, TreeWriter } from '../etcd-file/writer.ts';
 import type { AuthRecord } from '../state/auth/codec.ts';
 import type { ImageMeta } from '../state/image-meta.ts';
-import { decodeRecord, leasesIn, readVersion } from '../state/image-records.ts';
+import { decodeRecord, leasesIn } from '../state/image-records.ts';
 import { ImageDamage, ImageVerifier } from '../state/image-verifier.ts';
 import { type Opened, Opener } from '../state/opener.ts';
+import { readVersion } from '../state/version-record.ts';
 import type { ImageRecord } from '../store/image.ts';
 import type { ImageSnapshot, LevelImage } from './level-image.ts';
 import { levelTrouble } from './level-trouble.ts';

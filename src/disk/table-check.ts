@@ -6,7 +6,6 @@
  *
  * Logs and manifest need no such check: LevelDB verifies each of their records.
  */
-import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from './crc32c.ts';
 import { FileReader } from './level-files/file-reader.ts';
@@ -21,9 +20,14 @@ const crcMaskDelta = 0xa282ead8;
 /** Bytes to check in one step. */
 const stepBytes = 32 * 1024;
 
-/** The first damage found in the tables of a LevelDB directory, in one line, or undefined. */
-export async function damagedTable(directory: string): Promise<string | undefined> {
-  const names = (await readdir(directory)).filter((name) => /\.(ldb|sst)$/.test(name)).sort();
+/** Some tables of a LevelDB directory. */
+export interface TableFiles {
+  readonly directory: string;
+  readonly names: readonly string[];
+}
+
+/** The first damage found in them, in one line, or undefined. */
+export async function firstDamage({ directory, names }: TableFiles): Promise<string | undefined> {
   const files = new FileReader(names.map((name) => join(directory, name)));
   for (const name of names) {
     const file = await files.next();

@@ -7,7 +7,7 @@ import type { ImageRecord } from '../store/image.ts';
 import { type Moment, nativeOf, type Store } from './level-batch.ts';
 import { readChunks } from './level-chunks.ts';
 import { type Table, tablesInUse } from './level-files/manifest.ts';
-import { isLeftToLevel, merging } from './level-files/table-merge.ts';
+import { isLeftToLevel, merging, type TakeRecord } from './level-files/table-merge.ts';
 import { isSpaceLow, measureSpace } from './space.ts';
 
 type Tables = ReadonlyMap<string, Table>;
@@ -100,17 +100,16 @@ async function* copiedChunks(directory: string, tables: Tables): AsyncGenerator<
   let chunk: ImageRecord[] = [];
   let room = Buffer.alloc(0);
   let [at, bytes] = [0, 0];
-  const take = ({ key, value }: ImageRecord): boolean => {
-    const length = key.length + value.length;
+  const take: TakeRecord = ({ bytes: joined, keyLength }) => {
+    const { length } = joined;
     if (at + length > room.length) [room, at] = [Buffer.allocUnsafeSlow(Math.max(length, chunkBytes)), 0];
-    room.set(key, at);
-    room.set(value, at + key.length);
-    chunk.push({ key: room.subarray(at, at + key.length), value: room.subarray(at + key.length, at + length) });
+    room.set(joined, at);
+    chunk.push({ key: room.subarray(at, at + keyLength), value: room.subarray(at + keyLength, at + length) });
     at += length;
     bytes += length;
     return bytes < chunkBytes && chunk.length < imageScanRecordsMax;
   };
-  for await (const _ of merging(directory, tables, take)) {
+  for await (const _ of merging({ directory, tables }, take)) {
     yield chunk;
     [chunk, bytes] = [[], 0];
     // A table has thousands of records, and nothing else here waits.

@@ -9,9 +9,10 @@ import {
   LEASE_PAGE_HEAD_BYTES,
   type LeasePage,
   leasesIn,
-  type VersionRecord,
   WITH_KEYS,
 } from '../state/image-records.ts';
+import type { VersionContent } from '../state/key-version.ts';
+import type { VersionRecord } from '../state/version-record.ts';
 import { keyValueBytes, keyValueLength, leaseBytes, revisionKey } from './records.ts';
 import type { TreeSize } from './writer.ts';
 
@@ -22,17 +23,17 @@ export const emptyBuckets: readonly string[] = ['alarm', 'cluster', 'members', '
 
 /** Counts a change for the bucket `key`. */
 export function countChange(size: TreeSize, version: VersionRecord): void {
-  const { key, value, createRevision, modRevision, version: number, lease } = version;
-  const lengths = { key: key.length, value: value.length };
+  const { keyLength, valueLength, createRevision, modRevision, version: number, lease } = version;
+  const lengths = { key: keyLength, value: valueLength };
   if (number > 0) size.add(17, keyValueLength(lengths, [createRevision, modRevision, number], lease));
-  else size.add(18, keyValueLength({ key: key.length, value: 0 }, [0, 0, 0], 0n));
+  else size.add(18, keyValueLength({ key: keyLength, value: 0 }, [0, 0, 0], 0n));
 }
 
 /** A change as it stands in the bucket `key`; a copy. */
-export function changeItem(change: Omit<VersionRecord, 'type'>): Item {
+export function changeItem(change: VersionContent): Item {
   const { modRevision: revision, sub, version } = change;
   if (version > 0) return [revisionKey({ revision, sub, isDeletion: false }), keyValueBytes(change)];
-  const deletion = { ...change, createRevision: 0, modRevision: 0, version: 0, lease: 0n };
+  const deletion = { key: change.key, value: change.value, createRevision: 0, modRevision: 0, version: 0, lease: 0n };
   return [revisionKey({ revision, sub, isDeletion: true }), keyValueBytes(deletion)];
 }
 

@@ -13,10 +13,12 @@ import { RecordSum } from '../state/digest.ts';
 import { quotaBytesOf } from '../state/growth.ts';
 import { type ImageMeta, metaRecord } from '../state/image-meta.ts';
 import { ImageQueue } from '../state/image-queue.ts';
-import { sealed, VERSION_KEY_BYTES, versionRecordBytes, writeVersionRecord } from '../state/image-records.ts';
-import { type KeyVersion, loneVersion } from '../state/key-version.ts';
+import { sealed, versionRecordBytes, writeVersionRecord } from '../state/image-records.ts';
+import type { KeyVersion } from '../state/key-version.ts';
 import { Lessor } from '../state/lessor.ts';
 import { stateDigest } from '../state/state-digest.ts';
+import { VERSION_KEY_BYTES } from '../state/version-record.ts';
+import { loneVersion } from '../state/version-writer.ts';
 import type { ImageOps } from '../store/image.ts';
 import type { Contents } from './contents.ts';
 

@@ -3,16 +3,21 @@
  * system would end the process in the middle. Changes nothing on disk.
  */
 import { readdir, stat } from 'node:fs/promises';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { availableMemory, holdsMore } from '../ops/memory.ts';
 import { versionQuotaBytes } from '../state/growth.ts';
-import { readVersion } from '../state/image-records.ts';
 import { Opener } from '../state/opener.ts';
+import { readVersion } from '../state/version-record.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { StartFailure } from './start-failure.ts';
 
 /** Upper limit for memory per byte on disk, reached by an image of short new keys only. */
 const perDiskByteMax = 2;
+/** A thread takes time to start, and memory. */
+const imageBytesPerThread = 64 * 1024 * 1024;
+const threadBytes = 64 * 1024 * 1024;
+const threadsMax = 3;
 
 /** The part of `LevelImage` used here. */
 interface WeighedImage {
@@ -28,7 +33,7 @@ export async function weighImage(chunks: AsyncIterable<readonly ImageRecord[]>):
     for (const record of chunk) {
       const opened = opener.open(record);
       const read = opened === undefined ? undefined : readVersion(opened);
-      if (read !== undefined) bytes += versionQuotaBytes + read.key.length + read.value.length;
+      if (read !== undefined) bytes += versionQuotaBytes + read.keyLength + read.valueLength;
     }
   }
   return bytes;
@@ -44,6 +49,17 @@ export async function refuseTooLarge(image: WeighedImage, availableBytes = avail
   const [needs, has] = [bytes, availableBytes].map((each) => Math.ceil(each / 1024 / 1024));
   const remedy = 'end other programs, or give this machine or container more';
   throw new StartFailure(`${image.directory}: the state takes ${needs} MB of memory and ${has} MB are left; ${remedy}`);
+}
+
+/** Threads that help to read an image: one for each further core, as far as memory holds them beside its content. */
+export function threadsFor(
+  imageBytes: number,
+  cores = availableParallelism(),
+  availableBytes = availableMemory(),
+): number {
+  let count = Math.min(cores - 1, threadsMax, Math.floor(imageBytes / imageBytesPerThread));
+  while (count > 0 && !holdsMore(imageBytes + count * threadBytes, availableBytes)) count--;
+  return count;
 }
 
 async function bytesOnDisk(directory: string): Promise<number> {

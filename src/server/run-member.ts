@@ -17,7 +17,7 @@ import { TlsMistake } from '../tls/settings.ts';
 import { type Doors, openDoors } from './doors.ts';
 import { firstMembers } from './first-members.ts';
 import { forceNewCluster } from './forcing.ts';
-import { refuseTooLarge } from './image-weight.ts';
+import { refuseTooLarge, threadsFor } from './image-weight.ts';
 import { joiningOf } from './joining.ts';
 import { type Beginning, beginningOf, checkBeginning, checkStanding, disagreements, knownOf } from './membership.ts';
 import { openPeers } from './peer-port.ts';
@@ -94,7 +94,13 @@ async function runBehind(doors: Doors, given: Given, stop: AbortSignal): Promise
       let member: RunningMember | undefined;
       const logs = fsLogDisk({ onSpaceLow: () => void member?.space.measure() });
       const notice = (line: string): void => log.warn(line);
-      const booted = await bootMember(paths, { initial: known.membership, logs, weigh: refuseTooLarge, notice });
+      const booted = await bootMember(paths, {
+        initial: known.membership,
+        logs,
+        weigh: refuseTooLarge,
+        threadsFor,
+        notice,
+      });
       if (stop.aborted) {
         await booted.disks.close();
         stop.throwIfAborted();

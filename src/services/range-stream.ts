@@ -6,8 +6,9 @@
 
 import { answerStallMsMax } from '../base/limits.ts';
 import type { Sequence } from '../base/pages.ts';
-import { type KeyVersion, loneVersion } from '../state/key-version.ts';
+import type { KeyVersion } from '../state/key-version.ts';
 import type { RangeResult } from '../state/outcome.ts';
+import { loneVersion } from '../state/version-writer.ts';
 import { rangeOf } from '../wire/convert.ts';
 import { refusalError, rpcError, toRpcError } from '../wire/errors.ts';
 import { listMessage } from '../wire/long-kv-answers.ts';

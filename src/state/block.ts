@@ -38,12 +38,13 @@ export class Block {
   usedBytes = 0;
   freedBytes = 0;
 
-  constructor(byteCount: number) {
-    const buffer = roomFor(byteCount);
-    this.memory = buffer;
-    this.bytes = Buffer.from(buffer, 0, byteCount);
-    this.words = new Uint32Array(buffer, 0, byteCount >>> 2);
-    this.view = new DataView(buffer, 0, byteCount);
+  /** `memory` is of `roomFor`. */
+  constructor(memory: SharedArrayBuffer) {
+    const { byteLength } = memory;
+    this.memory = memory;
+    this.bytes = Buffer.from(memory, 0, byteLength);
+    this.words = new Uint32Array(memory, 0, byteLength >>> 2);
+    this.view = new DataView(memory, 0, byteLength);
   }
 }
 
@@ -130,6 +131,16 @@ export function compareKeyAt(block: Block, at: number, key: ByteString, same: nu
   }
   if (length === key.length) return 0;
   return length > shared ? shared + 1 : -shared - 1;
+}
+
+/** Whether the versions at two words have one key. Neighbours in the order of keys differ near their ends. */
+export function haveOneKey(block: Block, at: number, other: Block, otherAt: number): boolean {
+  let left = keyLengthAt(block.words, at);
+  if (left !== keyLengthAt(other.words, otherAt)) return false;
+  const start = keyStartAt(block, at) - 1;
+  const otherStart = keyStartAt(other, otherAt) - 1;
+  while (left > 0 && block.bytes[start + left] === other.bytes[otherStart + left]) left--;
+  return left === 0;
 }
 
 /** Above this length a loop is slower than a call into native code. */

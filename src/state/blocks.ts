@@ -4,8 +4,10 @@
  * docs/decisions/0036 has the reasons.
  */
 import { assert } from '../base/assert.ts';
-import { apartWord, Block, FIRST_WORD, FLAG, flagsAt, valueLengthAt, wordsAt } from './block.ts';
-import { type KeySlot, KeyVersion, type VersionContent, wordsOf, writeVersion } from './key-version.ts';
+import { apartWord, Block, FIRST_WORD, FLAG, flagsAt, roomFor, valueLengthAt, wordsAt } from './block.ts';
+import { type KeySlot, KeyVersion, type VersionContent } from './key-version.ts';
+import type { VersionRecord } from './version-record.ts';
+import { wordsOf, wordsOfRecord, writeRecord, writeVersion } from './version-writer.ts';
 
 /** Where a version stands; 0 means that there is none. */
 export type Place = number;
@@ -27,10 +29,16 @@ export class Blocks {
   /** The one that is written to. */
   #open = -1;
   #bytes = 0;
+  readonly #blockBytesMin: number;
   /** Memory given up so far, blocks and large values. It is free once V8 has collected it, and nobody reads it any more. */
   givenUpBytes = 0;
   /** A block may have so many freed bytes more than used ones. Tests lower it. */
   slackBytes = blockBytesMin / 2;
+
+  /** `isLarge`: the first block already has the full size. */
+  constructor(isLarge = false) {
+    this.#blockBytesMin = isLarge ? blockBytesMax : blockBytesMin;
+  }
 
   /** Memory of all blocks, without large values. */
   get bytes(): number {
@@ -58,6 +66,21 @@ export class Blocks {
   add(slot: KeySlot, content: VersionContent): Place {
     const number = this.#roomFor(wordsOf(content));
     return placeOf(number, writeVersion(this.#blocks[number] as Block, slot, content));
+  }
+
+  /** The same for a record of an image. Its slot is written later. */
+  addRecord(record: VersionRecord): Place {
+    const number = this.#roomFor(wordsOfRecord(record));
+    return placeOf(number, writeRecord(this.#blocks[number] as Block, record));
+  }
+
+  /** Takes a block in, written or not. Returns its number. */
+  adopt(block: Block): number {
+    const number = this.#unused.pop() ?? this.#blocks.length;
+    assert(number < blocksMax, 'S5: the quota keeps the state below the memory that places can name');
+    this.#blocks[number] = block;
+    this.#bytes += block.bytes.length;
+    return number;
   }
 
   /** Frees a version, which its readers may still hold. */
@@ -129,14 +152,10 @@ export class Blocks {
   #roomFor(words: number): number {
     const open = this.#blocks[this.#open];
     if (open !== undefined && open.end + words <= open.words.length) return this.#open;
-    const bytes = Math.min(blockBytesMax, Math.max(blockBytesMin, 2 ** Math.floor(Math.log2(this.#bytes + 1))));
+    const bytes = Math.min(blockBytesMax, Math.max(this.#blockBytesMin, 2 ** Math.floor(Math.log2(this.#bytes + 1))));
     // A large one gets a block of its own, so that none is left with hardly anything in it.
     const isAlone = words * 4 > bytes / 4;
-    const block = new Block(isAlone ? (FIRST_WORD + words) * 4 : bytes);
-    const number = this.#unused.pop() ?? this.#blocks.length;
-    assert(number < blocksMax, 'S5: the quota keeps the state below the memory that places can name');
-    this.#blocks[number] = block;
-    this.#bytes += block.bytes.length;
+    const number = this.adopt(new Block(roomFor(isAlone ? (FIRST_WORD + words) * 4 : bytes)));
     if (!isAlone) this.#open = number;
     return number;
   }

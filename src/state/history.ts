@@ -21,6 +21,8 @@ const eventWeightBytes = 2_048;
 /** Up to so many changes are looked at one by one. */
 const fewChanges = 64;
 
+type Change = Pick<VersionContent, 'modRevision' | 'sub'>;
+
 export class History {
   readonly keys: KeyTable;
   readonly revisions: Revisions;
@@ -61,7 +63,7 @@ export class History {
   }
 
   /** Whether this change comes next: in the newest revision held, or as the first of the one after it. */
-  follows({ modRevision, sub }: VersionContent): boolean {
+  follows({ modRevision, sub }: Change): boolean {
     if (isBefore({ revision: modRevision, sub }, this.#start())) return true;
     const newest = this.#newest();
     if (modRevision === newest + 1) return sub === (newest < this.#first ? this.#firstSub : 0);
@@ -83,7 +85,7 @@ export class History {
   }
 
   /** Adds the next change, in order of (revision, sub). Ignores changes of an image from before the start of history. */
-  append(change: VersionContent, place: Place): void {
+  append(change: Change, place: Place): void {
     assert(this.follows(change), 'W1, W3: changes come in order, without a gap');
     const { modRevision: revision, sub } = change;
     if (isBefore({ revision, sub }, this.#start())) return;

@@ -24,14 +24,20 @@ import type { ImageRecord } from '../store/image.ts';
 import { decodeAlarms, encodeAlarms, type RaisedAlarm } from './alarm-record.ts';
 import { AUTH_FAMILY, type AuthRecord, decodeAuthRecord } from './auth/codec.ts';
 import { decodeAttributes, encodeAttributes } from './codec.ts';
-import { NO_LEASE } from './command.ts';
-import { CRC_BYTES, type Maker, readUint64, readWord, type Unsealed, writeUint64, writeWord } from './image-fields.ts';
+import { CRC_BYTES, type Maker, readUint64, type Unsealed, writeUint64, writeWord } from './image-fields.ts';
 import { decodeMeta, type MetaRecord, type UnknownRecord } from './image-meta.ts';
-import type { KeyVersion, VersionContent } from './key-version.ts';
+import type { KeyVersion } from './key-version.ts';
 import type { Opened } from './opener.ts';
 import { newList } from './version-list.ts';
+import {
+  readVersion,
+  VERSION_FAMILY,
+  VERSION_HEAD_BYTES,
+  VERSION_KEY_BYTES,
+  type VersionRecord,
+} from './version-record.ts';
 
-const FAMILY = { meta: 0, lease: 1, version: 2, member: 3, alarms: 4 } as const;
+const FAMILY = { meta: 0, lease: 1, version: VERSION_FAMILY, member: 3, alarms: 4 } as const;
 /** Never in an image that was written whole. */
 export const AHEAD_FAMILY = 6;
 const NUMBER_FAMILY = 7;
@@ -54,10 +60,6 @@ export function grantedMsIn(recorded: number): number {
   return recorded < WITH_KEYS ? recorded : recorded - WITH_KEYS;
 }
 
-/** Size of a version's key. */
-export const VERSION_KEY_BYTES = 13;
-const VERSION_HEAD_BYTES = VERSION_KEY_BYTES + 28;
-
 /**
  * The leases in `LEASES_PER_PAGE` neighbouring slots of the member that wrote the image. Slots are not part of the state: members number
  * them differently, and the digest counts leases, not pages. A view, valid until the next record is opened.
@@ -69,13 +71,6 @@ export interface LeasePage {
   readonly slots: number;
   /** The leases, `LEASE_BYTES` each, from `LEASE_PAGE_HEAD_BYTES` on. */
   readonly bytes: Buffer;
-}
-
-/** A version; key and value are views, valid until the next record is opened. */
-export interface VersionRecord extends VersionContent {
-  readonly type: 'version';
-  readonly key: Buffer;
-  readonly value: Buffer;
 }
 
 /** A member's published attributes. */
@@ -210,26 +205,10 @@ export function numberRecord(id: number, value: number): Unsealed {
   return { bytes, keyLength: 2 };
 }
 
-/** Reads a record of a version with a good checksum; undefined for any other record. */
-export function readVersion({ bytes, keyLength, room }: Opened): VersionRecord | undefined {
-  const end = bytes.length - CRC_BYTES;
-  if (bytes[0] !== FAMILY.version || keyLength !== VERSION_KEY_BYTES || end < VERSION_HEAD_BYTES) return undefined;
-  const keyEnd = VERSION_HEAD_BYTES + readWord(bytes, 37);
-  if (keyEnd > end) return undefined;
-  return {
-    type: 'version',
-    modRevision: readUint64(bytes, 1),
-    sub: readWord(bytes, 9),
-    createRevision: readUint64(bytes, 13),
-    version: readUint64(bytes, 21),
-    lease: readUint64(bytes, 29) === 0 ? NO_LEASE : bytes.readBigInt64BE(29),
-    key: room.part(VERSION_HEAD_BYTES, keyEnd),
-    value: room.part(keyEnd, end),
-  };
-}
-
 /** Decodes a record with a good checksum. Returns a text if it is invalid. Versions and lease pages are views of `bytes`. */
 export function decodeRecord(opened: Opened): KnownRecord | UnknownRecord | string {
+  if (opened.room.bytes[opened.start] === FAMILY.version)
+    return readVersion(opened) ?? 'a key record of the wrong size';
   const { bytes, keyLength } = opened;
   const end = bytes.length - CRC_BYTES;
   switch (bytes[0]) {
@@ -242,8 +221,6 @@ export function decodeRecord(opened: Opened): KnownRecord | UnknownRecord | stri
       if (end !== LEASE_PAGE_HEAD_BYTES + leasesIn(page) * LEASE_BYTES) return 'a lease page of the wrong size';
       return firstSlot < leasesMax ? page : 'a lease page beyond all slots';
     }
-    case FAMILY.version:
-      return readVersion(opened) ?? 'a key record of the wrong size';
     case FAMILY.member: {
       const attributes = keyLength === 9 ? decodeAttributes(bytes.subarray(9, end)) : undefined;
       if (attributes === undefined) return 'a member record that cannot be read';

@@ -4,12 +4,13 @@
  * log or peers.
  */
 import { extrasDataFormat, oldestDataFormat, usersDataFormat } from '../base/data-format.ts';
+import { LastKey } from '../base/viewed.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { RecordSum } from './digest.ts';
+import { CRC_BYTES } from './image-fields.ts';
 import { IMAGE_FORMAT, type ImageMeta, type MetaRecord } from './image-meta.ts';
 import {
   decodeRecord,
-  hashedLength,
   type KnownRecord,
   LEASE_BYTES,
   LEASE_PAGE_HEAD_BYTES,
@@ -49,38 +50,25 @@ export class ImageVerifier {
   dataFormat = oldestDataFormat;
   readonly #opener = new Opener();
   #meta: MetaRecord | undefined;
-  /** A copy of the key before, in its first bytes. */
-  #lastKey = Buffer.alloc(64);
-  #lastKeyLength = 0;
+  readonly #lastKey = new LastKey();
   #count = 0;
 
   /** Checks and decodes the next record. The image as a whole is good only if `finish` says so. */
   read(record: ImageRecord): KnownRecord | ImageDamage {
     this.#count += 1;
-    const bytes = this.#opener.open(record);
-    if (bytes === undefined) return this.#damage(record, 'checksum does not fit');
-    if (!this.#ascends(record.key)) return this.#damage(record, 'out of order');
-    const decoded = decodeRecord(bytes);
+    const opened = this.#opener.open(record);
+    if (opened === undefined) return this.#damage(record, 'checksum does not fit');
+    const { room, start, end } = opened;
+    if (!this.#lastKey.ascendsTo(room.view, start, opened.keyLength)) return this.#damage(record, 'out of order');
+    const decoded = decodeRecord(opened);
     if (typeof decoded === 'string') return this.#damage(record, decoded);
     if (decoded.type === 'unknown') return new UnknownImage(decoded.what);
     if (decoded.type === 'auth') this.dataFormat = usersDataFormat;
     if (decoded.type === 'number') this.dataFormat = extrasDataFormat;
     if (decoded.type === 'meta') this.#meta = decoded;
     else if (decoded.type === 'lease') this.#addLeases(decoded);
-    else this.sums[decoded.type].add(bytes.bytes, 0, hashedLength(bytes), bytes.room.view);
+    else this.sums[decoded.type].add(room.bytes, start, end - CRC_BYTES, room.view);
     return decoded;
-  }
-
-  /** Whether a key is above the one before. Remembers it if so. */
-  #ascends(key: Uint8Array): boolean {
-    if (key.length > this.#lastKey.length) this.#lastKey = Buffer.concat([this.#lastKey], 2 * key.length);
-    const last = this.#lastKey;
-    let at = 0;
-    while (at < key.length && at < this.#lastKeyLength && key[at] === last[at]) at++;
-    if (at === key.length || (at < this.#lastKeyLength && (key[at] as number) < (last[at] as number))) return false;
-    for (; at < key.length; at++) last[at] = key[at] as number;
-    this.#lastKeyLength = key.length;
-    return true;
   }
 
   #addLeases(page: LeasePage): void {

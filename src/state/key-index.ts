@@ -6,6 +6,7 @@ import { assert } from '../base/assert.ts';
 import type { ByteString } from '../base/bytes.ts';
 import { HashedSlots } from '../base/hashed-slots.ts';
 import { SortedSlots } from '../base/sorted-slots.ts';
+import { keyStartAt } from './block.ts';
 import type { Place } from './blocks.ts';
 import type { KeyTable } from './key-table.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
@@ -93,6 +94,18 @@ export class KeyIndex {
     return place;
   }
 
+  /** Enters a key of an image, whose versions `keys` has. Keys ascend, and so do their slots, from 0. None is found before `restored`. */
+  restore(newest: KeyVersion): void {
+    const { block, at, slot } = newest;
+    this.#all.note(block.view, keyStartAt(block, at), newest.keyLength, slot);
+    (newest.version > 0 ? this.#live : this.#dead).add(undefined, slot);
+  }
+
+  /** Steps as those of `KeyLoader`. */
+  restored(): Generator<number, void> {
+    return this.#all.addingNoted(this.#live.size + this.#dead.size);
+  }
+
   /** Removes the oldest `count` versions of a key; a dead key disappears with its last one. */
   forget(slot: KeySlot, count: number): void {
     const newest = this.keys.newest(slot);
@@ -174,7 +187,11 @@ export class KeyIndex {
  * Whether a version may follow the newest of its key: it is later and its number is one higher, or it is a tombstone after a value. A
  * key's oldest version may have any number up to the compacted revision; after that, it must be the first put.
  */
-export function fits(before: KeyVersion | undefined, next: VersionContent, compacted: number): boolean {
+export function fits(
+  before: KeyVersion | undefined,
+  next: Pick<VersionContent, 'modRevision' | 'sub' | 'version'>,
+  compacted: number,
+): boolean {
   if (before === undefined) return next.modRevision <= compacted || next.version === 1;
   const { modRevision, version } = before;
   const isLater = modRevision < next.modRevision || (modRevision === next.modRevision && before.sub < next.sub);

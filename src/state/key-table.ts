@@ -73,11 +73,21 @@ export class KeyTable implements KeysOfSlots {
 
   /** Adds the newest version of a key. */
   add(slot: KeySlot, content: VersionContent): Place {
-    const before = this.#newestPlace(slot);
     const place = this.blocks.add(slot, content);
+    this.#push(slot, place);
+    return place;
+  }
+
+  /** The same for a version of an image, which stands in its block already and learns its slot now. */
+  restore(slot: KeySlot, place: Place): void {
+    this.blocks.blockAt(place).words[wordOf(place)] = slot;
+    this.#push(slot, place);
+  }
+
+  #push(slot: KeySlot, place: Place): void {
+    const before = this.#newestPlace(slot);
     if (before !== 0) this.#older.set(slot, this.#lists.push(this.#older.get(slot), before));
     this.#newest.set(slot, place);
-    return place;
   }
 
   /** Frees the oldest `count` versions of a key, and its slot with the last one. */

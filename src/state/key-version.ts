@@ -4,24 +4,20 @@
  */
 
 import type { ByteString } from '../base/bytes.ts';
-import { highOf, int64From, lowOf } from '../base/halves.ts';
+import { int64From } from '../base/halves.ts';
 import {
   apartWord,
-  Block,
+  type Block,
   CAUSE_MAX,
   CAUSE_SHIFT,
   copyBytes,
   copyOut,
-  FIRST_WORD,
   FLAG,
   flagsAt,
   HEAD_WORDS,
-  isWide,
   keyLengthAt,
   keyStartAt,
   loopBytesMax,
-  narrowWord,
-  roomFor,
   subAt,
   valueLengthAt,
 } from './block.ts';
@@ -207,68 +203,4 @@ export class KeyVersion {
     const high = this.#word(index + 1);
     return high === 0 ? this.#word(index) : high * HIGH + this.#word(index);
   }
-}
-
-/** Larger values are kept apart. */
-const inlineBytesMax = 128 * 1024;
-
-function flagsOf({ key, modRevision, sub, createRevision, version, value, lease }: VersionContent): number {
-  let flags = isWide(key.length, value.length, sub) ? FLAG.wide : 0;
-  if (lease !== NO_LEASE) flags |= FLAG.lease;
-  if (version === 0) flags |= FLAG.deletion | (createRevision << CAUSE_SHIFT);
-  else if (version !== 1 || createRevision !== modRevision) flags |= FLAG.counted;
-  return value.length > inlineBytesMax ? flags | FLAG.apart : flags;
-}
-
-/** Words that a version takes in its block, an even number. */
-export function wordsOf(content: VersionContent): number {
-  const flags = flagsOf(content);
-  const isApart = (flags & FLAG.apart) !== 0;
-  const bytes = content.key.length + (isApart ? 4 : content.value.length);
-  return (apartWord(flags) + ((bytes + 3) >>> 2) + 1) & ~1;
-}
-
-/** Writes a version at the end of a block, which has room for it. Returns its first word. */
-export function writeVersion(block: Block, slot: KeySlot, content: VersionContent): number {
-  const { words, bytes } = block;
-  const { key, value, modRevision } = content;
-  const flags = flagsOf(content);
-  const at = block.end;
-  words[at] = slot;
-  words[at + 1] = modRevision;
-  words[at + 2] = ((flags << 24) | Math.floor(modRevision / HIGH)) >>> 0;
-  words[at + 3] = (flags & FLAG.wide) === 0 ? narrowWord(key.length, value.length, content.sub) : key.length;
-  let next = at + HEAD_WORDS;
-  if ((flags & FLAG.lease) !== 0) {
-    words[next++] = lowOf(content.lease);
-    words[next++] = highOf(content.lease);
-  }
-  if ((flags & FLAG.counted) !== 0) {
-    words[next++] = content.createRevision;
-    words[next++] = Math.floor(content.createRevision / HIGH);
-    words[next++] = content.version;
-    words[next++] = Math.floor(content.version / HIGH);
-  }
-  if ((flags & FLAG.wide) !== 0) {
-    words[next++] = value.length;
-    words[next++] = content.sub;
-  }
-  if ((flags & FLAG.apart) !== 0) {
-    words[next++] = block.apart.length;
-    const copy = Buffer.from(roomFor(value.length), 0, value.length);
-    copyBytes(value, 0, value.length, copy, 0);
-    block.apart.push(copy);
-  }
-  const keyEnd = copyBytes(key, 0, key.length, bytes, next * 4);
-  if ((flags & FLAG.apart) === 0) copyBytes(value, 0, value.length, bytes, keyEnd);
-  const size = wordsOf(content);
-  block.end = at + size;
-  block.usedBytes += size * 4 + ((flags & FLAG.apart) === 0 ? 0 : value.length);
-  return at;
-}
-
-/** A version in memory of its own, outside any store. */
-export function loneVersion(content: VersionContent): KeyVersion {
-  const block = new Block((FIRST_WORD + wordsOf(content)) * 4);
-  return new KeyVersion(block, writeVersion(block, 0, content));
 }

@@ -9,7 +9,7 @@ import { extrasDataFormat } from '../base/data-format.ts';
 import { NO_SLOT } from '../base/id-table.ts';
 import { appended, type GrowingList } from '../base/pages.ts';
 import { changesPerStep, keysPerStep, Pauses, type Steps } from '../base/steps.ts';
-import { CAUSE_MAX, wordsAt } from './block.ts';
+import { wordsAt } from './block.ts';
 import { type Cause, causes } from './cause.ts';
 import { type Compact, type DeleteRange, type LeaseId, NO_LEASE, type Put } from './command.ts';
 import { Compaction } from './compaction.ts';
@@ -18,15 +18,18 @@ import { copiesOf, isSmall, keyValueOf, madeOf } from './found.ts';
 import { chargedVersionBytes, versionQuotaBytes } from './growth.ts';
 import { History } from './history.ts';
 import { ImageQueue } from './image-queue.ts';
-import { VERSION_KEY_BYTES, versionMaker, versionRecordBytes, writeVersionRecord } from './image-records.ts';
-import { fits, type Interval, intervalOf, KeyIndex, type Page } from './key-index.ts';
+import { versionMaker, versionRecordBytes, writeVersionRecord } from './image-records.ts';
+import { type Interval, intervalOf, KeyIndex, type Page } from './key-index.ts';
+import { KeyLoader } from './key-loader.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
 import type { Lessor } from './lessor.ts';
+import type { LoadedVersions } from './loaded-versions.ts';
 import type { Numbers } from './numbers.ts';
 import type { DeleteRangeResult, DoneResult, Found, PutResult, Refusal } from './outcome.ts';
 import type { Recount } from './recount.ts';
 import type { Revisions } from './revision.ts';
 import { newList } from './version-list.ts';
+import { VERSION_KEY_BYTES } from './version-record.ts';
 
 /** A deterministic refusal from inside the machine; it becomes the refusal of an `Outcome`. */
 export interface Refused {
@@ -61,8 +64,6 @@ export class Kv {
   readonly #numbers: Numbers;
   #contentBytes = 0;
   #versionCount = 0;
-  /** Whether a restored version names a lease. */
-  #restoresLeases = false;
 
   constructor(revisions: Revisions, lessor: Lessor, numbers: Numbers, seed?: number) {
     this.revisions = revisions;
@@ -219,35 +220,14 @@ export class Kv {
     return version;
   }
 
-  /** Restores the next version of an image, in order of (revision, sub). Returns false if it does not fit. */
-  restore(record: VersionContent): boolean {
-    const key = byteString(record.key);
-    const before = this.index.newest(key);
-    if (record.version === 0 && record.createRevision > CAUSE_MAX) return false;
-    if (!fits(before, record, this.revisions.compacted) || !this.history.follows(record)) return false;
-    // A deletion of an otherwise unknown key is valid only where watchers can still see it, until the next sweep.
-    if (before === undefined && record.version === 0 && record.modRevision < this.compaction.start.revision)
-      return false;
-    this.#add(key, before, record);
-    this.#restoresLeases ||= record.version > 0 && record.lease !== NO_LEASE;
-    return true;
-  }
-
-  /**
-   * Completes the restore, with a step for each live key: attaches them to their leases. Returns false if a revision is missing, or a key
-   * names a missing lease.
-   */
-  *restored(sum: RecordSum): Generator<number, boolean> {
+  /** Takes over the versions of an image, and their sum. Returns false if they do not fit together. Steps as those of `KeyLoader`. */
+  *restoring(loaded: LoadedVersions, sum: RecordSum): Generator<number, boolean> {
+    const loader = new KeyLoader(loaded, this.history, this.index, this.#lessor);
+    if (!(yield* loader.loading(this.compaction.start.revision))) return false;
+    this.#contentBytes = loaded.contentBytes;
+    this.#versionCount = loaded.count;
     this.records.sum.addSum(sum);
     if (!this.history.isWhole) return false;
-    if (!this.compaction.stands) return false;
-    for (const version of this.#restoresLeases ? this.index.liveVersions() : []) {
-      yield 1;
-      if (!version.hasLease) continue;
-      const slot = this.#lessor.slotOf(version.lease);
-      if (slot === NO_SLOT) return false;
-      this.#lessor.move(version.slot, slot);
-    }
-    return true;
+    return this.compaction.stands;
   }
 }

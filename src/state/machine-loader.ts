@@ -5,9 +5,12 @@
  */
 import { assert } from '../base/assert.ts';
 import type { ImageRecord, RecordsAsRead } from '../store/image.ts';
+import { RecordSum } from './digest.ts';
 import type { MemberRecord } from './image-records.ts';
 import { ImageDamage, ImageVerifier } from './image-verifier.ts';
+import { LoadedVersions } from './loaded-versions.ts';
 import { Machine } from './machine.ts';
+import type { VersionPart } from './version-part.ts';
 
 /** So many bytes are as much work as a record of none. */
 const smallRecordBytes = 512;
@@ -15,6 +18,7 @@ const smallRecordBytes = 512;
 /** Loads one image. Useless after it has reported damage. */
 export class MachineLoader {
   readonly #machine: Machine;
+  readonly #versions: LoadedVersions;
   readonly #verifier = new ImageVerifier();
   /** The first fault in how records fit together. What is wrong with the whole image is said first. */
   #misfit: ImageDamage | undefined;
@@ -23,6 +27,7 @@ export class MachineLoader {
   /** `seed` as for `Machine`. */
   constructor(seed?: number) {
     this.#machine = new Machine(seed);
+    this.#versions = new LoadedVersions(this.#machine.lessor.keys.blocks);
   }
 
   /** The image's format, once its first record was added. */
@@ -40,7 +45,7 @@ export class MachineLoader {
     } else if (read.type === 'lease') {
       if (!this.#machine.lessor.restore(read)) return new ImageDamage('a lease is out of bounds, or is there twice');
     } else if (read.type === 'version') {
-      if (!this.#machine.restoreKey(read)) this.#misfit = new ImageDamage('key records do not fit together');
+      if (!this.#versions.add(read)) this.#misfit = new ImageDamage('key records do not fit together');
     } else if (read.type === 'member') this.#members.push(read);
     else if (read.type === 'alarms') this.#machine.alarms.restore(read.raised);
     else if (read.type === 'auth') this.#machine.users.restore(read);
@@ -48,7 +53,13 @@ export class MachineLoader {
     return undefined;
   }
 
-  /** Completes the load after the last record, with a step for each key. */
+  /** Adds the next records, all versions, which were read elsewhere. Takes their memory. */
+  addPart({ versions, sum }: VersionPart): void {
+    this.#versions.adopt(versions);
+    this.#verifier.sums.version.addSum(RecordSum.fromHex(sum));
+  }
+
+  /** Completes the load after the last record, in steps that yield their work. */
   *finishing(): Generator<number, Machine | ImageDamage> {
     const machine = this.#machine;
     const meta = this.#verifier.finish();
@@ -57,7 +68,8 @@ export class MachineLoader {
     if (this.#misfit !== undefined) return this.#misfit;
     if (!machine.lessor.restored(meta.stamps, sums.lease))
       return new ImageDamage('a lease has a stamp that was never given out');
-    if (!(yield* machine.restoredKeys(sums.version))) return new ImageDamage('key records do not fit together');
+    if (!(yield* machine.restoringKeys(this.#versions, sums.version)))
+      return new ImageDamage('key records do not fit together');
     for (const member of this.#members) machine.published.restore(member);
     assert(machine.digest() === meta.digest, 'D3: a restored state has the digest of its image');
     return machine;

@@ -24,12 +24,13 @@ import { type ImageMeta, metaRecord } from './image-meta.ts';
 import type { ImageQueue } from './image-queue.ts';
 import { firstKeyOf, sealed } from './image-records.ts';
 import { JoinedOps } from './joined-ops.ts';
-import type { KeyVersion, VersionContent } from './key-version.ts';
+import type { KeyVersion } from './key-version.ts';
 import { Kv, type Refused } from './kv.ts';
 import type { LeaseObserver } from './lease.ts';
 import { readingLeaseKeys, readingLeases } from './lease-lists.ts';
 import { findingLeases, type LeaseSearch } from './lease-search.ts';
 import { Lessor } from './lessor.ts';
+import type { LoadedVersions } from './loaded-versions.ts';
 import { applyMemberList } from './member-list.ts';
 import { Members } from './members.ts';
 import { Numbers } from './numbers.ts';
@@ -236,7 +237,7 @@ export class Machine {
     return { ops, appliedIndex, newFrom };
   }
 
-  /** Restores the meta record's values; false if the sweep's position is impossible. For `MachineLoader`, like the next methods. */
+  /** Restores the meta record's values; false if the sweep's position is impossible. For `MachineLoader`, like the next method. */
   restoreMeta(meta: ImageMeta): boolean {
     this.#appliedIndex = meta.appliedIndex;
     this.#appliedTerm = meta.appliedTerm;
@@ -249,9 +250,8 @@ export class Machine {
     return true;
   }
 
-  /** As the same methods of `Kv`. */
-  readonly restoreKey = (version: VersionContent) => this.#kv.restore(version);
-  readonly restoredKeys = (sum: RecordSum) => this.#kv.restored(sum);
+  /** As `Kv.restoring`. */
+  readonly restoringKeys = (loaded: LoadedVersions, sum: RecordSum) => this.#kv.restoring(loaded, sum);
 
   // ── apply ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 

@@ -1,4 +1,5 @@
 /** Encodes versions as fields with a KeyValue, straight from their blocks. */
+import { copyWords, wordsBytesMax } from '../base/viewed.ts';
 import type { KeyVersion } from '../state/key-version.ts';
 import { VersionFields } from '../state/version-fields.ts';
 import {
@@ -10,9 +11,6 @@ import {
   putLength,
   putNumberField,
 } from './proto-fields.ts';
-
-/** Above this length a loop over words is slower than a call into native code. Values that are kept apart are far longer. */
-const wordsBytesMax = 768;
 
 /** Of the version that is being measured or written. Not kept over a pause. */
 const fields = new VersionFields();
@@ -42,6 +40,7 @@ export function putVersion(
   if (lengthFieldSize(size) > bytes.length - start) return -1;
   const { keyStart, keyLength, valueLength } = fields;
   let at = putLength(bytes, start, field, size);
+  // Values that are kept apart are far longer.
   if (keyLength + (withValue ? valueLength : 0) > wordsBytesMax) return putFields(bytes, at, version, withValue);
   const from = version.block.view;
   at = copyWords(from, keyStart, keyLength, view, putBytesHead(bytes, at, 1, keyLength));
@@ -86,23 +85,4 @@ export function putNumbers(bytes: Buffer, start: number, of: VersionFields): num
   let at = putNumberField(bytes, start, 2, of.createRevision);
   at = putNumberField(bytes, at, 3, of.modRevision);
   return putNumberField(bytes, at, 4, of.version);
-}
-
-/** Copies eight bytes at a time as doubles, up to the first NaN, whose bits V8 may change. Returns the end of the copy. */
-function copyWords(from: DataView, start: number, length: number, to: DataView, at: number): number {
-  let i = 0;
-  for (; i + 32 <= length; i += 32) {
-    const a = from.getFloat64(start + i, true);
-    const b = from.getFloat64(start + i + 8, true);
-    const c = from.getFloat64(start + i + 16, true);
-    const d = from.getFloat64(start + i + 24, true);
-    if (Number.isNaN(a) || Number.isNaN(b) || Number.isNaN(c) || Number.isNaN(d)) break;
-    to.setFloat64(at + i, a, true);
-    to.setFloat64(at + i + 8, b, true);
-    to.setFloat64(at + i + 16, c, true);
-    to.setFloat64(at + i + 24, d, true);
-  }
-  for (; i + 4 <= length; i += 4) to.setInt32(at + i, from.getInt32(start + i, true), true);
-  for (; i < length; i++) to.setInt8(at + i, from.getInt8(start + i));
-  return at + length;
 }

@@ -3,8 +3,10 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { crc32c } from '../../src/disk/crc32c.ts';
+import { ImageThreads } from '../../src/disk/image-threads.ts';
 import { LevelImage } from '../../src/disk/level-image.ts';
-import { damagedTable, tableDamage, tableDamageSteps } from '../../src/disk/table-check.ts';
+import { tableDamage, tableDamageSteps } from '../../src/disk/table-check.ts';
+import { damagedTable } from '../../src/disk/table-load.ts';
 import { scratchDirectory } from './scratch.ts';
 
 test('CRC-32C gives the published values (RFC 3720 B.4)', () => {
@@ -32,7 +34,7 @@ async function table(valueBytes = 40): Promise<Buffer> {
   await (await LevelImage.open(directory)).close();
   const names = (await readdir(directory)).filter((name) => /\.(ldb|sst)$/.test(name));
   expect(names).toHaveLength(1);
-  expect(await damagedTable(directory)).toBeUndefined();
+  expect(await damagedTable(directory, new ImageThreads())).toBeUndefined();
   return readFile(join(directory, names[0] ?? ''));
 }
 

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { tablesInUse } from '../../src/disk/level-files/manifest.ts';
 import { MalformedTable, TableCursor } from '../../src/disk/level-files/table.ts';
+import { mergeTables, type TableRange } from '../../src/disk/level-files/table-merge.ts';
 import { LevelImage } from '../../src/disk/level-image.ts';
 import type { ImageOp, ImageRecord } from '../../src/store/image.ts';
 import { scratchDirectory } from './scratch.ts';
@@ -14,6 +15,12 @@ const textOf = ({ key, value }: ImageRecord): string =>
 
 function write(image: LevelImage, ops: readonly ImageOp[]): Promise<unknown> {
   return new Promise((done) => image.write({ ops, appliedIndex: 1 }, done));
+}
+
+async function textsOf(range: TableRange): Promise<string[]> {
+  const texts: string[] = [];
+  expect(await mergeTables(range, (record) => texts.push(textOf(record)) > 0)).toBe(true);
+  return texts;
 }
 
 /** Each opening makes a table. */
@@ -31,7 +38,7 @@ function drawOps(prng: Prng, count: number): ImageOp[] {
   }));
 }
 
-test('tables that overlap, with replaced and deleted records, give what LevelDB gives', async () => {
+test('tables that overlap, with replaced and deleted records, give what LevelDB gives, whole and in parts', async () => {
   const prng = new Prng(1n, 'tables');
   let image = await LevelImage.create(join(await scratchDirectory(), 'image'));
   for (let round = 1; round <= 12; round++) {
@@ -39,10 +46,18 @@ test('tables that overlap, with replaced and deleted records, give what LevelDB 
     // Before LevelDB merges by itself, at a moment of its own.
     if (round % 4 === 0) await image.compact();
     image = await reopened(image);
-    const [ours, its]: [string[], string[]] = [[], []];
-    expect(await image.scanTables((record) => ours.push(textOf(record)) > 0)).toBe(true);
+    const its: string[] = [];
     for await (const chunk of image.scan()) its.push(...chunk.map(textOf));
-    expect(ours).toEqual(its);
+    expect(await image.readTables(textsOf)).toEqual(its);
+    const [a, b] = drawOps(prng, 2)
+      .map(({ key }) => key)
+      .sort(Buffer.compare);
+    const inParts = async (all: TableRange): Promise<string[][]> => [
+      await textsOf({ ...all, to: a }),
+      await textsOf({ ...all, from: a, to: b }),
+      await textsOf({ ...all, from: b }),
+    ];
+    expect((await image.readTables(inParts))?.flat()).toEqual(its);
   }
   await image.close();
 });
@@ -51,9 +66,10 @@ test('tables do not count once the image is written to, or if a record is not ta
   let image = await LevelImage.create(join(await scratchDirectory(), 'image'));
   await write(image, [{ key: Uint8Array.of(0), value: Uint8Array.of(1) }]);
   image = await reopened(image);
-  expect([await image.scanTables(() => true), await image.scanTables(() => false)]).toEqual([true, false]);
+  const takes = (answer: boolean) => image.readTables((all) => mergeTables(all, () => answer));
+  expect([await takes(true), await takes(false)]).toEqual([true, false]);
   await write(image, [{ key: Uint8Array.of(9), value: Uint8Array.of(2) }]);
-  expect(await image.scanTables(() => true)).toBe(false);
+  expect(await takes(true)).toBeUndefined();
   await image.close();
 });
 
@@ -69,12 +85,15 @@ test('a table with any byte changed, or cut off anywhere, is read to an end or c
   const endOf = (file: Buffer): unknown => {
     try {
       const cursor = new TableCursor(file);
-      for (let left = file.length; left > 0; left--) if (!cursor.next()) return 'read';
+      for (let left = file.length; left > 0; left--, cursor.record()) if (!cursor.next()) return 'read';
       return 'endless';
     } catch (error) {
       return error instanceof MalformedTable ? 'malformed' : error;
     }
   };
-  const bent = [...table.keys()].flatMap((at) => [table.subarray(0, at), Buffer.from(table).fill(0xff, at, at + 1)]);
+  const bent = [...table.keys()].flatMap((at) => [
+    Buffer.from(table.subarray(0, at)),
+    Buffer.from(table).fill(0xff, at, at + 1),
+  ]);
   expect(new Set(bent.map(endOf))).toEqual(new Set(['read', 'malformed']));
 });

@@ -177,9 +177,9 @@ async function fileOf(image: LevelImage, tableBytesMin?: number): Promise<Buffer
 /** The merge leaves out a record. */
 function loseRecord(): void {
   const { merging } = tableMerge;
-  vi.spyOn(tableMerge, 'merging').mockImplementation((directory, tables, take) => {
+  vi.spyOn(tableMerge, 'merging').mockImplementation((range, take) => {
     let count = 0;
-    return merging(directory, tables, (record) => ++count === 20 || take(record));
+    return merging(range, (record) => ++count === 20 || take(record));
   });
 }
 

@@ -25,13 +25,7 @@ export const storageMutants: readonly Mutant[] = [
   {
     id: 'M17',
     what: 'a restored image forgets which keys are attached to which lease',
-    edits: [
-      edit(
-        'src/state/kv.ts',
-        '      if (slot === NO_SLOT) return false;\n      this.#lessor.move(version.slot, slot);\n',
-        '      if (slot === NO_SLOT) return false;\n',
-      ),
-    ],
+    edits: [edit('src/state/key-loader.ts', '    if (slot !== NO_SLOT) this.#lessor.move(newest.slot, slot);\n', '')],
     caughtBy: ['D1', 'D3', 'L5', 'R11'],
     hunts: ['sim:usual'],
   },

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { memoryReserve } from '../../src/ops/memory.ts';
-import { refuseTooLarge, weighImage } from '../../src/server/image-weight.ts';
+import { refuseTooLarge, threadsFor, weighImage } from '../../src/server/image-weight.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { ImageRecord } from '../../src/store/image.ts';
 import { scratchDirectory } from '../disk/scratch.ts';
@@ -50,4 +50,13 @@ test('an image that is too large is refused with what it needs; a small one is n
   const refusal = await refuseTooLarge(image, 50 * mebibyte).catch((error: unknown) => error);
   expect(refusal).toMatchObject({ name: 'StartFailure', message: expect.stringContaining(directory) });
   expect((refusal as Error).message).toContain('takes 58 MB of memory');
+});
+
+test('threads help with a large image, if there are cores and memory for them', () => {
+  const [large, plenty] = [1_000 * mebibyte, 2 ** 40];
+  expect([1, 2, 4, 64].map((cores) => threadsFor(large, cores, plenty))).toEqual([0, 1, 3, 3]);
+  expect([0, 63, 64, 128].map((size) => threadsFor(size * mebibyte, 4, plenty))).toEqual([0, 0, 1, 2]);
+  expect([-1, 63, 64, 128].map((left) => threadsFor(large, 4, large + memoryReserve() + left * mebibyte))).toEqual([
+    0, 0, 1, 2,
+  ]);
 });

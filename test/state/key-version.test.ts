@@ -1,8 +1,8 @@
 /** A version as it stands in a block. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { loneVersion } from '../../src/state/key-version.ts';
 import { VersionFields } from '../../src/state/version-fields.ts';
+import { loneVersion } from '../../src/state/version-writer.ts';
 
 const versionOf = (value: Uint8Array) =>
   loneVersion({ key: Uint8Array.of(1), modRevision: 2, sub: 0, createRevision: 2, version: 1, value, lease: 0n });

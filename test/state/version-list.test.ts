@@ -2,8 +2,9 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { NO_LEASE } from '../../src/state/command.ts';
-import { type KeyVersion, loneVersion } from '../../src/state/key-version.ts';
+import type { KeyVersion } from '../../src/state/key-version.ts';
 import { VersionList } from '../../src/state/version-list.ts';
+import { loneVersion } from '../../src/state/version-writer.ts';
 
 const version = (n: number): KeyVersion => {
   const counts = { modRevision: n + 1, sub: 0, createRevision: n + 1, version: 1 };

@@ -3,8 +3,9 @@
 import { Pages } from '../../src/base/pages.ts';
 import { NO_LEASE } from '../../src/state/command.ts';
 import type { EventView, KvEvent, RevisionChanges } from '../../src/state/events.ts';
-import { type KeyVersion, loneVersion } from '../../src/state/key-version.ts';
+import type { KeyVersion } from '../../src/state/key-version.ts';
 import type { KeyValue } from '../../src/state/outcome.ts';
+import { loneVersion } from '../../src/state/version-writer.ts';
 import type { EventHistory, WatchSpec } from '../../src/watch/watcher.ts';
 
 const latin1 = (text: string): Uint8Array => Buffer.from(text, 'latin1');

@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { finish } from '../../src/base/steps.ts';
 import { Headers } from '../../src/services/header.ts';
-import { loneVersion } from '../../src/state/key-version.ts';
 import type { KeyValue, TxnOpResult, TxnResult } from '../../src/state/outcome.ts';
+import { loneVersion } from '../../src/state/version-writer.ts';
 import {
   deleteRangeAnswer,
   grantAnswer,

@@ -8,7 +8,7 @@ import { jsonParts } from '../../src/gateway/json-parts.ts';
 import { messageJson } from '../../src/gateway/json-write.ts';
 import { Headers } from '../../src/services/header.ts';
 import { type LongEvents, viewsOf } from '../../src/state/events.ts';
-import { loneVersion } from '../../src/state/key-version.ts';
+import { loneVersion } from '../../src/state/version-writer.ts';
 import { longResponses } from '../../src/wire/long-watch-answers.ts';
 import { EventBytes, WatchResponses, watchIdField } from '../../src/wire/watch-encode.ts';
 import { FakeMember } from '../services/fake-member.ts';

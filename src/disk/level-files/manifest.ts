@@ -13,8 +13,9 @@ const editBytesPerStep = 4 * 1024;
 
 export interface Table {
   readonly sizeBytes: number;
-  /** Its first key, without the tag. */
-  readonly lowest: Buffer;
+  /** Its first and last key, without the tag. */
+  readonly lowest: Uint8Array;
+  readonly highest: Uint8Array;
 }
 
 /** LevelDB's current tables by file name. */
@@ -49,7 +50,11 @@ function applyEdit(edit: Buffer, tables: Map<string, Table>): void {
       const lowest = reader.bytes(reader.varint());
       const highest = reader.bytes(reader.varint());
       if (sizeBytes === undefined || lowest === undefined || highest === undefined) return;
-      tables.set(name, { sizeBytes, lowest: lowest.subarray(0, -keyTagBytes) });
+      tables.set(name, {
+        sizeBytes,
+        lowest: lowest.subarray(0, -keyTagBytes),
+        highest: highest.subarray(0, -keyTagBytes),
+      });
     } else {
       reader.varint();
     }

@@ -3,17 +3,27 @@
  * memory. Of the entries with one key the newest counts. Does not see what stands only in LevelDB's log. Decision 0008.
  */
 import { join } from 'node:path';
-import type { ImageRecord } from '../../store/image.ts';
+import { asBuffer, compareBytes, emptyBytes } from '../../base/bytes.ts';
+import { LastKey, Viewed } from '../../base/viewed.ts';
+import type { JoinedRecord } from '../../store/joined-record.ts';
 import { FileReader } from './file-reader.ts';
-import { type Table, tablesInUse } from './manifest.ts';
+import type { Table } from './manifest.ts';
 import { MalformedTable, TableCursor } from './table.ts';
 
 /** Gets views that are valid during the call. Returns whether to go on. */
-export type TakeRecord = (record: ImageRecord) => boolean;
+export type TakeRecord = (record: JoinedRecord) => boolean;
 
-/** Passes all records in key order, and returns whether all were taken. Rejects with `MalformedTable`, or an error of the file system. */
-export async function mergeTables(directory: string, take: TakeRecord): Promise<boolean> {
-  return (await merging(directory, await tablesInUse(directory), take).next()).done === true;
+/** The records of a store's tables with keys in [from, to); all, where these are missing. */
+export interface TableRange {
+  readonly directory: string;
+  readonly tables: ReadonlyMap<string, Table>;
+  readonly from?: Uint8Array | undefined;
+  readonly to?: Uint8Array | undefined;
+}
+
+/** Passes the records in key order, and returns whether all were taken. Rejects with `MalformedTable`, or an error of the file system. */
+export async function mergeTables(range: TableRange, take: TakeRecord): Promise<boolean> {
+  return (await merging(range, take).next()).done === true;
 }
 
 /** Whether an error of a merge says only that the tables are not as listed, so that LevelDB must read them. */
@@ -21,21 +31,23 @@ export function isLeftToLevel(error: unknown): boolean {
   return error instanceof MalformedTable || (error as NodeJS.ErrnoException).code === 'ENOENT';
 }
 
-/** Passes the records of these tables. Yields whenever `take` returns false, and then goes on behind that record. */
-export async function* merging(
-  directory: string,
-  listed: ReadonlyMap<string, Table>,
-  take: TakeRecord,
-): AsyncGenerator<void> {
-  const tables = [...listed].sort(([, a], [, b]) => a.lowest.compare(b.lowest));
+/** Passes the records. Yields whenever `take` returns false, and then goes on behind that record. */
+export async function* merging(range: TableRange, take: TakeRecord): AsyncGenerator<void> {
+  const { directory, from = emptyBytes, to } = range;
+  const tables = [...range.tables]
+    .filter(
+      ([, { lowest, highest }]) =>
+        compareBytes(highest, from) >= 0 && (to === undefined || compareBytes(lowest, to) < 0),
+    )
+    .sort(([, a], [, b]) => compareBytes(a.lowest, b.lowest));
   const files = new FileReader(tables.map(([name]) => join(directory, name)));
   const merge = new Merge(take, (file) => files.giveBack(file));
   // A table is read when its first key is due, so only those that overlap are in memory together.
   for (const [, { lowest }] of tables) {
     while (!merge.passBelow(lowest)) yield;
-    merge.add(new TableCursor(await files.next()));
+    merge.add(new TableCursor(await files.next()), from);
   }
-  while (!merge.passBelow(undefined)) yield;
+  while (!merge.passBelow(to)) yield;
 }
 
 class Merge {
@@ -43,45 +55,40 @@ class Merge {
   readonly #ended: (file: Buffer) => void;
   /** The one whose entry is next stands last. */
   readonly #cursors: TableCursor[] = [];
-  #passed = Buffer.alloc(64);
-  /** Length of the key passed last; -1 before the first. */
-  #passedLength = -1;
+  readonly #passed = new LastKey();
 
   constructor(take: TakeRecord, ended: (file: Buffer) => void) {
     this.#take = take;
     this.#ended = ended;
   }
 
-  add(cursor: TableCursor): void {
+  /** Adds a table, without its keys below `from`. */
+  add(cursor: TableCursor, from: Uint8Array): void {
+    const first = new Viewed(asBuffer(from));
+    let has = cursor.next();
+    while (has && cursor.compare(first, from.length) < 0) has = cursor.next();
     this.#cursors.push(cursor);
-    this.#advance(cursor);
+    this.#place(cursor, has);
   }
 
   /** Passes the records below a key, or all. Returns whether they were taken. */
-  passBelow(end: Buffer | undefined): boolean {
+  passBelow(key: Uint8Array | undefined): boolean {
     const cursors = this.#cursors;
+    const end = key === undefined ? undefined : new Viewed(asBuffer(key));
     while (cursors.length > 0) {
       const cursor = cursors[cursors.length - 1] as TableCursor;
-      if (end !== undefined && cursor.compare(end, end.length) >= 0) break;
-      if (this.#isNewKey(cursor) && !cursor.isDeletion && !this.#take(cursor.record)) return false;
-      this.#advance(cursor);
+      if (end !== undefined && cursor.compare(end, end.bytes.length) >= 0) break;
+      const isNewKey = this.#passed.ascendsTo(cursor.key.view, 0, cursor.keyLength);
+      if (isNewKey && !cursor.isDeletion && !this.#take(cursor.record())) return false;
+      this.#place(cursor, cursor.next());
     }
     return true;
   }
 
-  #isNewKey(cursor: TableCursor): boolean {
-    if (cursor.compare(this.#passed, this.#passedLength) === 0) return false;
-    const { key, keyLength } = cursor;
-    if (keyLength > this.#passed.length) this.#passed = Buffer.alloc(2 * keyLength);
-    for (let i = 0; i < keyLength; i++) this.#passed[i] = key[i] as number;
-    this.#passedLength = keyLength;
-    return true;
-  }
-
-  /** Moves the last cursor to its next entry, and to its place among the others. */
-  #advance(cursor: TableCursor): void {
+  /** Moves the last cursor to its place among the others, or away unless it `has` an entry. */
+  #place(cursor: TableCursor, has: boolean): void {
     const cursors = this.#cursors;
-    if (!cursor.next()) {
+    if (!has) {
       cursors.pop();
       this.#ended(cursor.file);
       return;

@@ -2,8 +2,8 @@
  * Reads the entries of one of LevelDB's tables (LevelDB doc/table_format.md), which is not compressed. Checks no checksum, and reads
  * nothing outside the file.
  */
-import { Viewed } from '../../base/viewed.ts';
-import type { ImageRecord } from '../../store/image.ts';
+import { compareViews, copyWords, Viewed } from '../../base/viewed.ts';
+import { JoinedRecord } from '../../store/joined-record.ts';
 import { keyTagBytes } from './manifest.ts';
 import { type Block, VarintReader } from './varint-reader.ts';
 
@@ -41,10 +41,8 @@ export function blocksNamedIn(file: Buffer, { offset, size }: Block): Block[] | 
 export class TableCursor {
   readonly file: Buffer;
   /** The key and its tag begin here; an entry has only the part that differs from the key before. */
-  key = Buffer.alloc(64);
+  key = new Viewed(Buffer.alloc(64));
   keyLength = 0;
-  /** Of `key`; most keys are as long as the one before. */
-  #keyView = this.key;
   readonly #viewed: Viewed;
   readonly #blocks: Iterator<Block>;
   #valueStart = 0;
@@ -65,26 +63,24 @@ export class TableCursor {
   }
 
   get isDeletion(): boolean {
-    return this.key[this.keyLength] === 0;
+    return this.key.bytes[this.keyLength] === 0;
   }
 
   /** Later writes have higher ones. */
   get sequence(): number {
-    return this.key.readUIntLE(this.keyLength + 1, 6);
+    return this.key.bytes.readUIntLE(this.keyLength + 1, 6);
   }
 
-  /** Views, valid until the cursor moves. */
-  get record(): ImageRecord {
-    if (this.#keyView.length !== this.keyLength) this.#keyView = this.key.subarray(0, this.keyLength);
-    return { key: this.#keyView, value: this.#viewed.part(this.#valueStart, this.#at) };
+  /** Valid until the cursor moves. Writes the key before the value, over bytes of the file that are read already. */
+  record(): JoinedRecord {
+    const start = this.#valueStart - this.keyLength;
+    copyWords(this.key.view, 0, this.keyLength, this.#viewed.view, start);
+    return new JoinedRecord(this.#viewed, start, this.keyLength, this.#at);
   }
 
   /** Order of its key and the first `length` bytes of `other`. */
-  compare(other: Buffer, length: number): number {
-    const { key, keyLength } = this;
-    for (let i = 0; i < keyLength && i < length; i++)
-      if (key[i] !== other[i]) return (key[i] as number) - (other[i] as number);
-    return keyLength - length;
+  compare(other: Viewed, length: number): number {
+    return compareViews(this.key.view, 0, this.keyLength, other.view, length);
   }
 
   /** Moves to the next entry; false if there is none. */
@@ -94,14 +90,11 @@ export class TableCursor {
     const length = shared + this.#varint();
     const valueLength = this.#varint();
     const from = this.#at - shared;
-    if (shared > this.keyLength + keyTagBytes || length < keyTagBytes || from + length + valueLength > this.#end)
+    const isInside = from >= 0 && from + length + valueLength <= this.#end;
+    if (!isInside || shared > this.keyLength + keyTagBytes || length < keyTagBytes)
       throw new MalformedTable('an entry of the wrong size');
-    if (length > this.key.length) {
-      this.key = Buffer.concat([this.key], 2 * length);
-      this.#keyView = this.key;
-    }
-    const { key, file } = this;
-    for (let i = shared; i < length; i++) key[i] = file[from + i] as number;
+    if (length > this.key.bytes.length) this.key = new Viewed(Buffer.concat([this.key.bytes], 2 * length));
+    copyWords(this.#viewed.view, this.#at, length - shared, this.key.view, shared);
     this.keyLength = length - keyTagBytes;
     this.#valueStart = from + length;
     this.#at = this.#valueStart + valueLength;

@@ -1,0 +1,88 @@
+/**
+ * Shares the jobs of a start between the main thread and a few others. They only help: the main thread does the job of one that fails, so
+ * every error is its own.
+ */
+import { Worker } from 'node:worker_threads';
+import { type Jobs, jobs } from './image-jobs.ts';
+
+/** Number of threads that help with an image of so many bytes. */
+export type ThreadsFor = (imageBytes: number) => number;
+
+/** The same from sources, modules and programs. */
+const threadProgram = new URL('../../dist/disk/image-thread.js', import.meta.url);
+
+export class ImageThreads {
+  /** Jobs that other threads have done. */
+  helped = 0;
+  readonly #threadsFor: ThreadsFor;
+  readonly #program: URL;
+  readonly #threads = new Set<Worker>();
+
+  constructor(threadsFor: ThreadsFor = () => 0, program = threadProgram) {
+    this.#threadsFor = threadsFor;
+    this.#program = program;
+  }
+
+  /** With the main one. */
+  get count(): number {
+    return this.#threads.size + 1;
+  }
+
+  start(imageBytes: number): void {
+    try {
+      for (let left = this.#threadsFor(imageBytes); left > 0; left--) {
+        const thread = new Worker(this.#program, { execArgv: [] });
+        const forget = (): void => void this.#threads.delete(thread);
+        this.#threads.add(thread.on('error', forget).on('exit', forget));
+      }
+    } catch {
+      // The system has no further thread.
+    }
+  }
+
+  /** The outputs of the jobs, in their order. The main thread does its own work `first`. After an error, call `close`. */
+  async all<K extends keyof Jobs>(
+    name: K,
+    inputs: readonly Jobs[K]['input'][],
+    first?: () => Promise<void>,
+  ): Promise<Jobs[K]['output'][]> {
+    const outputs: Jobs[K]['output'][] = [];
+    const waiting = [...inputs.entries()];
+    const help = async (thread: Worker): Promise<void> => {
+      for (let job = waiting.shift(); job !== undefined; job = waiting.shift()) {
+        const answer = this.#threads.has(thread) ? await ask<Jobs[K]['output']>(thread, [name, job[1]]) : undefined;
+        if (answer === undefined) return void waiting.push(job);
+        outputs[job[0]] = answer[0];
+        this.helped += 1;
+      }
+    };
+    const work = async (): Promise<void> => {
+      for (let job = waiting.shift(); job !== undefined; job = waiting.shift())
+        outputs[job[0]] = await jobs[name](job[1]);
+    };
+    const helping = Promise.all([...this.#threads].map(help));
+    await first?.();
+    await work();
+    await helping;
+    await work();
+    return outputs;
+  }
+
+  /** Ends the other threads. What they have handed over stays. */
+  async close(): Promise<void> {
+    await Promise.all([...this.#threads].map((thread) => thread.terminate()));
+  }
+}
+
+/** Undefined if the thread fails instead. */
+function ask<T>(thread: Worker, job: unknown): Promise<[T] | undefined> {
+  return new Promise((resolve) => {
+    const end = (answer?: [T]): void => {
+      thread.off('message', answered).off('messageerror', failed).off('exit', failed);
+      resolve(answer);
+    };
+    const answered = (output: T): void => end([output]);
+    const failed = (): void => end();
+    thread.on('message', answered).on('messageerror', failed).on('exit', failed).postMessage(job);
+  });
+}

@@ -1,0 +1,68 @@
+/** Reads a version's record of the image, and makes no views of its bytes until asked. `image-records.ts` has the layout. */
+import { int64From } from '../base/halves.ts';
+import type { Viewed } from '../base/viewed.ts';
+import { type LeaseId, NO_LEASE } from './command.ts';
+import { CRC_BYTES } from './image-fields.ts';
+import type { VersionContent } from './key-version.ts';
+import type { Opened } from './opener.ts';
+
+export const VERSION_FAMILY = 2;
+/** Size of a version's key, and of all before the key that a client gave. */
+export const VERSION_KEY_BYTES = 13;
+export const VERSION_HEAD_BYTES = VERSION_KEY_BYTES + 28;
+
+/** Key and value are valid until the next record is opened. */
+export class VersionRecord implements VersionContent {
+  readonly type = 'version';
+  readonly modRevision: number;
+  readonly sub: number;
+  readonly createRevision: number;
+  readonly version: number;
+  readonly leaseHigh: number;
+  readonly leaseLow: number;
+  readonly room: Viewed;
+  /** In `room`; the value follows the key. */
+  readonly keyStart: number;
+  readonly keyLength: number;
+  readonly valueLength: number;
+
+  constructor({ room, start, end }: Opened) {
+    const { view } = room;
+    this.modRevision = uint64At(view, start + 1);
+    this.sub = view.getUint32(start + 9);
+    this.createRevision = uint64At(view, start + 13);
+    this.version = uint64At(view, start + 21);
+    this.leaseHigh = view.getInt32(start + 29);
+    this.leaseLow = view.getInt32(start + 33);
+    this.room = room;
+    this.keyStart = start + VERSION_HEAD_BYTES;
+    this.keyLength = view.getUint32(start + 37);
+    this.valueLength = end - CRC_BYTES - this.keyStart - this.keyLength;
+  }
+
+  get lease(): LeaseId {
+    return (this.leaseHigh | this.leaseLow) === 0 ? NO_LEASE : int64From(this.leaseHigh, this.leaseLow);
+  }
+
+  get key(): Buffer {
+    return this.room.part(this.keyStart, this.keyStart + this.keyLength);
+  }
+
+  get value(): Buffer {
+    const start = this.keyStart + this.keyLength;
+    return this.room.part(start, start + this.valueLength);
+  }
+}
+
+/** Reads a record of a version; undefined for any other record. */
+export function readVersion(opened: Opened): VersionRecord | undefined {
+  const { room, start, end, keyLength } = opened;
+  if (room.bytes[start] !== VERSION_FAMILY || keyLength !== VERSION_KEY_BYTES) return undefined;
+  const record = end - start < VERSION_HEAD_BYTES + CRC_BYTES ? undefined : new VersionRecord(opened);
+  return record !== undefined && record.valueLength >= 0 ? record : undefined;
+}
+
+function uint64At(view: DataView, at: number): number {
+  const high = view.getUint32(at);
+  return high === 0 ? view.getUint32(at + 4) : high * 0x1_0000_0000 + view.getUint32(at + 4);
+}

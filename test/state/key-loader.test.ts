@@ -1,0 +1,127 @@
+/** A load sorts the versions of an image by key, and makes the state that wrote them; versions that do not fit together are damage. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { snapshotStepsPerTurnMax } from '../../src/base/limits.ts';
+import { Prng } from '../../src/base/prng.ts';
+import { Blocks } from '../../src/state/blocks.ts';
+import { writeUint64 } from '../../src/state/image-fields.ts';
+import { type MetaRecord, metaRecord } from '../../src/state/image-meta.ts';
+import { sealed } from '../../src/state/image-records.ts';
+import { ImageDamage, ImageVerifier } from '../../src/state/image-verifier.ts';
+import { KeySort } from '../../src/state/key-sort.ts';
+import { Machine } from '../../src/state/machine.ts';
+import { loadingMachine, loadMachine } from '../../src/state/machine-loader.ts';
+import { stateDigest } from '../../src/state/state-digest.ts';
+import { VERSION_KEY_BYTES } from '../../src/state/version-record.ts';
+import type { ImageRecord } from '../../src/store/image.ts';
+import { bytes, del, Feeder, put, range, txn } from './commands.ts';
+import { ImageDouble } from './image-double.ts';
+
+function recordsOf(machine: Machine): ImageRecord[] {
+  const [image, batch] = [new ImageDouble(), machine.takeImageBatch()];
+  if (batch !== undefined) image.write(batch);
+  return image.records();
+}
+
+describe('the sort', () => {
+  /** Indexes of the keys in the order that the sort gives them. */
+  function sorted(keys: readonly string[]): number[] {
+    const blocks = new Blocks();
+    const content = { modRevision: 2, sub: 0, createRevision: 2, version: 1, value: bytes('\xff\0'), lease: 0n };
+    const places = Uint32Array.from(keys, (key, i) => blocks.add(i, { ...content, key: bytes(key) }));
+    expect([...new KeySort(blocks, places).sorting()].filter((work) => !(work > 0))).toEqual([]);
+    return Array.from(places, (place) => blocks.at(place).slot);
+  }
+  const wanted = (keys: readonly string[]): number[] =>
+    [...keys.entries()].sort(([, a], [, b]) => Number(a > b) - Number(a < b)).map(([i]) => i);
+
+  it('gives byte order, and equal keys as they came', () => {
+    const part = fc.constantFrom('\0', 'a', 'b', '\x80', '\xff', 'p'.repeat(255), 'p'.repeat(600));
+    const keys = fc.array(fc.string({ unit: part, maxLength: 4 }), { minLength: 1, maxLength: 200, size: 'max' });
+    fc.assert(fc.property(keys, (all) => void expect(sorted(all)).toEqual(wanted(all))));
+  });
+
+  it.each([
+    ['ascending', (i: number) => i],
+    ['descending', (i: number) => 9_999 - i],
+    ['ascending within each step', (i: number) => (i % 2_048) * 4],
+    ['scattered', (i: number) => (i * 7_919) % 3_000],
+  ])('takes a group of several steps: %s', (_, numberAt) => {
+    const keys = Array.from({ length: 8_192 }, (__, i) => `/shared/${String(numberAt(i)).padStart(4, '0')}`);
+    expect(sorted(keys)).toEqual(wanted(keys));
+  });
+});
+
+describe('a loaded state', () => {
+  const prng = new Prng(1n, 'load');
+  const keyOf = (n: number): string => `/${n % 7}/${'k'.repeat(n % 5)}${n}`;
+  /** Enough keys for several parts of the hash table and several leaves. */
+  function change(feeders: readonly Feeder[], count: number): void {
+    for (let i = 0; i < count; i++) {
+      const key = keyOf(prng.below(12_000));
+      const value = prng.chance(0.001) ? 'L'.repeat(140_000) : 'v'.repeat(prng.pick([0, 3, 100, 900]));
+      const command = prng.chance(0.1) ? del(key) : put(key, value, { lease: prng.pick([0n, 5n, -6n]) });
+      for (const feeder of feeders) feeder.do(command);
+    }
+  }
+  const seen = (machine: Machine): unknown[] => [
+    [machine.digest(), machine.sizeBytes, machine.keyCount],
+    [...machine.liveVersions()].map(({ key, modRevision, lease }) => `${key} ${modRevision} ${lease}`).join(),
+    Array.from({ length: 12_000 }, (_, n) => machine.valueBytes(bytes(keyOf(n)))).join(),
+    [5n, -6n].map((id) => Buffer.concat(machine.leaseKeys(id)).toString()),
+    machine.range(range('/', '0', { revision: 9_000, countOnly: true })),
+  ];
+
+  it('is the one that wrote the image, goes on alike, and comes in short steps', () => {
+    const first = new Feeder(new Machine());
+    first.entry({ type: 'grant', id: 5n, ttlMs: 1_000 }, { type: 'grant', id: -6n, ttlMs: 1_000 });
+    change([first], 15_000);
+    const steps = loadingMachine(recordsOf(first.machine), 99);
+    let step = steps.next();
+    for (; step.done !== true; step = steps.next())
+      if (!(step.value > 0 && step.value <= snapshotStepsPerTurnMax)) throw new Error(`a step of ${step.value}`);
+    const second = new Feeder(step.value as Machine);
+    expect(seen(second.machine)).toEqual(seen(first.machine));
+    change([first, second], 5_000);
+    expect(seen(second.machine)).toEqual(seen(first.machine));
+  });
+});
+
+describe('versions with a right digest', () => {
+  /** Where the numbers of a version's record begin. */
+  const at = { modRevision: 1, createRevision: 13, version: 21, lease: 29 };
+
+  /** The result of a load after a number of one version has changed. Revisions 2 to 6: a, b and c, a again, b deleted, d with a lease. */
+  function loaded(index: number, field: keyof typeof at, value: number): string {
+    const feeder = new Feeder(new Machine());
+    feeder.entry(put('a', '1'), txn([], [put('b', '1'), put('c', '1')]), put('a', '2'), del('b'));
+    feeder.entry({ type: 'grant', id: 5n, ttlMs: 1_000 }, put('d', '1', { lease: 5n }));
+    const [meta, leases, ...versions] = recordsOf(feeder.machine) as [ImageRecord, ImageRecord, ...ImageRecord[]];
+    const { key, value: body } = versions[index] as ImageRecord;
+    const changed = Buffer.concat([key, body]);
+    writeUint64(changed, value, at[field]);
+    const others = [leases, ...versions.with(index, sealed({ bytes: changed, keyLength: VERSION_KEY_BYTES }))];
+    const verifier = new ImageVerifier();
+    const read = (verifier.read(meta) as MetaRecord).meta;
+    for (const record of others) verifier.read(record);
+    const digest = stateDigest(Object.values(verifier.sums), read);
+    const machine = loadMachine([sealed(metaRecord({ ...read, digest })), ...others]);
+    return machine instanceof ImageDamage ? machine.what : 'whole';
+  }
+
+  it('load if they fit together', () => {
+    expect(loaded(3, 'version', 2)).toBe('whole');
+  });
+
+  it.each([
+    ['a key begins with its second version', 2, 'version', 2],
+    ['a version is left out', 3, 'version', 3],
+    ['a deletion has no known cause', 4, 'createRevision', 4],
+    ['a revision is left out', 5, 'modRevision', 7],
+    ['a revision is too large for a block', 5, 'modRevision', 2 ** 60],
+    ['the first key names a missing lease', 3, 'lease', 9],
+    ['the last key does', 5, 'lease', 9],
+  ] as const)('are damage if %s', (_, index, field, value) => {
+    expect(loaded(index, field, value)).toBe('key records do not fit together');
+  });
+});
