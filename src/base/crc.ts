@@ -38,7 +38,7 @@ export function crc32Between(bytes: Uint8Array, start: number, end: number, seed
   return ~crc >>> 0;
 }
 
-/** The same from 0 for bytes with a view, which reads eight at a time. */
+/** The same from 0 for bytes with a view, which reads whole words. */
 export function crc32Viewed(viewed: Viewed, start: number, end: number): number {
   if (end - start > viewedBytesMax) return zlibCrc32(viewed.part(start, end));
   return crcOfView(tables, viewed.view, start, end, 0);

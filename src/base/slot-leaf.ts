@@ -57,6 +57,17 @@ export class Leaf {
     else this.insert(at, slot);
   }
 
+  /** Moves slots from or to the leaf on its right, until it has `size`. */
+  share(right: Leaf, size: number): void {
+    const both = new Int32Array(this.size + right.size);
+    both.set(this.slots.subarray(0, this.size));
+    both.set(right.slots.subarray(0, right.size), this.size);
+    this.slots.set(both.subarray(0, size));
+    right.slots.set(both.subarray(size));
+    this.size = size;
+    right.size = both.length - size;
+  }
+
   /** Returns whether it was there. Reads no key. */
   remove(slot: number): boolean {
     const { slots, size } = this;

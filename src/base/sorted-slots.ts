@@ -13,6 +13,8 @@ const BRANCH_MAX = 64;
 /** A narrower node is joined with a neighbour if both fit into one. */
 const LEAF_MIN = 64;
 const BRANCH_MIN = 16;
+/** A leaf with so many free places takes slots of a full neighbour. */
+const LEAF_ROOM = 32;
 
 /** Called for each slot of a scan; `false` ends it. Must not change the set. */
 export type VisitSlot = (slot: number) => boolean;
@@ -96,7 +98,8 @@ export class SortedSlots {
       node.split(right, at, slot);
       return { separator: this.#keys.keyOf(right.slots[0] as number), right };
     }
-    const at = key === undefined ? node.separators.length : childIndex(node.separators, key);
+    let at = key === undefined ? node.separators.length : childIndex(node.separators, key);
+    if (key !== undefined && this.#makesRoom(node, at)) at = childIndex(node.separators, key);
     const child = node.children[at] as Tree;
     node.size += 1;
     const split = this.#insert(child, key, slot);
@@ -104,6 +107,20 @@ export class SortedSlots {
     node.separators.splice(at, 0, split.separator);
     node.children.splice(at + 1, 0, split.right);
     return node.children.length > BRANCH_MAX ? splitBranch(node) : undefined;
+  }
+
+  /** Lets a full leaf fill a neighbour instead of splitting. Keys that come nearly in order would leave many leaves half empty. */
+  #makesRoom(branch: Branch, at: number): boolean {
+    const child = branch.children[at] as Tree;
+    if (!(child instanceof Leaf) || child.size < LEAF_MAX) return false;
+    const other = [at - 1, at + 1].find((each) => (branch.children[each]?.size ?? LEAF_MAX) <= LEAF_MAX - LEAF_ROOM);
+    if (other === undefined) return false;
+    const first = Math.min(at, other);
+    const [left, right] = branch.children.slice(first, first + 2) as [Leaf, Leaf];
+    // Keys rather ascend than descend, so the left one is filled up.
+    left.share(right, other < at ? Math.min(LEAF_MAX - 1, left.size + LEAF_MAX / 2) : (left.size + right.size) >>> 1);
+    branch.separators[first] = this.#keys.keyOf(right.slots[0] as number);
+    return true;
   }
 
   #remove(node: Tree, key: ByteString, slot: number): boolean {

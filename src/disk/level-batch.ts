@@ -19,6 +19,7 @@ type Batch = ReturnType<Store['batch']>;
 interface Native {
   compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
   approximateSize(start: Uint8Array, end: Uint8Array): Promise<number>;
+  getProperty(name: string): string;
 }
 
 export function nativeOf(store: Store): Native {

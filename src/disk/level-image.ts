@@ -14,7 +14,7 @@ import { readChunks } from './level-chunks.ts';
 import { tablesInUse } from './level-files/manifest.ts';
 import { isLeftToLevel, mergeTables, type TableRange } from './level-files/table-merge.ts';
 import { levelTrouble } from './level-trouble.ts';
-import { isWorthTables, TableMoment } from './table-moment.ts';
+import { isWorthTables, keepTables, TableMoment } from './table-moment.ts';
 
 /** Lets tests make a write fail. */
 export interface LevelImageSeam {
@@ -52,7 +52,7 @@ export class LevelImage implements Image {
   /** The image before a batch that is written in parts. */
   #before: SharedMoment | undefined;
   /** All records stand in tables: LevelDB makes one of its log when it opens a store. */
-  #isInTables = false;
+  #isInTables = true;
   /** Writes wait for it, while a snapshot lists the tables. Never rejects. */
   #held: Promise<unknown> | undefined;
   #isDoubted = false;
@@ -93,10 +93,9 @@ export class LevelImage implements Image {
     });
     await store.open();
     try {
-      const wasUnfinished = await dropAhead(store);
-      const image = new LevelImage(store, directory, await openFile(directory, 'r'), seam);
-      image.#isInTables = !wasUnfinished;
-      return image;
+      // Once more, so that these deletions stand in a table too.
+      if (await dropAhead(store)) await store.close().then(() => store.open());
+      return new LevelImage(store, directory, await openFile(directory, 'r'), seam);
     } catch (error) {
       await store.close();
       throw error;
@@ -141,10 +140,9 @@ export class LevelImage implements Image {
    */
   async readTables<T>(read: (all: TableRange) => Promise<T | undefined>): Promise<T | undefined> {
     if (!this.#isInTables) return undefined;
-    // LevelDB removes no table that an iterator may read.
-    const iterator = this.#store.iterator({ limit: 1, fillCache: false });
+    const { iterator, names } = await keepTables(this.#store);
     try {
-      const all = { directory: this.#directory, tables: await tablesInUse(this.#directory) };
+      const all = { directory: this.#directory, tables: await tablesInUse(this.#directory, names) };
       // The first record has the digest of all others, so it shows that LevelDB sees the same.
       const its = (await iterator.next())?.[1];
       let isSame = false;

@@ -9,6 +9,7 @@ import type { MetaRecord, UnknownRecord } from '../state/image-meta.ts';
 import { decodeRecord } from '../state/image-records.ts';
 import { Opener } from '../state/opener.ts';
 import { recordsOf } from './level-files/log-records.ts';
+import { tablesInUse } from './level-files/manifest.ts';
 import { VarintReader } from './level-files/varint-reader.ts';
 
 /** A version of the meta record, or its deletion; the highest sequence number wins. */
@@ -27,7 +28,10 @@ const metaKey = Uint8Array.of(0);
 /** The current meta record; undefined if it is missing or unreadable. Throws file system errors. */
 export async function lookAtMeta(directory: string): Promise<MetaRecord | UnknownRecord | undefined> {
   let newest: Seen | undefined;
+  const listed = await tablesInUse(directory).catch(() => undefined);
   for (const name of await readdir(directory)) {
+    // A large image has thousands of tables, and few of them begin with the meta record.
+    if ((listed?.get(name)?.lowest[0] ?? 0) !== 0) continue;
     const path = join(directory, name);
     const seen = /^\d+\.log$/.test(name)
       ? inLog(await readFile(path))

@@ -6,16 +6,23 @@ import { imageScanRecordsMax } from '../base/limits.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { type Moment, nativeOf, type Store } from './level-batch.ts';
 import { readChunks } from './level-chunks.ts';
-import { type Table, tablesInUse } from './level-files/manifest.ts';
+import { type Table, tableName, tablesInUse } from './level-files/manifest.ts';
 import { isLeftToLevel, merging, type TakeRecord } from './level-files/table-merge.ts';
 import { isSpaceLow, measureSpace } from './space.ts';
 
 type Tables = ReadonlyMap<string, Table>;
 
+interface KeptTables {
+  readonly iterator: { next(): Promise<[Uint8Array, Uint8Array] | undefined>; close(): Promise<void> };
+  readonly names: ReadonlySet<string>;
+}
+
 /** A smaller image is read in a few seconds anyway. */
 const tableBytesMin = 32 * 1024 * 1024;
 /** A chunk ends with the record that brings it to this size. */
 const chunkBytes = 64 * 1024;
+/** With a list that is out of date, a table may be gone, and LevelDB reads instead. */
+const listTriesMax = 10;
 const aboveAllKeys = Uint8Array.of(0xff);
 
 /** Whether a store is large, and its disk has room for another table: LevelDB takes no write after one that failed. */
@@ -25,6 +32,21 @@ export async function isWorthTables(store: Store, directory: string, bytesMin = 
     (space) => !isSpaceLow(space),
     () => false,
   );
+}
+
+/**
+ * An iterator, and the tables that LevelDB removes only once it is closed. After an opening LevelDB merges many in a row, so that its
+ * manifest may name others a moment later.
+ */
+export async function keepTables(store: Store): Promise<KeptTables> {
+  const listed = (): string => nativeOf(store).getProperty('leveldb.sstables');
+  for (let triesLeft = listTriesMax; ; triesLeft--) {
+    const before = listed();
+    const iterator = store.iterator({ limit: 1, fillCache: false });
+    if (listed() === before || triesLeft === 1)
+      return { iterator, names: new Set(Array.from(before.matchAll(/^ (\d+):/gm), ([, n]) => tableName(Number(n)))) };
+    await iterator.close();
+  }
 }
 
 export class TableMoment {

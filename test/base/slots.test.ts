@@ -105,6 +105,18 @@ describe('SortedSlots', () => {
     vi.restoreAllMocks();
   });
 
+  it('fills its leaves with keys that come nearly in order', () => {
+    const take = vi.spyOn(IntPieces.prototype, 'take');
+    const slots = new Slots();
+    // Runs of 64, of which each second one overtakes the one before.
+    const keys = Array.from({ length: 100 * LEAF_MAX }, (_, i) => String((i + 32) ^ 64).padStart(5, '0'));
+    for (const each of keys) slots.add(each);
+    slots.sorted.check();
+    expect(slots.between('', undefined)).toEqual(keys.toSorted());
+    expect(take.mock.calls.length).toBeLessThan(115);
+    vi.restoreAllMocks();
+  });
+
   it('ends a scan when told to', () => {
     const slots = new Slots();
     for (let i = 0; i < 500; i++) slots.add(String(i).padStart(3, '0'));

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { imageOpsPerStepMax } from '../../src/base/limits.ts';
+import { mergeTables } from '../../src/disk/level-files/table-merge.ts';
 import { LevelImage } from '../../src/disk/level-image.ts';
 import type { ImageOp, ImageOps, ImageRecord } from '../../src/store/image.ts';
 import { type ImageSubject, imageContract } from '../store/image-contract.ts';
@@ -214,6 +215,10 @@ describe('a batch whose new records are written ahead', () => {
     await image.close();
     const again = await LevelImage.open(directory);
     expect(keysOf(await all(again.scan()))).toEqual(oldKeys);
+    // The quick way of a start sees the same.
+    const inTables: string[] = [];
+    await again.readTables((tables) => mergeTables(tables, ({ key }) => inTables.push(key.toString()) > 0));
+    expect(inTables).toEqual(oldKeys);
     await again.close();
   });
 });

@@ -1,9 +1,9 @@
 /** A start reads an image's tables without LevelDB, and must find what LevelDB finds. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
-import { tablesInUse } from '../../src/disk/level-files/manifest.ts';
+import * as manifest from '../../src/disk/level-files/manifest.ts';
 import { MalformedTable, TableCursor } from '../../src/disk/level-files/table.ts';
 import { mergeTables, type TableRange } from '../../src/disk/level-files/table-merge.ts';
 import { LevelImage } from '../../src/disk/level-image.ts';
@@ -62,6 +62,33 @@ test('tables that overlap, with replaced and deleted records, give what LevelDB 
   await image.close();
 });
 
+test('the tables that are listed stay, however LevelDB merges before and after it lists them', async () => {
+  const prng = new Prng(2n, 'tables');
+  let image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  await write(image, drawOps(prng, 50));
+  image = await reopened(image);
+  const its = await image.readTables(textsOf);
+  const listed = manifest.tablesInUse;
+  const merge = async (): Promise<void> => {
+    // The deletion of a key that is not there makes all tables overlap another one, and changes no record.
+    await write(
+      image,
+      [1, 255].map((byte) => ({ key: Uint8Array.of(byte), value: undefined })),
+    );
+    await image.compact();
+  };
+  const late = vi.spyOn(manifest, 'tablesInUse').mockImplementationOnce(async (directory, named) => {
+    await merge();
+    const tables = await listed(directory, named);
+    await merge();
+    return tables;
+  });
+  expect(await image.readTables(textsOf)).toEqual(its);
+  expect([late.mock.calls.length, its?.length]).not.toContain(0);
+  late.mockRestore();
+  await image.close();
+});
+
 test('tables do not count once the image is written to, or if a record is not taken', async () => {
   let image = await LevelImage.create(join(await scratchDirectory(), 'image'));
   await write(image, [{ key: Uint8Array.of(0), value: Uint8Array.of(1) }]);
@@ -80,7 +107,7 @@ test('a table with any byte changed, or cut off anywhere, is read to an end or c
     Array.from({ length: 20 }, (_, n) => ({ key: Uint8Array.of(9, n), value: Buffer.alloc(n) })),
   );
   await (await reopened(image)).close();
-  const [name = ''] = (await tablesInUse(image.directory)).keys();
+  const [name = ''] = (await manifest.tablesInUse(image.directory)).keys();
   const table = await readFile(join(image.directory, name));
   const endOf = (file: Buffer): unknown => {
     try {

@@ -18,20 +18,20 @@ export interface Table {
   readonly highest: Uint8Array;
 }
 
-/** LevelDB's current tables by file name. */
-export async function tablesInUse(directory: string): Promise<Map<string, Table>> {
+/** LevelDB's current tables by file name; or the `named` ones, which it has had since it was opened. */
+export async function tablesInUse(directory: string, named?: ReadonlySet<string>): Promise<Map<string, Table>> {
   const current = await readFile(join(directory, 'CURRENT'), 'latin1');
   const tables = new Map<string, Table>();
   const pauses = new Pauses(editBytesPerStep);
   for (const edit of recordsOf(await readFile(join(directory, current.trim())))) {
-    applyEdit(edit, tables);
+    applyEdit(edit, tables, named);
     if (pauses.due(edit.length)) await new Promise(setImmediate);
   }
   return tables;
 }
 
 /** Applies one change of the list: numbers and keys, each after a tag for its kind. */
-function applyEdit(edit: Buffer, tables: Map<string, Table>): void {
+function applyEdit(edit: Buffer, tables: Map<string, Table>, named: ReadonlySet<string> | undefined): void {
   const reader = new VarintReader(edit, 0, edit.length);
   while (!reader.finished) {
     const tag = reader.varint();
@@ -42,7 +42,8 @@ function applyEdit(edit: Buffer, tables: Map<string, Table>): void {
       reader.bytes(reader.varint());
     } else if (tag === 6) {
       reader.varint();
-      tables.delete(tableName(reader.varint()));
+      const name = tableName(reader.varint());
+      if (named === undefined) tables.delete(name);
     } else if (tag === 7) {
       reader.varint();
       const name = tableName(reader.varint());
@@ -50,6 +51,7 @@ function applyEdit(edit: Buffer, tables: Map<string, Table>): void {
       const lowest = reader.bytes(reader.varint());
       const highest = reader.bytes(reader.varint());
       if (sizeBytes === undefined || lowest === undefined || highest === undefined) return;
+      if (named?.has(name) === false) continue;
       tables.set(name, {
         sizeBytes,
         lowest: lowest.subarray(0, -keyTagBytes),
@@ -61,6 +63,6 @@ function applyEdit(edit: Buffer, tables: Map<string, Table>): void {
   }
 }
 
-function tableName(number: number | undefined): string {
+export function tableName(number: number | undefined): string {
   return `${String(number).padStart(6, '0')}.ldb`;
 }
