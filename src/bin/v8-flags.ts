@@ -9,6 +9,9 @@ export function setMemberFlags(): void {
   setFlagsFromString('--heap-growing-percent=150');
   // Code that has not run for a while, such as an election's, would be compiled again when it is needed.
   setFlagsFromString('--no-flush-bytecode');
+  // After a burst V8 may take the objects of calls for long-lived, and make them in its old space from then on. There they keep all that
+  // they point to until the next full collection. What does live long is outside the heap.
+  setFlagsFromString('--no-allocation-site-pretenuring');
   // Code that runs once a turn stays slow for the first ten seconds of a load. This has it optimized after a third of the runs. The flag is
   // that of Node 20.
   if (process.versions.v8.startsWith('11.')) setFlagsFromString('--interrupt-budget=20000');
