@@ -23,7 +23,10 @@ interface Native {
 }
 
 export function nativeOf(store: Store): Native {
-  assert('compactRange' in store && 'approximateSize' in store, 'image: the store is classic-level');
+  assert(
+    'compactRange' in store && 'approximateSize' in store && 'getProperty' in store,
+    'image: the store is classic-level',
+  );
   return store as Native;
 }
 

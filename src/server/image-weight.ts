@@ -5,6 +5,8 @@
 import { readdir, stat } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
+import { mergeTables } from '../disk/level-files/table-merge.ts';
+import type { LevelImage } from '../disk/level-image.ts';
 import { availableMemory, holdsMore } from '../ops/memory.ts';
 import { versionQuotaBytes } from '../state/growth.ts';
 import { Opener } from '../state/opener.ts';
@@ -19,31 +21,29 @@ const imageBytesPerThread = 64 * 1024 * 1024;
 const threadBytes = 64 * 1024 * 1024;
 const threadsMax = 3;
 
-/** The part of `LevelImage` used here. */
-interface WeighedImage {
-  readonly directory: string;
-  scan(): AsyncIterable<readonly ImageRecord[]>;
-}
+type WeighedImage = Pick<LevelImage, 'directory' | 'scan' | 'readTables'>;
 
 /** Skips leases, which take little, and unreadable records, which loading will report. */
-export async function weighImage(chunks: AsyncIterable<readonly ImageRecord[]>): Promise<number> {
+export async function weighImage(image: Omit<WeighedImage, 'directory'>): Promise<number> {
   const opener = new Opener();
   let bytes = 0;
-  for await (const chunk of chunks) {
-    for (const record of chunk) {
-      const opened = opener.open(record);
-      const read = opened === undefined ? undefined : readVersion(opened);
-      if (read !== undefined) bytes += versionQuotaBytes + read.keyLength + read.valueLength;
-    }
-  }
+  const add = (record: ImageRecord): boolean => {
+    const opened = opener.open(record);
+    const read = opened === undefined ? undefined : readVersion(opened);
+    if (read !== undefined) bytes += versionQuotaBytes + read.keyLength + read.valueLength;
+    return true;
+  };
+  if (await image.readTables((all) => mergeTables(all, add))) return bytes;
+  bytes = 0;
+  for await (const chunk of image.scan()) chunk.forEach(add);
   return bytes;
 }
 
 /** Throws a `StartFailure` if the image does not fit into the memory that is left. */
 export async function refuseTooLarge(image: WeighedImage, availableBytes = availableMemory()): Promise<void> {
-  // Nearly always true. Weighing costs a second or two for each million records.
+  // Nearly always true. Weighing reads all records once more.
   if (holdsMore((await bytesOnDisk(image.directory)) * perDiskByteMax, availableBytes)) return;
-  const bytes = await weighImage(image.scan());
+  const bytes = await weighImage(image);
   // Without a reserve: a member whose growth is refused must start again.
   if (bytes <= availableBytes) return;
   const [needs, has] = [bytes, availableBytes].map((each) => Math.ceil(each / 1024 / 1024));

@@ -140,7 +140,11 @@ test('during a defragmentation LevelDB reads, so that no write waits for the mer
   await write(image, drawOps(new Prng(2n, 'moments'), 0));
   let goOn = (): void => {};
   const stalled = new Promise<void>((resolve) => (goOn = resolve));
-  vi.spyOn(levelBatch, 'nativeOf').mockReturnValueOnce({ compactRange: () => stalled, approximateSize: async () => 0 });
+  vi.spyOn(levelBatch, 'nativeOf').mockReturnValueOnce({
+    getProperty: () => '',
+    compactRange: () => stalled,
+    approximateSize: async () => 0,
+  });
   const compacting = image.compact();
   const listing = vi.spyOn(manifest, 'tablesInUse');
   await closed(await image.wholeSnapshot(0));

@@ -1,7 +1,8 @@
 /** The sum of what an image will take of the memory, and the refusal to load more than there is. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { LevelImage } from '../../src/disk/level-image.ts';
 import { memoryReserve } from '../../src/ops/memory.ts';
 import { refuseTooLarge, threadsFor, weighImage } from '../../src/server/image-weight.ts';
 import { Machine } from '../../src/state/machine.ts';
@@ -20,11 +21,11 @@ function imageOf(count: number, size: number, keyOf: (i: number) => string) {
   for (const { key, value } of machine.takeImageBatch()?.ops ?? [])
     if (value !== undefined) records.push({ key, value });
   let scans = 0;
-  const scan = async function* (): AsyncIterable<readonly ImageRecord[]> {
+  const scan = async function* (): AsyncIterable<ImageRecord[]> {
     scans += 1;
     yield records;
   };
-  return { scan, scans: () => scans, quotaBytes: machine.sizeBytes };
+  return { records, scan, readTables: async () => undefined, scans: () => scans, quotaBytes: machine.sizeBytes };
 }
 
 test('what is weighed is what the quota counts of such a state', async () => {
@@ -33,7 +34,18 @@ test('what is weighed is what the quota counts of such a state', async () => {
     imageOf(1_000, 1, () => 'k'),
     imageOf(3, 1_100_000, () => 'k'),
   ])
-    expect(await weighImage(image.scan())).toBe(image.quotaBytes);
+    expect(await weighImage(image)).toBe(image.quotaBytes);
+});
+
+test('an image that was just opened is weighed from its tables', async () => {
+  const { records, quotaBytes } = imageOf(300, 1_000, (i) => `k${i % 7}`);
+  const written = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  await new Promise((done) => written.write({ ops: records, appliedIndex: 300 }, done));
+  await written.close();
+  const image = await LevelImage.open(written.directory);
+  const scan = vi.spyOn(image, 'scan');
+  expect([await weighImage(image), scan.mock.calls.length]).toEqual([quotaBytes, 0]);
+  await image.close();
 });
 
 test('an image that is too large is refused with what it needs; a small one is not even read', async () => {
