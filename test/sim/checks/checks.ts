@@ -198,7 +198,8 @@ export class Checks implements Observer {
     if (place !== undefined) this.#goesOn(place, nowMs);
     this.#known.appliedBy(id, entry.index);
     if (dutyTerm === entry.term) this.#bornOn(dutyTerm, entry, commands);
-    if (!altered) this.#notes.appliedBy(`member ${id}`, node.notes, entry, machine.revision);
+    if (altered) this.#notes.passOver(node.notes);
+    else this.#notes.appliedBy(`member ${id}`, node.notes, entry, machine.revision);
   }
 
   /** The log is one entry longer. */

@@ -19,6 +19,11 @@ export class NoteChecks {
     if (ended.length > 0) this.#ended.set(index, ended);
   }
 
+  /** A member whose memory flipped a bit has applied an entry. Its notes are not judged, now or once it has another one's state. */
+  passOver(notes: Notes): void {
+    this.#judged.set(notes, notes.count);
+  }
+
   /** A member has applied an entry, after which its store stands at `revision`. */
   appliedBy(member: string, notes: Notes, { index }: Entry, revision: number): void {
     const from = this.#judged.get(notes) ?? 0;
