@@ -4,6 +4,7 @@
  */
 import { randomInt } from 'node:crypto';
 import { unreachable } from '../base/assert.ts';
+import { collectSoon } from '../base/collect.ts';
 import { ImageDamage, UnknownImage } from '../state/image-verifier.ts';
 import { Machine } from '../state/machine.ts';
 import { MachineLoader } from '../state/machine-loader.ts';
@@ -73,8 +74,10 @@ async function openImage(directory: string, weigh: WeighImage | undefined, threa
   try {
     image = await LevelImage.open(directory);
     await weigh?.(image);
-    // Only what LevelDB itself reads is ever called damaged.
-    const loaded = (await image.readTables((all) => loadTables(all, threads))) ?? (await load(image.scan()));
+    const fromTables = await image.readTables((all) => loadTables(all, threads));
+    // Memory may not hold two states. Only what LevelDB itself reads is ever called damaged.
+    if (fromTables === undefined) await threads.close().then(collectSoon);
+    const loaded = fromTables ?? (await load(image.scan()));
     if (!(loaded instanceof ImageDamage)) return { type: 'good', image, ...loaded };
     await image.close();
     if (loaded instanceof UnknownImage) throw new DataDirError('format', directory, loaded.what);

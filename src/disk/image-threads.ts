@@ -40,32 +40,46 @@ export class ImageThreads {
     }
   }
 
-  /** The outputs of the jobs, in their order. The main thread does its own work `first`. After an error, call `close`. */
+  /**
+   * The outputs of the jobs, in their order. No further job begins after an output that is not `good`. The main thread does its own work
+   * `first`, which says whether it was good.
+   */
   async all<K extends keyof Jobs>(
     name: K,
     inputs: readonly Jobs[K]['input'][],
-    first?: () => Promise<void>,
+    good: (output: Jobs[K]['output']) => boolean,
+    first = async (): Promise<boolean> => true,
   ): Promise<Jobs[K]['output'][]> {
     const outputs: Jobs[K]['output'][] = [];
     const waiting = [...inputs.entries()];
+    let goesOn = true;
+    const next = (): (typeof waiting)[number] | undefined => (goesOn ? waiting.shift() : undefined);
+    const done = (at: number, output: Jobs[K]['output']): void => {
+      outputs[at] = output;
+      if (!good(output)) goesOn = false;
+    };
     const help = async (thread: Worker): Promise<void> => {
-      for (let job = waiting.shift(); job !== undefined; job = waiting.shift()) {
+      for (let job = next(); job !== undefined; job = next()) {
         const answer = this.#threads.has(thread) ? await ask<Jobs[K]['output']>(thread, [name, job[1]]) : undefined;
         if (answer === undefined) return void waiting.push(job);
-        outputs[job[0]] = answer[0];
+        done(job[0], answer[0]);
         this.helped += 1;
       }
     };
     const work = async (): Promise<void> => {
-      for (let job = waiting.shift(); job !== undefined; job = waiting.shift())
-        outputs[job[0]] = await jobs[name](job[1]);
+      for (let job = next(); job !== undefined; job = next()) done(job[0], await jobs[name](job[1]));
     };
-    const helping = Promise.all([...this.#threads].map(help));
-    await first?.();
-    await work();
-    await helping;
-    await work();
-    return outputs;
+    try {
+      const helping = Promise.all([...this.#threads].map(help));
+      if (!(await first())) goesOn = false;
+      await work();
+      await helping;
+      // What threads have left undone.
+      await work();
+      return outputs;
+    } finally {
+      goesOn = false;
+    }
   }
 
   /** Ends the other threads. What they have handed over stays. */

@@ -142,7 +142,9 @@ export class LevelImage implements Image {
     if (!this.#isInTables) return undefined;
     const { iterator, names } = await keepTables(this.#store);
     try {
-      const all = { directory: this.#directory, tables: await tablesInUse(this.#directory, names) };
+      const tables = await tablesInUse(this.#directory, names).catch(() => undefined);
+      if (tables === undefined) return undefined;
+      const all = { directory: this.#directory, tables };
       // The first record has the digest of all others, so it shows that LevelDB sees the same.
       const its = (await iterator.next())?.[1];
       let isSame = false;

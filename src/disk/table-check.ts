@@ -7,7 +7,7 @@
  * Logs and manifest need no such check: LevelDB verifies each of their records.
  */
 import { join } from 'node:path';
-import { crc32c } from './crc32c.ts';
+import { maskedCrc32c } from './crc32c.ts';
 import { FileReader } from './level-files/file-reader.ts';
 import { blocksNamedIn, footerBytes } from './level-files/table.ts';
 import { type Block, VarintReader } from './level-files/varint-reader.ts';
@@ -16,7 +16,6 @@ const magicLow = 0x8b80fb57;
 const magicHigh = 0xdb477524;
 /** Size of a block's trailer: its type (0: uncompressed, the only one we write) and the masked CRC of block and type. */
 const trailerBytes = 5;
-const crcMaskDelta = 0xa282ead8;
 /** Bytes to check in one step. */
 const stepBytes = 32 * 1024;
 
@@ -80,9 +79,7 @@ function blockDamage(file: Buffer, { offset, size }: Block): string | undefined 
   const end = offset + size;
   if (end + trailerBytes > file.length - footerBytes) return `a block at byte ${offset} reaches beyond the file`;
   if (file[end] !== 0) return `the block at byte ${offset} is of a type we do not write`;
-  const crc = crc32c(file, offset, end + 1);
-  const masked = (((crc >>> 15) | (crc << 17)) + crcMaskDelta) >>> 0;
-  return masked === file.readUInt32LE(end + 1)
+  return maskedCrc32c(file, offset, end + 1) === file.readUInt32LE(end + 1)
     ? undefined
     : `the checksum of the block at byte ${offset} does not match`;
 }

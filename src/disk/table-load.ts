@@ -21,7 +21,7 @@ export async function damagedTable(directory: string, threads: ImageThreads): Pr
   const length = Math.ceil(names.length / partCount(threads));
   const parts = [];
   for (let at = 0; at < names.length; at += length) parts.push({ directory, names: names.slice(at, at + length) });
-  return (await threads.all('check', parts)).find((damage) => damage !== undefined);
+  return (await threads.all('check', parts, (damage) => damage === undefined)).find((damage) => damage !== undefined);
 }
 
 /** The state and the image's format, if the tables give a whole one. Closes the threads. */
@@ -31,17 +31,26 @@ export async function loadTables(
 ): Promise<{ readonly machine: Machine; readonly format: number } | undefined> {
   const loader = new MachineLoader(randomInt(2 ** 32));
   let isWhole = true;
-  const read = async (range: TableRange): Promise<void> => {
+  const read = async (range: TableRange): Promise<boolean> => {
     isWhole &&= await mergeTables(range, (record) => loader.add(record) === undefined);
+    return isWhole;
   };
   // Only versions lie between two cuts. What is before the first and behind the last one is for the loader itself.
   const cuts = cutsOf(all, partCount(threads));
   const ranges = cuts.slice(1).map((to, i) => ({ ...all, from: cuts[i], to }));
-  for (const part of await threads.all('read', ranges, () => read({ ...all, to: cuts[0] }))) {
+  const parts = await threads
+    .all(
+      'read',
+      ranges,
+      (part) => part !== undefined,
+      () => read({ ...all, to: cuts[0] }),
+    )
+    .finally(() => threads.close());
+  for (const at of ranges.keys()) {
+    const part = parts[at];
     if (part === undefined) return undefined;
     loader.addPart(part);
   }
-  await threads.close();
   if (cuts.length > 0) await read({ ...all, from: cuts.at(-1) });
   const machine = isWhole ? loader.finish() : undefined;
   return machine === undefined || machine instanceof ImageDamage ? undefined : { machine, format: loader.imageFormat };

@@ -51,22 +51,6 @@ export function cachedFileBytes(root = '/'): number {
   return Array.from(lines, ([, bytes]) => Number(bytes)).reduce((sum, bytes) => sum + bytes, 0);
 }
 
-/** Allocating this much outside the heap makes V8 collect. Untouched memory costs nothing. */
-const nudgeBytes = 64 * mebibyte;
-const nudges = 4;
-
-/**
- * Makes V8 collect soon, with concurrent marking. It does so by itself only when its heap has grown, and knows nothing of the memory that
- * the state has given up.
- */
-export function collectSoon(): void {
-  try {
-    for (let i = 0; i < nudges; i++) void new ArrayBuffer(nudgeBytes);
-  } catch {
-    // If even address space is short, V8 is collecting already.
-  }
-}
-
 /** The effective quota: the flag's, limited by the memory. No quota (infinite) stays none; the reserve remains. */
 export function countedQuota(flagBytes: number, limitBytes = memoryLimit()): number {
   return Number.isFinite(flagBytes) ? Math.min(flagBytes, Math.floor(limitBytes * quotaShare)) : flagBytes;

@@ -2,7 +2,8 @@
  * Decides whether there is memory for growth, and when V8 collects what the state has given up. Owns these decisions; `ops/memory.ts` knows
  * the limits.
  */
-import { availableMemory, collectSoon, memoryLimit, memoryReserve } from '../ops/memory.ts';
+import { collectSoon } from '../base/collect.ts';
+import { availableMemory, memoryLimit, memoryReserve } from '../ops/memory.ts';
 import type { Blocks } from '../state/blocks.ts';
 
 /** Large answers raise memory use briefly. Growth is refused only if two looks at least this far apart find too little. */

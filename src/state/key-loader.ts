@@ -12,9 +12,10 @@ import { KeyVersion } from './key-version.ts';
 import type { Lessor } from './lessor.ts';
 import type { LoadedVersions, Run } from './loaded-versions.ts';
 
-/** Work of one step, in small records. So many bytes of a key are one more, and so many versions that only join the history are one. */
+/** Work of one step, in small records. One is as much as so many bytes of a key, versions that get their key, or that join the history. */
 const workPerStep = 100;
 const keyBytesPerRecord = 512;
+const versionsPerRecord = 2;
 const changesPerRecord = 16;
 
 export class KeyLoader {
@@ -86,7 +87,7 @@ export class KeyLoader {
       }
       keys.restore(before === undefined ? keys.newSlot() : before.slot, place);
       this.#newest = version;
-      work += 1 + version.keyLength / keyBytesPerRecord;
+      work += 1 / versionsPerRecord + version.keyLength / keyBytesPerRecord;
     }
     return work;
   }

@@ -14,11 +14,12 @@ interface Group {
 
 /** Up to so many keys are compared with each other, unless they are long. */
 const fewKeys = 16;
-/** Bytes of one key that a step reads, at most. */
+/** Bytes of one key that a pass compares: at first, and at most. */
+const keyBytesMin = 8;
 const keyBytesMax = 256;
 /** Places that a step looks at, and how many of them are as much work as a small record. */
 const placesPerStep = 2_048;
-const placesPerRecord = 16;
+const placesPerRecord = 32;
 /** A digit is a byte of a key plus 1, or 0 behind its end. */
 const digitCount = 257;
 
@@ -55,13 +56,7 @@ export class KeySort {
 
   /** Sorts a group by the first byte in which its keys differ, and leaves a smaller group for each such byte. */
   *#dividing(group: Group): Generator<number, void> {
-    const first = this.#places[group.from] as Place;
-    let shared = Math.min(this.#lengthOf(first) - group.depth, keyBytesMax);
-    yield* inSteps(group, (from, to) => {
-      for (let i = from; i < to && shared > 0; i++)
-        shared = this.#sharedBytes(first, this.#places[i] as Place, group.depth, shared);
-    });
-    const depth = group.depth + shared;
+    const depth = yield* this.#depthOfDifference(group);
     const counts = this.#counts.fill(0);
     this.#ascends = true;
     yield* inSteps(group, (from, to) => this.#count(from, to, depth, from === group.from));
@@ -77,6 +72,20 @@ export class KeySort {
     yield* inSteps(group, (from, to) => {
       for (let i = from; i < to; i++) this.#places[i] = this.#spare[i] as Place;
     });
+  }
+
+  /** Looks further ahead only as the keys prove equal: the last key may differ at once, and all that was compared is then in vain. */
+  *#depthOfDifference(group: Group): Generator<number, number> {
+    const first = this.#places[group.from] as Place;
+    for (let { depth } = group, ahead = keyBytesMin; ; ahead = Math.min(2 * ahead, keyBytesMax)) {
+      let shared = Math.min(this.#lengthOf(first) - depth, ahead);
+      yield* inSteps(group, (from, to) => {
+        for (let i = from; i < to && shared > 0; i++)
+          shared = this.#sharedBytes(first, this.#places[i] as Place, depth, shared);
+      });
+      depth += shared;
+      if (shared < ahead) return depth;
+    }
   }
 
   #count(from: number, to: number, depth: number, isFirst: boolean): void {

@@ -9,6 +9,9 @@ export interface Run {
   count: number;
 }
 
+/** A run is one step of a load. */
+const runCountMax = 2_048;
+
 /** The same versions as plain data. Blocks are shared memory, so a thread that gets this copies none. */
 export interface HandedVersions {
   readonly blocks: readonly HandedBlock[];
@@ -37,7 +40,7 @@ export class LoadedVersions {
     if (record.modRevision > Number.MAX_SAFE_INTEGER) return false;
     const place = this.blocks.addRecord(record);
     const run = this.runs.at(-1);
-    if (run !== undefined && numberOf(run.first) === numberOf(place)) run.count += 1;
+    if (run !== undefined && run.count < runCountMax && numberOf(run.first) === numberOf(place)) run.count += 1;
     else this.runs.push({ first: place, count: 1 });
     this.count += 1;
     this.contentBytes += record.keyLength + record.valueLength;

@@ -88,6 +88,25 @@ test.each([
   scan.mockRestore();
 });
 
+test('no job begins after a bad one', async () => {
+  const parts = Array.from({ length: 20 }, () => ({ directory: '', names: [] }));
+  const threads = new ImageThreads(() => 1);
+  threads.start(0);
+  expect((await threads.all('check', parts, () => true)).length).toBe(20);
+  expect((await threads.all('check', parts, () => false)).length).toBe(2);
+  expect(
+    (
+      await threads.all(
+        'check',
+        parts,
+        () => true,
+        async () => false,
+      )
+    ).length,
+  ).toBe(1);
+  await threads.close();
+});
+
 test('a flipped bit is found in whichever table it is', async () => {
   const { directory } = await written();
   const names = (await readdir(directory)).filter((name) => name.endsWith('.ldb')).sort();

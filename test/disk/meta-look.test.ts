@@ -1,4 +1,5 @@
-import { readdir } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { generationPaths } from '../../src/disk/data-paths.ts';
 import { LevelImage } from '../../src/disk/level-image.ts';
@@ -25,6 +26,19 @@ test('sees what LevelDB would read, wherever it lies, and opens nothing', async 
     await store.compact();
     await store.close();
     expect((await lookAtMeta(image))?.type).toBe('meta');
+  }
+});
+
+test('no flipped bit of the manifest hides the newest meta record', async () => {
+  const paths = await freshMember();
+  const { image } = generationOf(paths);
+  for (const upTo of [5, 25]) await run(paths, { upTo, imageEvery: 1 });
+  await (await LevelImage.open(image)).close();
+  const path = join(image, (await readFile(join(image, 'CURRENT'), 'latin1')).trim());
+  const manifest = await readFile(path);
+  for (const [at, byte] of manifest.entries()) {
+    await writeFile(path, Buffer.from(manifest).fill(byte ^ 1, at, at + 1));
+    expect(await lookAtMeta(image), `byte ${at}`).toMatchObject({ meta: { appliedIndex: 25 } });
   }
 });
 

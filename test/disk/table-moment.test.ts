@@ -106,7 +106,7 @@ test('LevelDB reads on where a listed table is gone, and reads all if the list i
   }
   const [older = new Map(), now = new Map()] = lists;
   const whole = await closed(image.snapshot());
-  const gone = new Map([...now, ['999999.ldb', { sizeBytes: 1, lowest: Buffer.of(2, 1, 3) }]]);
+  const gone = new Map([...now, ['999999.ldb', { sizeBytes: 1, lowest: Buffer.of(2, 1, 3), highest: Buffer.of(3) }]]);
   const iterating = vi.spyOn(levelChunks, 'readChunks');
   vi.spyOn(manifest, 'tablesInUse').mockResolvedValueOnce(gone).mockResolvedValueOnce(older);
   expect(await closed(await image.wholeSnapshot(0))).toEqual(whole);

@@ -72,15 +72,25 @@ describe('a loaded state', () => {
     machine.range(range('/', '0', { revision: 9_000, countOnly: true })),
   ];
 
+  function inShortSteps(written: Machine): Machine {
+    const steps = loadingMachine(recordsOf(written), 99);
+    let step = steps.next();
+    for (; step.done !== true; step = steps.next())
+      if (!(step.value > 0 && step.value <= snapshotStepsPerTurnMax)) throw new Error(`a step of ${step.value}`);
+    return step.value as Machine;
+  }
+
+  it('comes in short steps from blocks that are full of small versions', () => {
+    const feeder = new Feeder(new Machine());
+    for (let i = 0; i < 25_000; i++) feeder.do(put(i.toString(36), ''));
+    expect(inShortSteps(feeder.machine).digest()).toBe(feeder.machine.digest());
+  });
+
   it('is the one that wrote the image, goes on alike, and comes in short steps', () => {
     const first = new Feeder(new Machine());
     first.entry({ type: 'grant', id: 5n, ttlMs: 1_000 }, { type: 'grant', id: -6n, ttlMs: 1_000 });
     change([first], 15_000);
-    const steps = loadingMachine(recordsOf(first.machine), 99);
-    let step = steps.next();
-    for (; step.done !== true; step = steps.next())
-      if (!(step.value > 0 && step.value <= snapshotStepsPerTurnMax)) throw new Error(`a step of ${step.value}`);
-    const second = new Feeder(step.value as Machine);
+    const second = new Feeder(inShortSteps(first.machine));
     expect(seen(second.machine)).toEqual(seen(first.machine));
     change([first, second], 5_000);
     expect(seen(second.machine)).toEqual(seen(first.machine));

@@ -18,12 +18,12 @@ export interface Table {
   readonly highest: Uint8Array;
 }
 
-/** LevelDB's current tables by file name; or the `named` ones, which it has had since it was opened. */
+/** LevelDB's current tables by file name; or the `named` ones, which it has had since it was opened. Rejects at a wrong checksum. */
 export async function tablesInUse(directory: string, named?: ReadonlySet<string>): Promise<Map<string, Table>> {
   const current = await readFile(join(directory, 'CURRENT'), 'latin1');
   const tables = new Map<string, Table>();
   const pauses = new Pauses(editBytesPerStep);
-  for (const edit of recordsOf(await readFile(join(directory, current.trim())))) {
+  for (const edit of recordsOf(await readFile(join(directory, current.trim())), true)) {
     applyEdit(edit, tables, named);
     if (pauses.due(edit.length)) await new Promise(setImmediate);
   }
