@@ -13,6 +13,9 @@ import type { Index } from '../store/entry.ts';
 import type { RecordsAsRead } from '../store/image.ts';
 import type { Ports } from './ports.ts';
 
+/** Work that even a long turn does, so that the load of a busy member ends. */
+const workPerTurnMin = 64;
+
 interface Loading {
   readonly head: SnapshotHead;
   readonly steps: ReturnType<typeof loadingMachine>;
@@ -67,7 +70,7 @@ export class Installer {
   #loadSlice(): void {
     const loading = this.#loading;
     if (loading === undefined) return;
-    for (let left = snapshotStepsPerTurnMax; left > 0; ) {
+    for (let work = 0; work < snapshotStepsPerTurnMax; ) {
       const step = loading.steps.next();
       if (step.done === true) {
         this.#loading = undefined;
@@ -76,7 +79,8 @@ export class Installer {
       }
       loading.waits = step.value === 0;
       if (loading.waits) return;
-      left -= step.value;
+      work += step.value;
+      if (work >= workPerTurnMin && this.#ports.turnIsLong?.() === true) return;
     }
   }
 

@@ -18,7 +18,7 @@ const fewKeys = 16;
 const keyBytesMin = 8;
 const keyBytesMax = 256;
 /** Places that a step looks at, and how many of them are as much work as a small record. */
-const placesPerStep = 2_048;
+const placesPerStep = 1_024;
 const placesPerRecord = 32;
 /** A digit is a byte of a key plus 1, or 0 behind its end. */
 const digitCount = 257;

@@ -7,6 +7,8 @@ import {
   snapshotStepsPerTurnMax,
   waitingBytesMax,
 } from '../../src/base/limits.ts';
+import { Installer } from '../../src/node/installer.ts';
+import type { Ports } from '../../src/node/ports.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { Entry } from '../../src/store/entry.ts';
@@ -244,6 +246,18 @@ test('R11: an image that has arrived becomes a state a slice a turn, and what co
   }
   expect(turns).toBeGreaterThan(4);
   expect(lone.node.machine.digest()).toBe(ahead.digest());
+});
+
+test('a long turn loads less of an image, but never just one record', () => {
+  const takenBy = (isLong: boolean): number => {
+    const { head, records } = imageAhead(2 * snapshotStepsPerTurnMax, 1);
+    const left = records.values();
+    const installer = new Installer(new LoneNode().node.raft, { turnIsLong: () => isLong } as Ports, 1);
+    installer.staged(head, left);
+    installer.proceed(false);
+    return records.length - [...left].length;
+  };
+  expect([takenBy(false), takenBy(true)]).toEqual([snapshotStepsPerTurnMax, 64]);
 });
 
 /** The image of a member that is ahead by so many puts, and its head. */

@@ -44,7 +44,7 @@ describe('the sort', () => {
   it.each([
     ['ascending', (i: number) => i],
     ['descending', (i: number) => 9_999 - i],
-    ['ascending within each step', (i: number) => (i % 2_048) * 4],
+    ['ascending within each step', (i: number) => (i % 1_024) * 8],
     ['scattered', (i: number) => (i * 7_919) % 3_000],
   ])('takes a group of several steps: %s', (_, numberAt) => {
     const keys = Array.from({ length: 8_192 }, (__, i) => `/shared/${String(numberAt(i)).padStart(4, '0')}`);
