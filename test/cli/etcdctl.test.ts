@@ -24,7 +24,8 @@ function etcdctl(endpoint: string, argv: readonly string[], input = ''): Promise
       const code = typeof error?.code === 'number' ? error.code : error === null ? 0 : -1;
       resolve({ code, out, err: err.replace(/^\{"level":"warn".*\n/gm, '') });
     });
-    child.stdin?.end(input);
+    // Most commands read no input, and may have ended before it is written.
+    child.stdin?.on('error', () => undefined).end(input);
   });
 }
 
