@@ -50,30 +50,3 @@ export function copyWords(from: DataView, start: number, length: number, to: Dat
   for (; i < length; i++) to.setInt8(at + i, from.getInt8(start + i));
   return at + length;
 }
-
-/** Byte order of `a[aStart, +aLength)` and `b[0, bLength)`: negative, zero or positive. */
-export function compareViews(a: DataView, aStart: number, aLength: number, b: DataView, bLength: number): number {
-  const shared = Math.min(aLength, bLength);
-  let i = 0;
-  while (i + 4 <= shared && a.getInt32(aStart + i, true) === b.getInt32(i, true)) i += 4;
-  for (; i < shared; i++) {
-    const difference = a.getUint8(aStart + i) - b.getUint8(i);
-    if (difference !== 0) return difference;
-  }
-  return aLength - bLength;
-}
-
-/** A copy of the key before, for whoever reads keys in order. */
-export class LastKey {
-  #copy = new Viewed(Buffer.alloc(64));
-  /** -1 before the first. */
-  #length = -1;
-
-  /** Whether `key[start, +length)` is above it. Takes its place if so. */
-  ascendsTo(key: DataView, start: number, length: number): boolean {
-    if (compareViews(key, start, length, this.#copy.view, this.#length) <= 0) return false;
-    if (length > this.#copy.bytes.length) this.#copy = new Viewed(Buffer.alloc(2 * length));
-    this.#length = copyWords(key, start, length, this.#copy.view, 0);
-    return true;
-  }
-}

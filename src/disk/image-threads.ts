@@ -12,7 +12,7 @@ export type ThreadsFor = (imageBytes: number) => number;
 const threadProgram = new URL('../../dist/disk/image-thread.js', import.meta.url);
 
 export class ImageThreads {
-  /** Jobs that other threads have done. */
+  /** Jobs that other threads have done. For tests: the state is the same without them. */
   helped = 0;
   readonly #threadsFor: ThreadsFor;
   readonly #program: URL;

@@ -1,6 +1,7 @@
 /**
- * The memory of key versions: large pieces outside V8's heap that versions are written into one after another. A version's bytes never
- * change, but for one mark, so whoever still reads a version keeps its block, while the store has moved on. `blocks.ts` owns the blocks.
+ * The memory of key versions: large pieces outside V8's heap that versions are written into one after another. Once a key has it, a
+ * version's bytes never change, but for one mark, so whoever still reads a version keeps its block, while the store has moved on.
+ * `blocks.ts` owns the blocks.
  *
  * A version in words of 32 bits, as this processor stores them; nothing here is ever written to disk:
  *

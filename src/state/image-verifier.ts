@@ -4,7 +4,7 @@
  * log or peers.
  */
 import { extrasDataFormat, oldestDataFormat, usersDataFormat } from '../base/data-format.ts';
-import { LastKey } from '../base/viewed.ts';
+import { LastKey } from '../base/key-order.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { RecordSum } from './digest.ts';
 import { CRC_BYTES } from './image-fields.ts';

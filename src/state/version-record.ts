@@ -2,7 +2,7 @@
 import { int64From } from '../base/halves.ts';
 import type { Viewed } from '../base/viewed.ts';
 import { type LeaseId, NO_LEASE } from './command.ts';
-import { CRC_BYTES } from './image-fields.ts';
+import { CRC_BYTES, readUint64 } from './image-fields.ts';
 import type { VersionContent } from './key-version.ts';
 import type { Opened } from './opener.ts';
 
@@ -27,11 +27,11 @@ export class VersionRecord implements VersionContent {
   readonly valueLength: number;
 
   constructor({ room, start, end }: Opened) {
-    const { view } = room;
-    this.modRevision = uint64At(view, start + 1);
+    const { bytes, view } = room;
+    this.modRevision = readUint64(bytes, start + 1);
     this.sub = view.getUint32(start + 9);
-    this.createRevision = uint64At(view, start + 13);
-    this.version = uint64At(view, start + 21);
+    this.createRevision = readUint64(bytes, start + 13);
+    this.version = readUint64(bytes, start + 21);
     this.leaseHigh = view.getInt32(start + 29);
     this.leaseLow = view.getInt32(start + 33);
     this.room = room;
@@ -60,9 +60,4 @@ export function readVersion(opened: Opened): VersionRecord | undefined {
   if (room.bytes[start] !== VERSION_FAMILY || keyLength !== VERSION_KEY_BYTES) return undefined;
   const record = end - start < VERSION_HEAD_BYTES + CRC_BYTES ? undefined : new VersionRecord(opened);
   return record !== undefined && record.valueLength >= 0 ? record : undefined;
-}
-
-function uint64At(view: DataView, at: number): number {
-  const high = view.getUint32(at);
-  return high === 0 ? view.getUint32(at + 4) : high * 0x1_0000_0000 + view.getUint32(at + 4);
 }

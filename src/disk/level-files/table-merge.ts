@@ -4,7 +4,8 @@
  */
 import { join } from 'node:path';
 import { asBuffer, compareBytes, emptyBytes } from '../../base/bytes.ts';
-import { LastKey, Viewed } from '../../base/viewed.ts';
+import { LastKey } from '../../base/key-order.ts';
+import { Viewed } from '../../base/viewed.ts';
 import type { JoinedRecord } from '../../store/joined-record.ts';
 import { FileReader } from './file-reader.ts';
 import type { Table } from './manifest.ts';

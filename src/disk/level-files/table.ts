@@ -2,7 +2,8 @@
  * Reads the entries of one of LevelDB's tables (LevelDB doc/table_format.md), which is not compressed. Checks no checksum, and reads
  * nothing outside the file.
  */
-import { compareViews, copyWords, Viewed } from '../../base/viewed.ts';
+import { compareViews } from '../../base/key-order.ts';
+import { copyWords, Viewed } from '../../base/viewed.ts';
 import { JoinedRecord } from '../../store/joined-record.ts';
 import { keyTagBytes } from './manifest.ts';
 import { type Block, VarintReader } from './varint-reader.ts';
