@@ -100,6 +100,11 @@ export class Agreement {
     return this.#withheld === undefined && this.#comparison.mayLend(nowMs);
   }
 
+  /** Our image does not verify. The cause may be in the memory that it is written from, so that is checked now. */
+  imageDamaged(): void {
+    this.#soundness.hurry();
+  }
+
   /** Call after every applied entry. */
   applied(machine: Machine): void {
     this.#seeAlarms(machine);
@@ -208,12 +213,13 @@ export class Agreement {
   }
 
   #tellDispute(nowMs: number): void {
-    if (nowMs - this.#disputedMs < disputeEveryMs) return;
     const dispute = this.#comparison.dispute(nowMs);
     if (dispute === undefined) return;
-    this.#disputedMs = nowMs;
     const { index, digests } = dispute;
-    this.#ports.found({ type: 'disputed', index, digests });
+    if (nowMs - this.#disputedMs >= disputeEveryMs) {
+      this.#disputedMs = nowMs;
+      this.#ports.found({ type: 'disputed', index, digests });
+    }
     // A member whose memory changed can detect that itself.
     this.#soundness.hurry();
     const { id: from, term } = this.#raft;

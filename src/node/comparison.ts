@@ -11,6 +11,9 @@ import { hasQuorum, isMember } from '../raft/quorum.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { Index, MemberId, Term } from '../store/entry.ts';
 
+/** After a round in which digests differ, the next begins this soon: a wrong member serves until it has heard, and no image goes out. */
+export const compareAgainMs = 2_000;
+
 /** A member's reported digest after an entry. */
 export interface ToldDigest {
   readonly index: Index;
@@ -74,8 +77,7 @@ export class Comparison {
     }
     const reign = this.#reign;
     if (!ownTermCommitted || configuration.voters.length + configuration.learners.length === 1) return undefined;
-    const sinceMs = reign.askedMs === undefined ? compareIdleMs : nowMs - reign.askedMs;
-    if (sinceMs < compareEveryMs || (sinceMs < compareIdleMs && this.#isSettled(lastIndex))) return undefined;
+    if (reign.askedMs !== undefined && nowMs - reign.askedMs < this.#pauseMs(lastIndex)) return undefined;
     reign.askedMs = nowMs;
     // The contradicting member is silent: it has given up its state, or is gone.
     if (this.#round !== undefined && isUnanimous(this.#round) && reign.standing === 'contradicted')
@@ -108,7 +110,7 @@ export class Comparison {
   /** The digests of a round without a majority, after the time for replies. */
   dispute(nowMs: number): Dispute | undefined {
     const round = this.#round;
-    if (round === undefined || nowMs - (this.#reign?.askedMs ?? nowMs) < compareEveryMs) return undefined;
+    if (round === undefined || nowMs - (this.#reign?.askedMs ?? nowMs) < compareAgainMs) return undefined;
     return isUnanimous(round) || this.#majorityOf(round) !== undefined ? undefined : round;
   }
 
@@ -129,12 +131,14 @@ export class Comparison {
     return undefined;
   }
 
-  /** All members reported the same digest for `index`. */
-  #isSettled(index: Index): boolean {
+  /** The time from the last round to the next. It is longest if all members reported the same digest for `lastIndex`. */
+  #pauseMs(lastIndex: Index): number {
     const round = this.#round;
-    if (round === undefined || round.index !== index) return false;
+    if (round === undefined) return 0;
+    if (!isUnanimous(round)) return compareAgainMs;
     const { voters, learners } = this.#raft.configuration;
-    return round.digests.size === voters.length + learners.length && isUnanimous(round);
+    const isSettled = round.index === lastIndex && round.digests.size === voters.length + learners.length;
+    return isSettled ? compareIdleMs : compareEveryMs;
   }
 }
 

@@ -136,13 +136,11 @@ export class ImageWriter {
     this.#ports.snapshots.send(member, this.#raft.term);
   }
 
-  unpin(member: MemberId): void {
+  /** The stream to `member` has ended; if `ok`, it has our image of `index`. */
+  sent(member: MemberId, index: Index, ok: boolean): void {
     this.#pins.delete(member);
-  }
-
-  /** `member` has our image of `index`. */
-  arrived(member: MemberId, index: Index): void {
-    this.#arrived.set(member, index);
+    if (ok) this.#arrived.set(member, index);
+    this.#raft.snapshotSent(member, index, ok);
   }
 
   /** A snapshot replaced image and log. */

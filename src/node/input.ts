@@ -41,7 +41,14 @@ export type Input =
   | LeaseQueryBatch
   | { readonly type: 'persisted' }
   | { readonly type: 'imageWritten'; readonly appliedIndex: Index }
-  | { readonly type: 'snapshotSent'; readonly to: MemberId; readonly index: Index; readonly ok: boolean }
+  | {
+      readonly type: 'snapshotSent';
+      readonly to: MemberId;
+      readonly index: Index;
+      readonly ok: boolean;
+      /** It failed because our image does not verify. */
+      readonly damaged?: boolean;
+    }
   /** A complete image from `head.from` is staged and verified. */
   | {
       readonly type: 'snapshotStaged';

@@ -214,9 +214,8 @@ export class Node {
         this.#imageWriter.imageWritten(input.appliedIndex, this.#clients.space.diskLow);
         break;
       case 'snapshotSent':
-        this.#imageWriter.unpin(input.to);
-        if (input.ok) this.#imageWriter.arrived(input.to, input.index);
-        this.raft.snapshotSent(input.to, input.index, input.ok);
+        this.#imageWriter.sent(input.to, input.index, input.ok);
+        if (input.damaged === true) this.agreement.imageDamaged();
         break;
       case 'snapshotStaged':
         if (input.crowded === true) this.#makeRoom(input.head.meta.index, nowMs);

@@ -89,10 +89,10 @@ async function sendSnapshot(parts: HostPortsParts, to: MemberId, term: number): 
   try {
     const { index, ok, damage } = await streamSnapshot(parts, to, term);
     if (!ok && damage === undefined) await new Promise((resolve) => setTimeout(resolve, snapshotRetryMs).unref());
-    enqueue({ type: 'snapshotSent', to, index, ok });
+    enqueue({ type: 'snapshotSent', to, index, ok, damaged: damage !== undefined });
     if (damage !== undefined) parts.imageDamaged(damage);
   } catch (error) {
-    enqueue({ type: 'snapshotSent', to, index: 0, ok: false });
+    enqueue({ type: 'snapshotSent', to, index: 0, ok: false, damaged: error instanceof ImageUnreadable });
     if (error instanceof ImageUnreadable) parts.imageDamaged(error);
     else log.warn('no snapshot can be sent', { to, error });
   }

@@ -38,7 +38,7 @@ export const compareMutants: readonly Mutant[] = [
   {
     id: 'Q4',
     what: 'a leader compares once in its term',
-    edits: [edit(comparison, 'if (sinceMs < compareEveryMs ||', 'if (reign.askedMs !== undefined ||')],
+    edits: [edit(comparison, ' && nowMs - reign.askedMs < this.#pauseMs(lastIndex))', ')')],
     caughtBy: ['D6'],
     hunts: ['sim:states'],
   },
@@ -55,5 +55,12 @@ export const compareMutants: readonly Mutant[] = [
     edits: [edit('src/state/kv.ts', '      this.recount?.swept(version);\n', '')],
     caughtBy: ['D6'],
     hunts: ['sim:states', 'sim:usual'],
+  },
+  {
+    id: 'Q7',
+    what: 'a leader whose image does not verify does not look at its memory',
+    edits: [edit('src/node/node.ts', '        if (input.damaged === true) this.agreement.imageDamaged();\n', '')],
+    caughtBy: ['V2'],
+    hunts: ['scenario:flip-in-a-leader-that-must-lend'],
   },
 ];

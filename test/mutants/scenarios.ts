@@ -6,7 +6,13 @@ import { countAgain, getsAnotherPassword, losesItsRange } from '../services/user
 import { leaderDies, linkFlaps } from '../sim/failover-scripts.ts';
 import { modelCases, runModelCase } from '../sim/lease-model-cases.ts';
 import { emptyLearner, emptyVoter, hastyRemoval, wordOfOne } from '../sim/member-scripts.ts';
-import { comesBackWhileItWaits, leapUnderWatches, streamFailsForGood, sweepOfALostTerm } from '../sim/rare-scripts.ts';
+import {
+  comesBackWhileItWaits,
+  flipInALeaderThatMustLend,
+  leapUnderWatches,
+  streamFailsForGood,
+  sweepOfALostTerm,
+} from '../sim/rare-scripts.ts';
 import {
   askedInTwoBoots,
   checkpointInFlight,
@@ -43,6 +49,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'link-flaps': linkFlaps,
   'asked-in-two-boots': askedInTwoBoots,
   'stream-fails-for-good': streamFailsForGood,
+  'flip-in-a-leader-that-must-lend': flipInALeaderThatMustLend,
   'sweep-of-a-lost-term': sweepOfALostTerm,
   'leap-under-watches': leapUnderWatches,
   'comes-back-while-it-waits': comesBackWhileItWaits,

@@ -91,11 +91,7 @@ export const strangerMutants: readonly Mutant[] = [
     id: 'X8',
     what: 'the log behind an image whose stream failed is kept for ever',
     edits: [
-      edit(
-        'src/node/node.ts',
-        '        this.#imageWriter.unpin(input.to);\n',
-        '        if (input.ok) this.#imageWriter.unpin(input.to);\n',
-      ),
+      edit('src/node/image-writer.ts', '    this.#pins.delete(member);', '    if (ok) this.#pins.delete(member);'),
     ],
     caughtBy: ['V6'],
     hunts: ['scenario:stream-fails-for-good', 'sim:usual'],

@@ -1,5 +1,6 @@
 /** What a member does about its own state and others': one node whose peers the test plays. */
 import { expect, test } from 'vitest';
+import { compareAgainMs } from '../../src/node/comparison.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Machine } from '../../src/state/machine.ts';
@@ -93,6 +94,18 @@ test('D6: a leader has the alarm raised of whom most contradict, and tells it', 
   expect(lone.last('otherDigest')).toMatchObject({ to: 3n, digest: own });
   lone.tick().ack();
   expect(lone.node.machine.alarms.list()).toEqual([{ member: 3n, kind: 'corrupt' }]);
+});
+
+test('D6: every dispute has the members look at their memory, though only one a minute is logged', () => {
+  const { lone, tell } = leader();
+  const disputes = (): number => lone.sent.filter(({ type }) => type === 'otherDigest').length;
+  for (const round of [1, 2]) {
+    tell(2n, other);
+    const untilMs = lone.nowMs + compareAgainMs;
+    while (lone.nowMs <= untilMs) lone.ack().tick();
+    expect(disputes()).toBe(round);
+  }
+  expect(lone.findings).toMatchObject([{ type: 'disputed' }]);
 });
 
 test('D6: a leader that is wrong itself gives way in that step, and has its alarm raised by the next one', () => {

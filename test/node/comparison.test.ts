@@ -1,7 +1,7 @@
 /** The leader's count of digests: who is judged, who never is, and when is asked. */
 import { expect, test } from 'vitest';
 import { compareEveryMs, compareIdleMs, lendUncomparedMs } from '../../src/base/limits.ts';
-import { Comparison } from '../../src/node/comparison.ts';
+import { Comparison, compareAgainMs } from '../../src/node/comparison.ts';
 import type { Raft } from '../../src/raft/raft.ts';
 
 const a = 'a'.repeat(32);
@@ -39,8 +39,8 @@ test('D6: no majority, no verdict: two members, silence, learners, strangers', (
   const two = bench(2);
   two.comparison.begin(0);
   expect([two.tell(1n, a), two.tell(2n, b)]).toEqual([[], []]);
-  expect(two.comparison.dispute(compareEveryMs - 1)).toBeUndefined();
-  expect(two.comparison.dispute(compareEveryMs)?.digests.size).toBe(2);
+  expect(two.comparison.dispute(compareAgainMs - 1)).toBeUndefined();
+  expect(two.comparison.dispute(compareAgainMs)?.digests.size).toBe(2);
   const { comparison, tell } = bench(3, [4n]);
   comparison.begin(0);
   // The learner is judged and does not judge; 9 is no member.
@@ -76,6 +76,23 @@ test('it asks at the beginning of a term, every few seconds while there is news 
   raft.lastIndex = 11;
   expect(comparison.begin(99 + compareEveryMs + compareIdleMs)).toBe(11);
   expect(bench(1).comparison.begin(0)).toBeUndefined();
+});
+
+test('D6: it asks again soon when digests differ, and waits as long as ever for one that then is silent', () => {
+  const { comparison, tell } = bench(3);
+  comparison.begin(0);
+  tell(1n, a);
+  tell(2n, b);
+  expect([comparison.begin(compareAgainMs - 1), comparison.begin(compareAgainMs)]).toEqual([undefined, 10]);
+  tell(1n, a);
+  const lendsAt = (nowMs: number): boolean => {
+    comparison.begin(nowMs);
+    return comparison.mayLend(nowMs);
+  };
+  expect([lendsAt(compareAgainMs + compareEveryMs - 1), lendsAt(compareAgainMs + compareEveryMs)]).toEqual([
+    false,
+    true,
+  ]);
 });
 
 test('D6: an image goes out once a majority told the same, after a while if nobody can tell, and never while states differ', () => {

@@ -27,6 +27,7 @@ function bench(tail = 0) {
     indexBeforeTail: (entriesMax: number, bytesMax: number) =>
       entriesMax === logWaitingEntriesMax ? 0 : machine.appliedIndex - lengthOf(entriesMax, bytesMax),
     compact: (index: Index) => (raft.base = { index, term: 1 }),
+    snapshotSent: () => undefined,
     followers: [] as { readonly member: bigint; match: Index; silentTicks: number }[],
     describe: () => ({ followers: raft.followers }),
   };
@@ -89,10 +90,10 @@ test('the log behind the image of a stream under way stays until the stream has 
   imageWriter.lend(3n, true);
   flushed(3);
   expect(dropped).toEqual([10]);
-  imageWriter.unpin(2n);
+  imageWriter.sent(2n, 0, false);
   flushed(4);
   expect(dropped).toEqual([10, 20]);
-  imageWriter.unpin(3n);
+  imageWriter.sent(3n, 0, false);
   flushed(5);
   expect(dropped).toEqual([10, 20, 50]);
 });
@@ -105,8 +106,7 @@ test('V4: who got an image finds the log that follows, however long it loads; el
   const slow = { member: 2n, match: 0, silentTicks: 0 };
   raft.followers.push(slow);
   imageWriter.lend(2n, true);
-  imageWriter.unpin(2n);
-  imageWriter.arrived(2n, 10);
+  imageWriter.sent(2n, 10, true);
   for (let round = 2; round <= 9; round++) flushed(round);
   expect(raft.base.index).toBe(10);
   // It has loaded the image, and takes the log.
@@ -129,7 +129,7 @@ test('V6: no log is held for a member that got an image and is gone, or has been
     flushed(1);
     const member = { member: 2n, match: 0, silentTicks: 0 };
     raft.followers.push(member);
-    imageWriter.arrived(2n, 10);
+    imageWriter.sent(2n, 10, true);
     flushed(2);
     expect(raft.base.index).toBe(10);
     if (end === 'gone') raft.followers.pop();

@@ -1,5 +1,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { snapshotRetryMs } from '../../src/base/limits.ts';
+import type { LevelImage } from '../../src/disk/level-image.ts';
+import { ImageUnreadable } from '../../src/disk/snapshot-read.ts';
 import type { Input } from '../../src/node/input.ts';
 import { type HostPortsParts, hostPorts } from '../../src/server/host-ports.ts';
 
@@ -27,5 +29,23 @@ test('a snapshot that did not arrive is not tried again at once, and its image i
   await vi.advanceTimersByTimeAsync(snapshotRetryMs - 1);
   expect([inputs, open]).toEqual([[], 0]);
   await vi.advanceTimersByTimeAsync(1);
-  expect(inputs).toEqual([{ type: 'snapshotSent', to: 2n, index: 7, ok: false }]);
+  expect(inputs).toEqual([{ type: 'snapshotSent', to: 2n, index: 7, ok: false, damaged: false }]);
+});
+
+test('the node hears that its image is damaged, whether that shows at once or while it is sent', async () => {
+  const damage = new ImageUnreadable({ directory: 'image' } as LevelImage, 'a record is missing');
+  const source = { meta: { index: 7, term: 2 }, damage, close: () => Promise.resolve() };
+  for (const openSnapshot of [() => Promise.reject(damage), () => Promise.resolve(source)]) {
+    const input = await new Promise<Input>((enqueue) => {
+      const parts = {
+        disks: { openSnapshot },
+        peers: { sendSnapshot: () => Promise.resolve({ ok: false, why: 'damaged', bytes: 0 }) },
+        log: { info: () => undefined },
+        imageDamaged: () => undefined,
+        enqueue,
+      } as unknown as HostPortsParts;
+      hostPorts(parts).snapshots.send(2n, 2);
+    });
+    expect(input).toMatchObject({ type: 'snapshotSent', ok: false, damaged: true });
+  }
 });

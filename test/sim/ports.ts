@@ -5,6 +5,7 @@
 import { newestDataFormat, oldestDataFormat } from '../../src/base/data-format.ts';
 import type { Ports } from '../../src/node/ports.ts';
 import type { SnapshotHead } from '../../src/raft/message.ts';
+import { ImageDamage, verifyRecords } from '../../src/state/image-verifier.ts';
 import type { Index, WriteGroup } from '../../src/store/entry.ts';
 import type { SimMember } from './member.ts';
 import { Violation } from './violation.ts';
@@ -123,7 +124,9 @@ function sendSnapshot(member: SimMember, boot: number, to: SimMember, term: numb
   const reached = to.up && !network.isCut(member.index, to.index) && !network.isCut(to.index, member.index);
   // Nobody reads an image for a connection that cannot be made.
   const snapshot = reached ? disks.readImage() : undefined;
-  const stream = { cut: snapshot === undefined, from: member.index, to: to.index };
+  // A server verifies every image while it sends it; here only one that is written from a flipped memory can fail that.
+  const damaged = snapshot !== undefined && member.altered && verifyRecords(snapshot.records) instanceof ImageDamage;
+  const stream = { cut: snapshot === undefined || damaged, from: member.index, to: to.index };
   world.streams.add(stream);
   member.sending++;
   member.dropsLogBehind = undefined;
@@ -148,7 +151,13 @@ function sendSnapshot(member: SimMember, boot: number, to: SimMember, term: numb
     if (snapshot !== undefined && member.boot === boot) keepsLogBehind(member, term, snapshot.meta.index);
     member.later(boot, 0, () => {
       member.sending--;
-      member.enqueue({ type: 'snapshotSent', to: to.id, index: snapshot?.meta.index ?? 0, ok: ok && !answerLost });
+      member.enqueue({
+        type: 'snapshotSent',
+        to: to.id,
+        index: snapshot?.meta.index ?? 0,
+        ok: ok && !answerLost,
+        damaged,
+      });
     });
   });
 }

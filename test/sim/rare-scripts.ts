@@ -1,11 +1,13 @@
 /**
  * Scripted runs, as in `scripts.ts`, of what takes several rare things at once: a stream of an image that fails for good, a sweep that is
- * lost with its term, a watch that lags when its member leaps, a candidate that comes back while it still waits.
+ * lost with its term, a watch that lags when its member leaps, a candidate that comes back while it still waits, a flipped bit in a
+ * leader whose image is needed.
  */
 
 import { type Candidate, joinCommand, joinedOf, leaveCommand, queuePrefix } from '../../src/lock/queue.ts';
 import type { Command, LeaseId } from '../../src/state/command.ts';
 import type { CallRecord, ClientCall, WatchRecord } from './history.ts';
+import { agree, converge } from './liveness.ts';
 import { queueName } from './locking.ts';
 import type { SimMember } from './member.ts';
 import type { ClientOp } from './schedule.ts';
@@ -55,6 +57,36 @@ export function streamFailsForGood(seed: number): void {
     throw new Violation('V1', 'leadership is not handed over');
   if (behind.installs > 0) throw new Error('the script is void: the image has arrived');
   putSlowly(world, next, 20);
+}
+
+/**
+ * A bit flips in the memory of a leader, so that its image does not verify, and two of the four members that are left need one. No quorum
+ * can compare digests. The leader must find out by itself and give way to the member that is whole (V2).
+ */
+export function flipInALeaderThatMustLend(seed: number): void {
+  // With an even seed members go over their memory every two seconds anyway.
+  const { world, leader } = ledWorld(2 * seed + 1, 5, { logTailEntriesMax: 2 });
+  const [gone, whole, ...behind] = world.members.filter((each) => each !== leader) as [
+    SimMember,
+    SimMember,
+    ...SimMember[],
+  ];
+  for (const member of behind) member.crash();
+  putSlowly(world, leader, 12);
+  for (const member of behind) world.network.cutOff(member.index);
+  for (const member of behind) member.start();
+  world.faults.strike({ atMs: world.nowMs, kind: 'stateFlip', target: { member: leader.index }, forMs: 0, params: {} });
+  putSlowly(world, leader, 4);
+  if (!leader.altered || world.leader !== leader) throw new Error('the script is void: the flip is known too early');
+  gone.crash();
+  world.network.heal();
+  // Digests are told of the last entry, and this one finds no quorum.
+  world.clients.call(0, leader, put('k'), 7_000);
+  const core = [leader, whole, ...behind];
+  world.run(5_000);
+  converge(world, core);
+  agree(core);
+  if (behind.some(({ installs }) => installs === 0)) throw new Error('the script is void: no image was needed');
 }
 
 /**
