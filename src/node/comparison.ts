@@ -51,6 +51,8 @@ interface Reign {
   askedMs: number | undefined;
   /** Our own digest: `agreed` if a majority has the same, `contradicted` if digests differ and ours has no majority. */
   standing: 'open' | 'agreed' | 'contradicted';
+  /** While `contradicted`: who reported another digest than ours. */
+  opponents: readonly MemberId[];
 }
 
 export class Comparison {
@@ -72,14 +74,14 @@ export class Comparison {
       return undefined;
     }
     if (this.#reign?.term !== term) {
-      this.#reign = { term, sinceMs: nowMs, askedMs: undefined, standing: 'open' };
+      this.#reign = { term, sinceMs: nowMs, askedMs: undefined, standing: 'open', opponents: [] };
       this.#round = undefined;
     }
     const reign = this.#reign;
     if (!ownTermCommitted || configuration.voters.length + configuration.learners.length === 1) return undefined;
     if (reign.askedMs !== undefined && nowMs - reign.askedMs < this.#pauseMs(lastIndex)) return undefined;
     reign.askedMs = nowMs;
-    // The contradicting member is silent: it has given up its state, or is gone.
+    // The contradicting member is silent: it is gone.
     if (this.#round !== undefined && isUnanimous(this.#round) && reign.standing === 'contradicted')
       reign.standing = 'open';
     this.#round = { index: lastIndex, entryTerm: this.#raft.termAt(lastIndex), digests: new Map(), wrong: new Set() };
@@ -93,10 +95,7 @@ export class Comparison {
     if (!isMember(this.#raft.configuration, member)) return [];
     round.digests.set(member, digest);
     const majority = this.#majorityOf(round);
-    if (this.#reign !== undefined) {
-      if (majority !== undefined && majority === round.digests.get(this.#raft.id)) this.#reign.standing = 'agreed';
-      else if (!isUnanimous(round)) this.#reign.standing = 'contradicted';
-    }
+    if (this.#reign !== undefined) this.#stand(this.#reign, round, majority);
     if (majority === undefined) return [];
     const verdicts: Verdict[] = [];
     for (const [each, theirs] of round.digests) {
@@ -116,12 +115,27 @@ export class Comparison {
 
   /**
    * Whether other members may receive our image; otherwise a wrong state could spread to a majority. They may if a majority reported our
-   * digest, or if no other digest came for a while: members of 0.1 cannot reply, and others only once a quorum has an image.
+   * digest, or if no other digest came for a while: members of 0.1 cannot reply, and others only once a quorum has an image. A member that
+   * has given up its state contradicts no longer.
    */
   mayLend(nowMs: number): boolean {
     const reign = this.#reign;
-    if (reign === undefined || reign.standing === 'contradicted') return false;
+    if (reign === undefined || (reign.standing === 'contradicted' && !this.#haveNoState(reign.opponents))) return false;
     return reign.standing === 'agreed' || nowMs - reign.sinceMs >= lendUncomparedMs;
+  }
+
+  #stand(reign: Reign, round: Round, majority: string | undefined): void {
+    const own = round.digests.get(this.#raft.id);
+    if (majority !== undefined && majority === own) reign.standing = 'agreed';
+    else if (!isUnanimous(round)) {
+      reign.standing = 'contradicted';
+      reign.opponents = [...round.digests].flatMap(([member, digest]) => (digest === own ? [] : member));
+    }
+  }
+
+  #haveNoState(members: readonly MemberId[]): boolean {
+    const { followers } = this.#raft.describe();
+    return members.every((id) => followers.some(({ member, needsImage }) => member === id && needsImage));
   }
 
   /** The digest reported by a majority of the voters, if any. */

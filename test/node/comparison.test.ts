@@ -18,6 +18,8 @@ function bench(voters: number, learners: readonly bigint[] = []) {
     ownTermCommitted: true,
     configuration: { voters: Array.from({ length: voters }, (_, i) => BigInt(i + 1)), learners },
     termAt: () => 2,
+    followers: [] as { member: bigint; needsImage: boolean }[],
+    describe: (): unknown => raft,
   };
   const comparison = new Comparison(raft as unknown as Raft);
   const tell = (member: bigint, digest: string, index = 10, entryTerm = 2) =>
@@ -93,6 +95,17 @@ test('D6: it asks again soon when digests differ, and waits as long as ever for 
     false,
     true,
   ]);
+});
+
+test('D6: an image goes out as soon as all who contradict have given their states up', () => {
+  const { raft, comparison, tell } = bench(5);
+  comparison.begin(0);
+  expect([tell(1n, a), tell(2n, b), tell(3n, c), tell(4n, a)]).toEqual([[], [], [], []]);
+  const lendsWithout = (...lost: bigint[]): boolean => {
+    raft.followers = [2n, 3n, 4n, 5n].map((member) => ({ member, needsImage: lost.includes(member) }));
+    return comparison.mayLend(lendUncomparedMs);
+  };
+  expect([lendsWithout(5n), lendsWithout(2n, 4n, 5n), lendsWithout(2n, 3n)]).toEqual([false, false, true]);
 });
 
 test('D6: an image goes out once a majority told the same, after a while if nobody can tell, and never while states differ', () => {
