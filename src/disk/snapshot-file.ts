@@ -22,6 +22,7 @@ import { ImageDamage, ImageVerifier } from '../state/image-verifier.ts';
 import { type Opened, Opener } from '../state/opener.ts';
 import { readVersion } from '../state/version-record.ts';
 import type { ImageRecord } from '../store/image.ts';
+import { sizeOfRecord } from '../store/joined-record.ts';
 import type { ImageSnapshot, LevelImage } from './level-image.ts';
 import { levelTrouble } from './level-trouble.ts';
 import { ImageUnreadable, refuseUnreadable } from './snapshot-read.ts';
@@ -191,8 +192,8 @@ async function* leasePages(tree: TreeWriter, range: LeaseRange, moment: ImageSna
   }
 }
 
-function workOf({ key, value }: ImageRecord): number {
-  return recordWork + key.length + value.length;
+function workOf(record: ImageRecord): number {
+  return recordWork + sizeOfRecord(record);
 }
 
 /** A record that `planned` found to be whole; valid until the next one. */

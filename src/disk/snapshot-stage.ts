@@ -60,6 +60,8 @@ interface Receiving {
   sizeBytes: number;
   waiting: ImageOp[];
   waitingBytes: number;
+  /** The write of the records before those. */
+  written: Promise<void>;
 }
 
 export class SnapshotStage {
@@ -69,6 +71,8 @@ export class SnapshotStage {
   #staged: (TakenSnapshot & { readonly head: SnapshotHead; readonly generation: NextGeneration }) | undefined;
   /** An install has taken the staged image and is not finished: its directory must not be touched. */
   #handedOver = false;
+  /** Until an image does not load that way; then LevelDB reads. */
+  #readsTables = true;
   #order: Promise<unknown> = Promise.resolve();
   /** Callers of `settled`. */
   #waiting: (() => void)[] = [];
@@ -100,11 +104,12 @@ export class SnapshotStage {
         sizeBytes: 0,
         waiting: [],
         waitingBytes: 0,
+        written: Promise.resolve(),
       };
     });
   }
 
-  /** Takes the next records of the stream. Resolves when there is room for more: at most 4 MiB are buffered for the disk. */
+  /** Takes the next records of the stream. Resolves when there is room for more: one batch is gathered while another is written. */
   chunk(records: readonly ImageRecord[]): Promise<void> {
     return this.#inOrder(async () => {
       const receiving = this.#receiving;
@@ -131,12 +136,13 @@ export class SnapshotStage {
       if (receiving === undefined) throw new SnapshotRefused('no snapshot is being received');
       return this.#dropOnError(async () => {
         await this.#flush(receiving);
+        await receiving.written;
         this.#seam('verify stage');
         const read = verdictOn(receiving);
         const { head, generation, image, recordCount, sizeBytes } = receiving;
         this.#receiving = undefined;
         this.#staged = { head, generation, image, ...read };
-        return { head, recordCount, sizeBytes, chunks: image.scan() };
+        return { head, recordCount, sizeBytes, chunks: this.#readsTables ? scanWhole(image) : image.scan() };
       });
     });
   }
@@ -146,8 +152,9 @@ export class SnapshotStage {
     return this.#inOrder(() => this.#drop());
   }
 
-  /** Removes a staged snapshot that the node did not want, and one that is arriving. */
-  discard(): Promise<void> {
+  /** Removes a staged snapshot that the node did not want or that did not load, and one that is arriving. */
+  discard(why: 'unwanted' | 'unreadable' = 'unwanted'): Promise<void> {
+    if (why === 'unreadable') this.#readsTables = false;
     return this.#inOrder(async () => {
       await this.#drop();
       const staged = this.#staged;
@@ -188,16 +195,20 @@ export class SnapshotStage {
     for (const tell of this.#waiting.splice(0)) tell();
   }
 
+  /** Begins to write the records that wait, once those before are written. */
   async #flush(receiving: Receiving): Promise<void> {
+    await receiving.written;
     const ops = receiving.waiting;
     if (ops.length === 0) return;
     receiving.waiting = [];
     receiving.waitingBytes = 0;
     this.#seam('write stage');
-    await new Promise<void>((resolve, reject) => {
+    receiving.written = new Promise<void>((resolve, reject) => {
       const batch = { ops, appliedIndex: receiving.head.meta.index };
       receiving.image.write(batch, (error) => (error === undefined ? resolve() : reject(error)));
     });
+    // Its failure shows at the next batch, or at the end.
+    receiving.written.catch(() => undefined);
   }
 
   async #drop(): Promise<void> {
@@ -226,6 +237,15 @@ export class SnapshotStage {
 function refuseUnknown(first: ImageRecord): void {
   const meta = snapshotMetaOfRecord(first);
   if (meta instanceof UnknownImage) throw new SnapshotRefused(`the image it sends is ${meta.what}`);
+}
+
+async function* scanWhole(image: LevelImage): AsyncIterable<readonly ImageRecord[]> {
+  const moment = await image.wholeSnapshot();
+  try {
+    yield* moment.chunks();
+  } finally {
+    await moment.close();
+  }
 }
 
 async function remove(generation: NextGeneration, image: LevelImage): Promise<void> {

@@ -3,7 +3,9 @@
  * time and most of its garbage. LevelDB keeps the same moment, and reads on wherever the tables are not as listed. Decision 0008.
  */
 import { imageScanRecordsMax } from '../base/limits.ts';
+import { Viewed } from '../base/viewed.ts';
 import type { ImageRecord } from '../store/image.ts';
+import { JoinedRecord } from '../store/joined-record.ts';
 import { type Moment, nativeOf, type Store } from './level-batch.ts';
 import { readChunks } from './level-chunks.ts';
 import { type Table, tableName, tablesInUse } from './level-files/manifest.ts';
@@ -120,13 +122,14 @@ export class TableMoment {
 /** No chunk is empty. */
 async function* copiedChunks(directory: string, tables: Tables): AsyncGenerator<ImageRecord[]> {
   let chunk: ImageRecord[] = [];
-  let room = Buffer.alloc(0);
+  let room = new Viewed(Buffer.alloc(0));
   let [at, bytes] = [0, 0];
   const take: TakeRecord = ({ bytes: joined, keyLength }) => {
     const { length } = joined;
-    if (at + length > room.length) [room, at] = [Buffer.allocUnsafeSlow(Math.max(length, chunkBytes)), 0];
-    room.set(joined, at);
-    chunk.push({ key: room.subarray(at, at + keyLength), value: room.subarray(at + keyLength, at + length) });
+    if (at + length > room.bytes.length)
+      [room, at] = [new Viewed(Buffer.allocUnsafeSlow(Math.max(length, chunkBytes))), 0];
+    room.bytes.set(joined, at);
+    chunk.push(new JoinedRecord(room, at, keyLength, at + length));
     at += length;
     bytes += length;
     return bytes < chunkBytes && chunk.length < imageScanRecordsMax;

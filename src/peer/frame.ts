@@ -7,7 +7,8 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../base/assert.ts';
 import { longLivedBytes } from '../base/bytes.ts';
-import { peerFrameBytesMax } from '../base/limits.ts';
+import { peerFrameBytesMax, peerPartBytes } from '../base/limits.ts';
+import { ReusedRoom } from '../base/reused-room.ts';
 import { ByteWriter } from './byte-writer.ts';
 
 /** CRC, length and type. */
@@ -71,7 +72,10 @@ export function frameTypeOf(number: number | undefined): FrameType | undefined {
   return typeNames[number ?? 0];
 }
 
-/** A complete frame. */
+/** Parts are copied into their whole at once, so all parsers join them here. */
+const partRoom = new ReusedRoom(2 * peerPartBytes);
+
+/** A complete frame. That of a part is valid until any parser returns the next one. */
 export interface Frame {
   readonly type: FrameType;
   readonly body: Buffer;
@@ -170,8 +174,9 @@ export class FrameParser {
     const total = frameHeaderBytes + first.readUInt32LE(this.#at + 4);
     if (total > this.#frameBytesMax) return this.#fail('frame too large');
     if (this.#held < total) return undefined;
-    const owned = first.byteLength - this.#at < total;
-    const frame = this.#take(total);
+    const isPart = first[this.#at + typeOffset] === typeNumbers.part;
+    const owned = !isPart && first.byteLength - this.#at < total;
+    const frame = this.#take(total, isPart);
     const sum = crc32(frame.subarray(4));
     if (sum !== frame.readUInt32LE(0)) return this.#fail('frame checksum differs');
     const type = frameTypeOf(frame[typeOffset]);
@@ -200,7 +205,7 @@ export class FrameParser {
   }
 
   /** Removes `total` buffered bytes: a view if they are in one chunk, else joined in new memory. */
-  #take(total: number): Buffer {
+  #take(total: number, isPart: boolean): Buffer {
     this.#held -= total;
     const first = this.#chunks[0] as Buffer;
     const inFirst = first.byteLength - this.#at;
@@ -210,7 +215,7 @@ export class FrameParser {
       if (inFirst === total) this.#dropChunks(1, 0);
       return view;
     }
-    const joined = longLivedBytes(total);
+    const joined = isPart ? partRoom.take(total) : longLivedBytes(total);
     let filled = first.copy(joined, 0, this.#at);
     let used = 1;
     while (filled < total) {

@@ -4,6 +4,7 @@
  */
 import type { SnapshotHead } from '../raft/message.ts';
 import type { ImageRecord } from '../store/image.ts';
+import { sizeOfRecord } from '../store/joined-record.ts';
 import { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 
@@ -66,5 +67,5 @@ export function readSnapshotEnd(body: Buffer): SnapshotEnd | undefined {
 
 /** Approximate wire size of a record, for cutting chunks. */
 export function snapshotRecordBytes(record: ImageRecord): number {
-  return record.key.byteLength + record.value.byteLength + 6;
+  return sizeOfRecord(record) + 6;
 }

@@ -13,6 +13,7 @@ import { hashedLength, writeChecksum } from './image-records.ts';
 
 /** A larger record gets a buffer of its own. */
 const CHUNK_BYTES = 256 * 1024;
+const REUSED_CHUNKS_MAX = 16;
 /** Beyond so many bytes, items are kept in place of records: those of a million deletions have 100 MB. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -81,6 +82,9 @@ class PartOps implements ImageOps {
 export class ImageQueue {
   readonly sum = new RecordSum();
   #parts: Part[] = [];
+  /** Memory of the chunks that were drained last, and of those before, which nobody reads any more. */
+  #lent: Buffer[] = [];
+  #spare: Buffer[] = [];
   /** Offset of the free part of the last chunk. */
   #at = 0;
   #bytes = 0;
@@ -154,9 +158,13 @@ export class ImageQueue {
     this.sum.subtract(record.bytes, 0, hashedLength(record));
   }
 
-  /** Returns the queued operations and empties the queue. */
+  /** Returns the queued operations and empties the queue. They are valid until the next call, which reuses their memory. */
   drain(): ImageOps {
     const drained = new PartOps(this.#parts);
+    this.#spare = this.#lent;
+    this.#lent = this.#parts
+      .flatMap((part) => (part instanceof Chunk && part.bytes.length === CHUNK_BYTES ? [part.bytes] : []))
+      .slice(0, REUSED_CHUNKS_MAX);
     this.#parts = [];
     this.#bytes = 0;
     return drained;
@@ -165,7 +173,9 @@ export class ImageQueue {
   #chunkFor(length: number): Chunk {
     const last = this.#parts[this.#parts.length - 1];
     if (last instanceof Chunk && this.#at + length <= last.bytes.length) return last;
-    const chunk = new Chunk(Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, length)));
+    const chunk = new Chunk(
+      (length <= CHUNK_BYTES ? this.#spare.pop() : undefined) ?? Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, length)),
+    );
     this.#parts.push(chunk);
     this.#at = 0;
     return chunk;

@@ -5,6 +5,7 @@
  */
 import { assert } from '../base/assert.ts';
 import type { ImageRecord, RecordsAsRead } from '../store/image.ts';
+import { sizeOfRecord } from '../store/joined-record.ts';
 import { RecordSum } from './digest.ts';
 import type { MemberRecord } from './image-records.ts';
 import { ImageDamage, ImageVerifier } from './image-verifier.ts';
@@ -93,7 +94,7 @@ export function* loadingMachine(records: RecordsAsRead, seed?: number): Generato
   for (const record of records) {
     const damage = record === undefined ? undefined : loader.add(record);
     if (damage !== undefined) return damage;
-    yield record === undefined ? 0 : 1 + Math.floor(record.value.length / smallRecordBytes);
+    yield record === undefined ? 0 : 1 + Math.floor(sizeOfRecord(record) / smallRecordBytes);
   }
   return yield* loader.finishing();
 }

@@ -225,7 +225,7 @@ export class Machine {
     return this.#queues.reduce((sum, queue) => sum + queue.pendingBytes, 64 + this.lessor.pendingImageBytes);
   }
 
-  /** All changes since the last batch, with the meta record; undefined if nothing was applied since. */
+  /** All changes since the last batch, with the meta record; undefined if nothing was applied since. Valid until the next one. */
   takeImageBatch(): ImageBatch | undefined {
     if (this.#appliedIndex === this.#taken.index) return undefined;
     assert(this.isWhole, 'D3: an image holds whole entries');

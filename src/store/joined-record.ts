@@ -29,3 +29,8 @@ export class JoinedRecord implements ImageRecord {
     return this.room.part(this.start, this.end);
   }
 }
+
+/** Bytes of key and value. */
+export function sizeOfRecord(record: ImageRecord): number {
+  return record instanceof JoinedRecord ? record.end - record.start : record.key.length + record.value.length;
+}

@@ -15,6 +15,7 @@ import { assert, unreachable } from '../base/assert.ts';
 import { asBuffer } from '../base/bytes.ts';
 import { crc32Between } from '../base/crc.ts';
 import { write64LE } from '../base/halves.ts';
+import type { ReusedRoom } from '../base/reused-room.ts';
 import type { Entry, EntryKind, HardState, LogBase, MemberId, Term } from './entry.ts';
 import { readUint53, SECTOR_BYTES, wholePages, wholeSectors, writeUint53 } from './wal-format.ts';
 
@@ -88,15 +89,12 @@ export interface EncodedWrite {
   readonly nextNumber: number;
 }
 
-/**
- * The group's bytes (whole sectors, zero-padded), with fillers up to the end of the page if `place.filled`. Uses `page` if the size
- * matches: nearly every write is one page, and allocating memory for each costs more than all else here.
- */
-export function encodeGroup(place: GroupPlace, entries: readonly Entry[], page?: Buffer): EncodedWrite {
+/** The group's bytes (whole sectors, zero-padded), with fillers up to the end of the page if `place.filled`. */
+export function encodeGroup(place: GroupPlace, entries: readonly Entry[], room?: ReusedRoom): EncodedWrite {
   const sizeBytes = groupSizeBytes(entries, place.voteCopy);
   assert(sizeBytes < 0x1_0000_0000, 'a group is below 4 GiB');
   const writeBytes = place.filled ? wholePages(place.offset + sizeBytes) - place.offset : sizeBytes;
-  const bytes = page?.length === writeBytes ? page : Buffer.allocUnsafe(writeBytes);
+  const bytes = room?.take(writeBytes) ?? Buffer.allocUnsafe(writeBytes);
   encodeHead(bytes, 0, place);
   bytes.writeUInt32LE(entries.length, 32);
 

@@ -11,6 +11,7 @@
  * older files may be deleted, oldest first. So a log that lost its first file differs from a trimmed one.
  */
 import { assert } from '../base/assert.ts';
+import { ReusedRoom } from '../base/reused-room.ts';
 import type { HardState, Index, LogBase, WriteGroup } from './entry.ts';
 import {
   encodeSegmentHead,
@@ -23,6 +24,9 @@ import {
   wholePages,
 } from './wal-format.ts';
 import { encodeFillers, encodeGroup, type GroupPlace, groupSizeBytes } from './wal-group.ts';
+
+/** A larger write gets memory of its own. */
+const reusedBytesMax = 4 * 1024 * 1024;
 
 /** A segment in use. */
 export interface SegmentNote {
@@ -79,8 +83,7 @@ export class WalTail {
   readonly #state: TailState;
   /** The oldest segment needed, as recorded in the last planned group. */
   #announcedSegment: number;
-  /** Memory for writes of one page, reused by each. */
-  readonly #page = Buffer.allocUnsafeSlow(PAGE_BYTES);
+  readonly #room = new ReusedRoom(reusedBytesMax);
 
   /** Takes ownership of `state`. */
   constructor(state: TailState) {
@@ -237,7 +240,8 @@ export class WalTail {
   #append(group: WriteGroup, hardState: HardState, voteCopy: boolean, seal: boolean): WalStep {
     const offset = this.#state.position;
     const place = this.#place(hardState, voteCopy, seal);
-    const { bytes, nextNumber, chainAfter } = encodeGroup(place, group.entries, this.#page);
+    // A seal is planned together with the next group.
+    const { bytes, nextNumber, chainAfter } = encodeGroup(place, group.entries, seal ? undefined : this.#room);
     this.#moveTo(offset + bytes.length, nextNumber, chainAfter);
     this.#state.sealed = seal;
     return { type: 'write', segment: this.segment, offset, bytes };

@@ -63,7 +63,12 @@ export function machineAt(index: number): Machine {
 
 /** The whole image of that state, in key order. */
 export function recordsAt(index: number): ImageRecord[] {
-  const ops = [...(machineAt(index).takeImageBatch()?.ops ?? [])];
+  return recordsOf(machineAt(index));
+}
+
+/** The same of a state whose image was never taken. */
+export function recordsOf(machine: Machine): ImageRecord[] {
+  const ops = [...(machine.takeImageBatch()?.ops ?? [])];
   const records = ops.flatMap(({ key, value }) => (value === undefined ? [] : [{ key, value }]));
   return records.sort((a, b) => Buffer.compare(a.key, b.key));
 }

@@ -1,15 +1,20 @@
 import { cpSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Booted } from '../../src/disk/boot.ts';
 import { type DataPaths, dataPaths } from '../../src/disk/data-paths.ts';
 import { isThere } from '../../src/disk/durable.ts';
+import { LevelImage } from '../../src/disk/level-image.ts';
 import { ImageUnreadable, NoImageYet } from '../../src/disk/snapshot-read.ts';
 import { SnapshotRefused } from '../../src/disk/snapshot-stage.ts';
 import type { SnapshotHead } from '../../src/raft/message.ts';
+import { encodeCommand, packCommands } from '../../src/state/codec.ts';
+import { Machine } from '../../src/state/machine.ts';
+import { loadMachine } from '../../src/state/machine-loader.ts';
 import type { WriteGroup } from '../../src/store/entry.ts';
 import type { ImageRecord } from '../../src/store/image.ts';
+import { JoinedRecord } from '../../src/store/joined-record.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
   boot,
@@ -20,6 +25,7 @@ import {
   memberId,
   membership,
   recordsAt,
+  recordsOf,
   run,
   stateAfterBoot,
   writeImage,
@@ -199,6 +205,47 @@ describe('installing a snapshot', () => {
     await booted.disks.close();
     const again = await boot(paths);
     expect(await stateAfterBoot(again)).toEqual({ digest: machineAt(index + 12).digest(), index: index + 12 });
+  });
+});
+
+describe('a large snapshot', () => {
+  const machine = machineAt(index - 1);
+  const put = { type: 'put', lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false } as const;
+  const commands = Array.from({ length: 40 }, (_, seq) => {
+    const command = { ...put, key: Buffer.from(`large ${seq}`), value: Buffer.alloc(2 ** 20, seq) };
+    return encodeCommand({ origin: { member: memberId, boot: 2, seq }, command });
+  });
+  machine.apply({ index, term: 1, kind: 'commands', payload: packCommands(commands) });
+  const records = recordsOf(machine);
+
+  test('is read back from its tables, and through LevelDB once one did not load', async () => {
+    const { booted } = await follower();
+    const ways = [];
+    for (const why of ['unwanted', 'unreadable', 'unwanted'] as const) {
+      await stream(booted, records);
+      const read: ImageRecord[] = [];
+      for await (const chunk of (await booted.disks.stage.end()).chunks) read.push(...chunk);
+      const loaded = loadMachine(read);
+      expect(loaded instanceof Machine && loaded.digest()).toBe(machine.digest());
+      ways.push(read.every((record) => record instanceof JoinedRecord) ? 'tables' : 'LevelDB');
+      await booted.disks.stage.discard(why);
+    }
+    expect(ways).toEqual(['tables', 'tables', 'LevelDB']);
+    await booted.disks.close();
+  });
+
+  test.each(['first', 'last'])('S4: is not staged if its %s write fails', async (which) => {
+    const { paths, booted } = await follower();
+    const { write } = LevelImage.prototype;
+    const failing = which === 'first' ? records[0] : records.at(-1);
+    const spy = vi.spyOn(LevelImage.prototype, 'write').mockImplementation(function (this: LevelImage, batch, done) {
+      if ([...batch.ops].some((op) => op === failing)) setTimeout(() => done(new Error('no space')), 20);
+      else write.call(this, batch, done);
+    });
+    onTestFinished(() => spy.mockRestore());
+    await expect(stream(booted, records).then(() => booted.disks.stage.end())).rejects.toThrow('no space');
+    expect(await isThere(generationOf(paths, 2).directory)).toBe(false);
+    await booted.disks.close();
   });
 });
 
