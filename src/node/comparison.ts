@@ -11,7 +11,7 @@ import { hasQuorum, isMember } from '../raft/quorum.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { Index, MemberId, Term } from '../store/entry.ts';
 
-/** After a round in which digests differ, the next begins this soon: a wrong member serves until it has heard, and no image goes out. */
+/** So long after a round began, a dispute is reported, and a verdict is followed by another round, as it may have been lost. */
 export const compareAgainMs = 2_000;
 
 /** A member's reported digest after an entry. */
@@ -41,6 +41,8 @@ interface Round {
   readonly digests: Map<MemberId, string>;
   /** Members already judged wrong. */
   readonly wrong: Set<MemberId>;
+  /** Its dispute was reported. */
+  disputed: boolean;
 }
 
 /** Our current term as leader. */
@@ -51,8 +53,8 @@ interface Reign {
   askedMs: number | undefined;
   /** Our own digest: `agreed` if a majority has the same, `contradicted` if digests differ and ours has no majority. */
   standing: 'open' | 'agreed' | 'contradicted';
-  /** While `contradicted`: who reported another digest than ours. */
-  opponents: readonly MemberId[];
+  /** Who reported another digest than ours since it became `contradicted`. */
+  readonly opponents: Set<MemberId>;
 }
 
 export class Comparison {
@@ -74,17 +76,23 @@ export class Comparison {
       return undefined;
     }
     if (this.#reign?.term !== term) {
-      this.#reign = { term, sinceMs: nowMs, askedMs: undefined, standing: 'open', opponents: [] };
+      this.#reign = { term, sinceMs: nowMs, askedMs: undefined, standing: 'open', opponents: new Set() };
       this.#round = undefined;
     }
     const reign = this.#reign;
     if (!ownTermCommitted || configuration.voters.length + configuration.learners.length === 1) return undefined;
     if (reign.askedMs !== undefined && nowMs - reign.askedMs < this.#pauseMs(lastIndex)) return undefined;
     reign.askedMs = nowMs;
-    // The contradicting member is silent: it is gone.
+    // The contradicting member is silent: it has given up its state, or is gone.
     if (this.#round !== undefined && isUnanimous(this.#round) && reign.standing === 'contradicted')
       reign.standing = 'open';
-    this.#round = { index: lastIndex, entryTerm: this.#raft.termAt(lastIndex), digests: new Map(), wrong: new Set() };
+    this.#round = {
+      index: lastIndex,
+      entryTerm: this.#raft.termAt(lastIndex),
+      digests: new Map(),
+      wrong: new Set(),
+      disputed: false,
+    };
     return lastIndex;
   }
 
@@ -106,21 +114,22 @@ export class Comparison {
     return verdicts;
   }
 
-  /** The digests of a round without a majority, after the time for replies. */
+  /** The digests of a round that has no majority after `compareAgainMs`, once. Later replies still count. */
   dispute(nowMs: number): Dispute | undefined {
     const round = this.#round;
     if (round === undefined || nowMs - (this.#reign?.askedMs ?? nowMs) < compareAgainMs) return undefined;
-    return isUnanimous(round) || this.#majorityOf(round) !== undefined ? undefined : round;
+    if (round.disputed || isUnanimous(round) || this.#majorityOf(round) !== undefined) return undefined;
+    round.disputed = true;
+    return round;
   }
 
   /**
    * Whether other members may receive our image; otherwise a wrong state could spread to a majority. They may if a majority reported our
-   * digest, or if no other digest came for a while: members of 0.1 cannot reply, and others only once a quorum has an image. A member that
-   * has given up its state contradicts no longer.
+   * digest, or if no other digest came for a while: members of 0.1 cannot reply, and others only once a quorum has an image.
    */
   mayLend(nowMs: number): boolean {
     const reign = this.#reign;
-    if (reign === undefined || (reign.standing === 'contradicted' && !this.#haveNoState(reign.opponents))) return false;
+    if (reign === undefined || (reign.standing === 'contradicted' && !this.#isAlone(reign))) return false;
     return reign.standing === 'agreed' || nowMs - reign.sinceMs >= lendUncomparedMs;
   }
 
@@ -128,14 +137,22 @@ export class Comparison {
     const own = round.digests.get(this.#raft.id);
     if (majority !== undefined && majority === own) reign.standing = 'agreed';
     else if (!isUnanimous(round)) {
+      if (reign.standing !== 'contradicted') reign.opponents.clear();
       reign.standing = 'contradicted';
-      reign.opponents = [...round.digests].flatMap(([member, digest]) => (digest === own ? [] : member));
+      if (own !== undefined)
+        for (const [member, digest] of round.digests) if (digest !== own) reign.opponents.add(member);
     }
   }
 
-  #haveNoState(members: readonly MemberId[]): boolean {
-    const { followers } = this.#raft.describe();
-    return members.every((id) => followers.some(({ member, needsImage }) => member === id && needsImage));
+  /** Whether no other state than ours can come: all opponents have given theirs up, and the others agree, wait for an image or are gone. */
+  #isAlone({ opponents }: Reign): boolean {
+    const digests = this.#round?.digests;
+    const own = digests?.get(this.#raft.id);
+    if (own === undefined) return false;
+    return this.#raft.describe().followers.every(({ member, needsImage, stream, able, awaited }) => {
+      if (needsImage || opponents.has(member)) return needsImage;
+      return digests?.get(member) === own || stream !== 'none' || !(able || awaited);
+    });
   }
 
   /** The digest reported by a majority of the voters, if any. */
@@ -149,9 +166,10 @@ export class Comparison {
   #pauseMs(lastIndex: Index): number {
     const round = this.#round;
     if (round === undefined) return 0;
-    if (!isUnanimous(round)) return compareAgainMs;
+    if (round.wrong.size > 0) return compareAgainMs;
     const { voters, learners } = this.#raft.configuration;
-    const isSettled = round.index === lastIndex && round.digests.size === voters.length + learners.length;
+    const isSettled =
+      round.index === lastIndex && round.digests.size === voters.length + learners.length && isUnanimous(round);
     return isSettled ? compareIdleMs : compareEveryMs;
   }
 }

@@ -8,7 +8,7 @@ import type { Recount } from '../state/recount.ts';
 
 export interface RecountPace {
   readonly everyMs: number;
-  /** Versions of keys checked in one step. */
+  /** Small versions of keys checked in one step. */
   readonly versionsMax: number;
 }
 
@@ -22,7 +22,7 @@ export class Soundness {
     this.#dueMs = pace.everyMs;
   }
 
-  /** Starts a check with the next step, unless one is running. */
+  /** Starts a check with the next step, or after the one that is running. */
   hurry(): void {
     this.#dueMs = 0;
   }

@@ -204,7 +204,7 @@ export class FrameParser {
     return joined;
   }
 
-  /** Removes `total` buffered bytes: a view if they are in one chunk, else joined in new memory. */
+  /** Removes `total` buffered bytes: a view if they are in one chunk, else joined in new memory, or in that of parts. */
   #take(total: number, isPart: boolean): Buffer {
     this.#held -= total;
     const first = this.#chunks[0] as Buffer;

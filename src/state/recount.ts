@@ -12,6 +12,8 @@ import type { KeyVersion } from './key-version.ts';
 
 /** Keys read from the index at a time. */
 const KEYS_MAX = 64;
+/** So many bytes of a value count as another version. */
+const SMALL_BYTES = 2_048;
 
 export class Recount {
   readonly #index: KeyIndex;
@@ -32,7 +34,7 @@ export class Recount {
     this.#expected = sum.copy();
   }
 
-  /** Counts about `versionsMax` more versions. Undefined while some are left; then whether all are as written. */
+  /** Counts about `versionsMax` more small versions. Undefined while some are left; then whether all are as written. */
   step(versionsMax: number): boolean | undefined {
     const { keys } = this.#index;
     for (let left = versionsMax; left > 0; ) {
@@ -40,11 +42,14 @@ export class Recount {
       if (found.length === 0) return this.#expected.hex() === this.#counted.hex();
       for (const { key, slot } of found) {
         if (key !== this.#key) this.#stand(key, 0, 0);
-        const from = keys.firstAfter(slot, this.#revision, this.#sub);
-        const end = Math.min(keys.firstAfter(slot, this.#upTo, Number.MAX_SAFE_INTEGER), from + left);
-        for (let i = from; i < end; i++) this.#count(keys.versionAt(slot, i));
-        left -= Math.max(1, end - from);
-        const last = end > from ? keys.versionAt(slot, end - 1) : undefined;
+        const end = keys.firstAfter(slot, this.#upTo, Number.MAX_SAFE_INTEGER);
+        let last: KeyVersion | undefined;
+        for (let i = keys.firstAfter(slot, this.#revision, this.#sub); i < end && left > 0; i++) {
+          last = keys.versionAt(slot, i);
+          this.#count(last);
+          left -= 1 + Math.floor(last.valueLength / SMALL_BYTES);
+        }
+        if (last === undefined) left -= 1;
         if (left <= 0 && last !== undefined) this.#stand(key, last.modRevision, last.sub);
         else this.#stand(`${key}\0`, 0, 0);
         if (left <= 0) break;

@@ -1,6 +1,6 @@
 /** What a member does about its own state and others': one node whose peers the test plays. */
 import { expect, test } from 'vitest';
-import { compareAgainMs } from '../../src/node/comparison.ts';
+import { compareEveryMs } from '../../src/base/limits.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Machine } from '../../src/state/machine.ts';
@@ -101,7 +101,7 @@ test('D6: every dispute has the members look at their memory, though only one a 
   const disputes = (): number => lone.sent.filter(({ type }) => type === 'otherDigest').length;
   for (const round of [1, 2]) {
     tell(2n, other);
-    const untilMs = lone.nowMs + compareAgainMs;
+    const untilMs = lone.nowMs + compareEveryMs;
     while (lone.nowMs <= untilMs) lone.ack().tick();
     expect(disputes()).toBe(round);
   }

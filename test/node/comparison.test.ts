@@ -2,11 +2,13 @@
 import { expect, test } from 'vitest';
 import { compareEveryMs, compareIdleMs, lendUncomparedMs } from '../../src/base/limits.ts';
 import { Comparison, compareAgainMs } from '../../src/node/comparison.ts';
+import type { FollowerDescription } from '../../src/raft/describe.ts';
 import type { Raft } from '../../src/raft/raft.ts';
 
 const a = 'a'.repeat(32);
 const b = 'b'.repeat(32);
 const c = 'c'.repeat(32);
+const usual = { needsImage: false, stream: 'none', able: true, awaited: false } as const;
 
 /** Member 1 leads `voters` in term 2; its last entry is 10, of term 2. */
 function bench(voters: number, learners: readonly bigint[] = []) {
@@ -18,7 +20,10 @@ function bench(voters: number, learners: readonly bigint[] = []) {
     ownTermCommitted: true,
     configuration: { voters: Array.from({ length: voters }, (_, i) => BigInt(i + 1)), learners },
     termAt: () => 2,
-    followers: [] as { member: bigint; needsImage: boolean }[],
+    followers: Array.from(
+      { length: voters - 1 },
+      (_, i): Partial<FollowerDescription> => ({ member: BigInt(i + 2), ...usual }),
+    ),
     describe: (): unknown => raft,
   };
   const comparison = new Comparison(raft as unknown as Raft);
@@ -43,6 +48,7 @@ test('D6: no majority, no verdict: two members, silence, learners, strangers', (
   expect([two.tell(1n, a), two.tell(2n, b)]).toEqual([[], []]);
   expect(two.comparison.dispute(compareAgainMs - 1)).toBeUndefined();
   expect(two.comparison.dispute(compareAgainMs)?.digests.size).toBe(2);
+  expect(two.comparison.dispute(compareAgainMs + 1)).toBeUndefined();
   const { comparison, tell } = bench(3, [4n]);
   comparison.begin(0);
   // The learner is judged and does not judge; 9 is no member.
@@ -80,32 +86,49 @@ test('it asks at the beginning of a term, every few seconds while there is news 
   expect(bench(1).comparison.begin(0)).toBeUndefined();
 });
 
-test('D6: it asks again soon when digests differ, and waits as long as ever for one that then is silent', () => {
+test('D6: a dispute stays open for a slow voter, and a verdict is soon followed by another round', () => {
   const { comparison, tell } = bench(3);
   comparison.begin(0);
-  tell(1n, a);
-  tell(2n, b);
-  expect([comparison.begin(compareAgainMs - 1), comparison.begin(compareAgainMs)]).toEqual([undefined, 10]);
-  tell(1n, a);
-  const lendsAt = (nowMs: number): boolean => {
-    comparison.begin(nowMs);
-    return comparison.mayLend(nowMs);
-  };
-  expect([lendsAt(compareAgainMs + compareEveryMs - 1), lendsAt(compareAgainMs + compareEveryMs)]).toEqual([
-    false,
-    true,
-  ]);
+  expect([tell(1n, a), tell(2n, b)]).toEqual([[], []]);
+  expect(comparison.dispute(compareAgainMs)).toBeDefined();
+  expect(comparison.begin(compareEveryMs - 1)).toBeUndefined();
+  expect(tell(3n, a)).toEqual([2n]);
+  expect(comparison.begin(compareEveryMs)).toBe(10);
+  expect([tell(1n, a), tell(2n, b), tell(3n, a)]).toEqual([[], [], [2n]]);
+  const againMs = compareEveryMs + compareAgainMs;
+  expect([comparison.begin(againMs - 1), comparison.begin(againMs)]).toEqual([undefined, 10]);
 });
 
-test('D6: an image goes out as soon as all who contradict have given their states up', () => {
+const gaveUp = { needsImage: true, able: false, stream: 'wanted' } as const;
+const behind = { stream: 'settling' } as const;
+const gone = { able: false } as const;
+
+test.each([
+  ['the opponent gave its state up, the others cannot tell', true, gaveUp, behind, gone],
+  ['a voter may still tell', false, gaveUp, behind, {}],
+  ['a voter has not been heard yet', false, gaveUp, behind, { able: false, awaited: true }],
+  ['the opponent keeps its state', false, {}, behind, gone],
+  ['the opponent is only out of reach', false, gone, behind, gone],
+  ['the opponent has only fallen behind', false, behind, behind, gone],
+])('D6: in a dispute, where %s, an image goes out: %s', (_, lends, ...[second, fourth, fifth]) => {
   const { raft, comparison, tell } = bench(5);
   comparison.begin(0);
-  expect([tell(1n, a), tell(2n, b), tell(3n, c), tell(4n, a)]).toEqual([[], [], [], []]);
-  const lendsWithout = (...lost: bigint[]): boolean => {
-    raft.followers = [2n, 3n, 4n, 5n].map((member) => ({ member, needsImage: lost.includes(member) }));
-    return comparison.mayLend(lendUncomparedMs);
-  };
-  expect([lendsWithout(5n), lendsWithout(2n, 4n, 5n), lendsWithout(2n, 3n)]).toEqual([false, false, true]);
+  expect([tell(2n, b), tell(3n, a), tell(1n, a)]).toEqual([[], [], []]);
+  raft.followers = [second, {}, fourth, fifth].map((each, i) => ({ member: BigInt(i + 2), ...usual, ...each }));
+  expect(comparison.mayLend(lendUncomparedMs)).toBe(lends);
+});
+
+test('D6: an opponent that is late in the next round is not forgotten', () => {
+  const { raft, comparison, tell } = bench(3);
+  comparison.begin(0);
+  expect([tell(1n, a), tell(2n, b)]).toEqual([[], []]);
+  comparison.begin(compareEveryMs);
+  expect([tell(1n, a), tell(3n, c)]).toEqual([[], []]);
+  raft.followers = [
+    { member: 2n, ...usual, ...gone },
+    { member: 3n, ...gaveUp },
+  ];
+  expect(comparison.mayLend(compareEveryMs)).toBe(false);
 });
 
 test('D6: an image goes out once a majority told the same, after a while if nobody can tell, and never while states differ', () => {

@@ -64,3 +64,15 @@ test('D6: a flipped bit is found: in a value that nobody touches, in a sum, in a
   lanes[2] = (lanes[2] as number) ^ 1;
   expect(machine.recount()).toBeUndefined();
 });
+
+test.each([1, 20])('a step is as long with large values as with small ones, of %i keys', (keys) => {
+  const machine = new Machine();
+  const put = { type: 'put', lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false } as const;
+  for (let index = 1; index <= 20; index++) {
+    const command = { ...put, key: Buffer.from(`${index % keys}`), value: Buffer.alloc(600_000, index) };
+    machine.apply(commandEntry(index, 1, command, 1n, index));
+  }
+  const recount = machine.recount();
+  // Two values a step, and one step that finds no more.
+  expect(Array.from({ length: 11 }, () => recount?.step(500))).toEqual([...Array(10).fill(undefined), true]);
+});
