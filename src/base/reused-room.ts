@@ -1,4 +1,4 @@
-/** Memory for bytes that are done with before the next ones are made. V8 marks its whole heap for each 64 MiB of buffers that it has seen. */
+/** Memory for bytes that are done with before the next ones are made. V8 marks its whole heap after each 64 MiB of new buffers. */
 
 export class ReusedRoom {
   readonly #bytesMax: number;
