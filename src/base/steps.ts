@@ -14,6 +14,11 @@ export const applyStepsPerTurnMax = 8;
 /** A turn of the event loop begins no further step after this long, as counts do not bound code that V8 has yet to optimize. */
 export const stepsMsMax = 1.5;
 
+/** The work of copying, summing or comparing a value, where that of a small one is 1. */
+export function workOfValue(bytes: number): number {
+  return 1 + (bytes >>> 11);
+}
+
 /** Yields at each pause whether the rest still reads the state. */
 export type Steps<T> = Generator<boolean, T, void>;
 

@@ -6,6 +6,7 @@ import { assert } from '../base/assert.ts';
 import type { ByteString } from '../base/bytes.ts';
 import { HashedSlots } from '../base/hashed-slots.ts';
 import { SortedSlots } from '../base/sorted-slots.ts';
+import { workOfValue } from '../base/steps.ts';
 import { keyStartAt } from './block.ts';
 import type { Place } from './blocks.ts';
 import type { KeyTable } from './key-table.ts';
@@ -46,7 +47,7 @@ export class KeyIndex {
   readonly #live: SortedSlots;
   readonly #dead: SortedSlots;
   readonly queues = new Queues();
-  /** Grows with all work on keys: by one for a change, less for a read. */
+  /** Grows with all work on keys: by one for a small change, less for a read. */
   work = 0;
 
   /** `seed` as for `HashedSlots`. */
@@ -76,7 +77,7 @@ export class KeyIndex {
 
   /** Adds the newest version of a key, after `before` if it has any. */
   append(key: ByteString, before: KeyVersion | undefined, content: VersionContent, compacted: number): Place {
-    this.work++;
+    this.work += workOfValue(content.value.length);
     assert(
       fits(before, content, compacted),
       'K2: versions of a key come in order, each one more, and only a live key is deleted',

@@ -4,6 +4,7 @@
  * or ended lease is subtracted from the sum, which reveals damage. Owns the walk.
  */
 import type { ByteString } from '../base/bytes.ts';
+import { workOfValue } from '../base/steps.ts';
 import { RecordSum } from './digest.ts';
 import { CRC_BYTES, type Unsealed } from './image-fields.ts';
 import { hashedLength, versionRecordBytes, writeVersionRecord } from './image-records.ts';
@@ -12,8 +13,6 @@ import type { KeyVersion } from './key-version.ts';
 
 /** Keys read from the index at a time. */
 const KEYS_MAX = 64;
-/** So many bytes of a value count as another version. */
-const SMALL_BYTES = 2_048;
 
 export class Recount {
   readonly #index: KeyIndex;
@@ -47,7 +46,7 @@ export class Recount {
         for (let i = keys.firstAfter(slot, this.#revision, this.#sub); i < end && left > 0; i++) {
           last = keys.versionAt(slot, i);
           this.#count(last);
-          left -= 1 + Math.floor(last.valueLength / SMALL_BYTES);
+          left -= workOfValue(last.valueLength);
         }
         if (last === undefined) left -= 1;
         if (left <= 0 && last !== undefined) this.#stand(key, last.modRevision, last.sub);

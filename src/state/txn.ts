@@ -6,7 +6,7 @@
  */
 import { unreachable } from '../base/assert.ts';
 import { byteString, compareBytes } from '../base/bytes.ts';
-import { Pauses, type Steps } from '../base/steps.ts';
+import { Pauses, type Steps, workOfValue } from '../base/steps.ts';
 import { type Compare, type DeleteRange, NO_LEASE, type Put, type Range, type Txn, type TxnOp } from './command.ts';
 import { covers, type Interval, intervalOf, type Page } from './key-index.ts';
 import type { KeyVersion } from './key-version.ts';
@@ -112,13 +112,15 @@ class Execution {
    * means that the key does not exist.
    */
   *#holding(compare: Compare): Steps<boolean> {
-    const { index, keysPerStep } = this.#kv;
+    const { index } = this.#kv;
+    const { operand } = compare;
+    const keysMax = Math.ceil(this.#kv.keysPerStep / (operand instanceof Uint8Array ? workOfValue(operand.length) : 1));
     const key = byteString(compare.key);
     const present = this.#present;
     let any = false;
     let rest: Interval | undefined = intervalOf(key, byteString(compare.rangeEnd));
     while (rest !== undefined) {
-      const page: Page = present === 0 ? index.livePage(rest, keysPerStep) : index.pageAt(rest, present, keysPerStep);
+      const page: Page = present === 0 ? index.livePage(rest, keysMax) : index.pageAt(rest, present, keysMax);
       if (!page.versions.every((version) => satisfies(compare, version))) return false;
       any ||= page.versions.length > 0;
       rest = page.rest;
@@ -152,11 +154,14 @@ class Execution {
   }
 
   *#applying({ succeeded, ops }: Chosen): Steps<TxnResult> {
+    const { index } = this.#kv;
     const responses = new Array<TxnOpResult>(ops.length);
     for (let at = 0; at < ops.length; at++) {
-      const response = this.#applyOp(ops[at] as ChosenOp);
+      const op = ops[at] as ChosenOp;
+      const workBefore = index.work;
+      const response = this.#applyOp(op);
       responses[at] = 'type' in response ? response : yield* response;
-      if (this.#pauses.due()) yield true;
+      if (this.#pauses.due(op.type === 'put' ? index.work - workBefore : 1)) yield true;
     }
     return { type: 'txn', succeeded, responses };
   }

@@ -2,15 +2,16 @@
  * What one step of a large request may do, counted in looks at versions: each is a miss of the processor's cache, and a thousand take about
  * a millisecond. The figures do not grow with the store. `npm run bench -- steps` measures the time itself.
  */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Blocks } from '../../src/state/blocks.ts';
 import type { Command, Range, Txn } from '../../src/state/command.ts';
+import { KeyVersion } from '../../src/state/key-version.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { RangeResult, TxnResult } from '../../src/state/outcome.ts';
 import { VersionList } from '../../src/state/version-list.ts';
 import type { LongAnswer } from '../../src/wire/long-answer.ts';
 import { longAnswer } from '../../src/wire/long-kv-answers.ts';
-import { del, entryOf, put, range, txn } from '../state/commands.ts';
+import { compare, del, entryOf, put, range, txn } from '../state/commands.ts';
 
 const keys = 20_000;
 const lease = 7n;
@@ -100,4 +101,27 @@ test('a part of the answer to a nested txn has 12 kB at most, as its messages ar
   const lengths = Array.from(answer.parts(), ({ length }) => length);
   expect(lengths.reduce((sum, length) => sum + length)).toBe(answer.length);
   expect(Math.max(...lengths)).toBeLessThanOrEqual(12_000);
+});
+
+const largeValue = 'v'.repeat(500_000);
+const largeKeys = Array.from({ length: 30 }, (_, n) => `k/${n}`);
+const keeping = largeKeys.map((key) => put(key, '', { ignoreValue: true }));
+
+test.each<readonly [string, Command[]]>([
+  ['puts that keep them', keeping],
+  ['a txn of such puts', [txn([], keeping)]],
+  ['a compare with all of them', [txn([compare('k/', 'value', 'equal', largeValue, 'k0')], [])]],
+])('large values: a step of %s reads two at most, however small the request', (_, commands) => {
+  const machine = new Machine();
+  for (const key of largeKeys) counted(applying(machine, put(key, largeValue)));
+  const reads = vi.spyOn(KeyVersion.prototype, 'valueBytes', 'get');
+  onTestFinished(() => reads.mockRestore());
+  const steps = machine.applying(entryOf(machine.appliedIndex + 1, 1, commands));
+  const counts: number[] = [];
+  for (let isDone = false; !isDone; reads.mockClear()) {
+    isDone = steps.next().done === true;
+    counts.push(reads.mock.calls.length);
+  }
+  expect(counts.reduce((sum, count) => sum + count)).toBe(largeKeys.length);
+  expect(Math.max(...counts)).toBeLessThanOrEqual(2);
 });

@@ -6,6 +6,8 @@ import { callAll } from './prepared.ts';
 
 const putsPerTxnMax = 64;
 const txnBytesMax = 2 ** 18;
+/** A member refuses large writes once 64 MiB of them wait. */
+const bytesUnderWayMax = 2 ** 25;
 const digits = 10;
 
 export interface Filling {
@@ -35,5 +37,6 @@ export function fill(connections: readonly Connection[], filling: Filling): Prom
     const from = n * putsPerTxn;
     return largeRequests.txn(Array.from({ length: Math.min(putsPerTxn, keys - from) }, (_, at) => put(from + at)));
   };
-  return callAll(connections, paths.txn, txn, Math.ceil(keys / putsPerTxn));
+  const lanes = Math.ceil(bytesUnderWayMax / (putsPerTxn * filling.valueBytes));
+  return callAll(connections, paths.txn, txn, Math.ceil(keys / putsPerTxn), undefined, lanes);
 }

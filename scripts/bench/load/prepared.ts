@@ -157,12 +157,13 @@ export async function callAll(
   request: (n: number) => Buffer,
   count: number,
   check: Asked['check'] = () => true,
+  lanes = prefillLanes,
 ): Promise<void> {
   let n = 0;
   const problems: string[] = [];
   const told: Told = { done: () => undefined, failed: (text) => problems.push(text), errors: 0 };
   const next = (): Buffer | undefined => (n < count ? request(n++) : undefined);
-  const loop = new ClosedLoop(told, connections, Math.min(count, prefillLanes), { path, next, check });
+  const loop = new ClosedLoop(told, connections, Math.min(count, lanes, prefillLanes), { path, next, check });
   loop.start();
   await loop.finished();
   if (problems.length > 0) throw new Error(`preparing for the load: ${problems[0]} (${problems.length} times)`);
