@@ -269,7 +269,9 @@ export class Checks implements Observer {
   }
 
   watched(watch: WatchRecord, events: readonly EventView[], member: Watched): void {
-    this.#watching.watched(watch, events, member.node?.machine.revision ?? this.state.model.revision);
+    const machine = member.node?.machine;
+    const compacting = machine?.isWhole === false ? machine.compactRevision : -1;
+    this.#watching.watched(watch, events, machine?.revision ?? this.state.model.revision, compacting);
   }
 
   watchEnded(watch: WatchRecord): void {

@@ -39,8 +39,11 @@ export class WatchChecks {
     this.#sessions.set(number, { next: 0, part: 0, start: undefined, seen: 0 });
   }
 
-  /** The client took these events, and now has seen all up to `watch.seenRevision`. `revision`: what the member had applied. */
-  watched(watch: WatchRecord, events: readonly EventView[], revision: number): void {
+  /**
+   * The client took these events, and now has seen all up to `watch.seenRevision`. `revision`: what the member had applied. `compacting`:
+   * what it has compacted, if it is in the middle of an entry; the model follows when that is whole.
+   */
+  watched(watch: WatchRecord, events: readonly EventView[], revision: number, compacting = -1): void {
     const session = this.#begun(watch);
     if (session === undefined) return;
     const { startRevision = 0, compactRevision = 0 } = watch.connections.at(-1) ?? {};
@@ -49,7 +52,7 @@ export class WatchChecks {
         'W9',
         `${name(watch)}: goes on from ${startRevision} where ${compactRevision} is compacted, and is not told`,
       );
-    for (const event of events) this.#event(watch, session, event, revision);
+    for (const event of events) this.#event(watch, session, event, revision, compacting);
     this.events += events.length;
     if (session.part > 0) fail('W4', `${name(watch)}: only a part of revision ${session.next} was delivered`);
     isBounded(watch, events);
@@ -103,7 +106,7 @@ export class WatchChecks {
     return session;
   }
 
-  #event(watch: WatchRecord, session: Session, event: EventView, applied: number): void {
+  #event(watch: WatchRecord, session: Session, event: EventView, applied: number, compacting: number): void {
     const { kv, type } = event;
     const key = byteString(kv.key);
     const revision = kv.modRevision;
@@ -138,7 +141,7 @@ export class WatchChecks {
     const before = watch.prevKv ? expected.before : undefined;
     const { prevKv } = event;
     // A member that knows of a compaction has not what was before it; from here it cannot be seen whether this one did.
-    const unknown = prevKv === undefined && revision <= this.#model.compacted;
+    const unknown = prevKv === undefined && revision <= Math.max(this.#model.compacted, compacting);
     const right = prevKv === undefined ? before === undefined : before !== undefined && isValue(prevKv, before);
     if (!unknown && !right) fail('W8', `${what}: before it ${show(prevKv)}, must be ${show(before)}`);
     session.part++;
