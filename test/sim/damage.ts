@@ -76,9 +76,12 @@ export function misdirect(disks: SimDisks, prng: Prng): boolean {
   return true;
 }
 
-/** A segment file vanishes; the member is down. */
+/**
+ * A segment file vanishes; the member is down. Never the note of an interrupted repair: without it the last group may be torn, which no
+ * member can tell from one that was never synced.
+ */
 export function loseSegment(disks: SimDisks, prng: Prng): void {
-  disks.wal.files.erase(prng.pick(disks.wal.files.names()));
+  disks.wal.files.erase(prng.pick(disks.wal.files.names().filter((name) => name !== repairNoteName)));
 }
 
 /** A run of image records vanishes, later ones stay: what LevelDB makes of a flipped bit in its log. */
