@@ -124,9 +124,9 @@ export class LevelImage implements Image {
     );
   }
 
-  /** Reads all current records in key order, in chunks of limited size. */
-  async *scan(): AsyncIterable<ImageRecord[]> {
-    const snapshot = this.snapshot();
+  /** Reads all current records in key order, in chunks of limited size. `mayUseTables`: as `wholeSnapshot` does. */
+  async *scan(mayUseTables = false): AsyncIterable<ImageRecord[]> {
+    const snapshot = mayUseTables ? await this.wholeSnapshot() : this.snapshot();
     try {
       yield* snapshot.chunks();
     } finally {

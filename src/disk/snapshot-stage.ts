@@ -142,7 +142,7 @@ export class SnapshotStage {
         const { head, generation, image, recordCount, sizeBytes } = receiving;
         this.#receiving = undefined;
         this.#staged = { head, generation, image, ...read };
-        return { head, recordCount, sizeBytes, chunks: this.#readsTables ? scanWhole(image) : image.scan() };
+        return { head, recordCount, sizeBytes, chunks: image.scan(this.#readsTables) };
       });
     });
   }
@@ -237,15 +237,6 @@ export class SnapshotStage {
 function refuseUnknown(first: ImageRecord): void {
   const meta = snapshotMetaOfRecord(first);
   if (meta instanceof UnknownImage) throw new SnapshotRefused(`the image it sends is ${meta.what}`);
-}
-
-async function* scanWhole(image: LevelImage): AsyncIterable<readonly ImageRecord[]> {
-  const moment = await image.wholeSnapshot();
-  try {
-    yield* moment.chunks();
-  } finally {
-    await moment.close();
-  }
 }
 
 async function remove(generation: NextGeneration, image: LevelImage): Promise<void> {

@@ -125,7 +125,8 @@ export class Comparison {
 
   /**
    * Whether other members may receive our image; otherwise a wrong state could spread to a majority. They may if a majority reported our
-   * digest, or if no other digest came for a while: members of 0.1 cannot reply, and others only once a quorum has an image.
+   * digest, or if no other digest came for a while: members of 0.1 cannot reply, and others only once a quorum has an image. In a dispute
+   * they may only if no other state is left, as the members that wait for one would wait in vain.
    */
   mayLend(nowMs: number): boolean {
     const reign = this.#reign;

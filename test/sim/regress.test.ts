@@ -14,12 +14,10 @@ test.each(names)('%s', (name) => {
   runSchedule(decodeSchedule(readFileSync(join(directory, name), 'utf8')));
 });
 
-// These did not shrink, and a whole schedule has 600 kB. They show their bugs as long as the profile draws as it does.
+// Seeds, as their schedules have 600 kB each. Each fails without its mend, as long as the profile draws as it does.
 test.each([
-  [0x97f58745706bn, 'a leader whose image does not verify sends it for ever'],
   [0xdfdab9da72c7n, 'a wrong member misses its verdict, and a second flip then holds all images back'],
   [0x3193dd2d5f65n, 'nobody looks at its memory in the second dispute of a minute'],
-  [0xd29d41fa023fn, 'a member that has given up its state holds an image back'],
   [0x1cb9a68a5fb5n, 'the check of W8 knows nothing of a compaction in an entry that is under way'],
 ])('seed %s of states, which showed that %s', (seed) => {
   runSchedule(drawSchedule(seed, 'states'));
