@@ -1,12 +1,12 @@
 /**
  * `npm run ok`: the gate for every commit. Runs format and lint, tidy (dependency rule, purity line, house rules), types, dead code and
- * tests. Never writes; `npm run fix` does.
+ * tests, on a fresh build. Never changes a source; `npm run fix` does.
  */
 import { runStaticSteps, stepLine } from './steps.ts';
 import { runTests, summaryLine } from './vitest-run.ts';
 
 const help = `npm run ok [-- --quick] [-- filter…]
-  the gate: format and lint, tidy, types, dead code, tests. Writes nothing; exit 1 if a step fails.
+  the gate: format and lint, tidy, types, dead code, tests. Changes no source; exit 1 if a step fails.
   --quick   without the tests
   filter…   only tests in files whose path contains one of these`;
 

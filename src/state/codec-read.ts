@@ -34,18 +34,28 @@ export function readCommand(cursor: Cursor, pauses: Pauses): OriginatedCommand |
     caller = { user: fields.text(), since: fields.count() };
     kind = fields.count();
   }
-  const ended = (command: Command): OriginatedCommand => {
-    fields.end();
-    cursor.finish();
-    return { origin, command, caller };
-  };
-  if (kind !== KIND.txn && kind !== KIND.txnWithLeases) return ended(readFields(fields, kind));
-  return readingOutermost(fields, kind === KIND.txnWithLeases, pauses, ended);
+  if (kind === KIND.txn || kind === KIND.txnWithLeases)
+    return readingOutermost(cursor, fields, { origin, caller }, kind === KIND.txnWithLeases, pauses);
+  return ended(cursor, fields, { origin, command: readFields(fields, kind), caller });
 }
 
-function* readingOutermost<T>(fields: Fields, hasLeases: boolean, pauses: Pauses, ended: (txn: Txn) => T): Steps<T> {
+function* readingOutermost(
+  cursor: Cursor,
+  fields: Fields,
+  { origin, caller }: Omit<OriginatedCommand, 'command'>,
+  hasLeases: boolean,
+  pauses: Pauses,
+): Steps<OriginatedCommand> {
   const txn = yield* readingTxn(fields, 1, pauses);
-  return ended(hasLeases ? withLeases(txn, fields.inner().rest(readNewLease)) : txn);
+  const command = hasLeases ? withLeases(txn, fields.inner().rest(readNewLease)) : txn;
+  return ended(cursor, fields, { origin, command, caller });
+}
+
+/** Returns the command if nothing follows it. */
+function ended(cursor: Cursor, fields: Fields, read: OriginatedCommand): OriginatedCommand {
+  fields.end();
+  cursor.finish();
+  return read;
 }
 
 function readFields(fields: Fields, kind: number): Command {

@@ -47,9 +47,12 @@ export async function count(
   return perOperation;
 }
 
-/** What all the work takes, going by the piece of it that took least. */
+/**
+ * What all the work takes, going by the piece of it that took least. The first piece does not count: followers apply a wave when the
+ * next one tells them of its commit, so that piece lacks their part.
+ */
 function least(marks: readonly number[]): number {
-  return memoryPieces * Math.min(...marks.slice(1).map((mark, at) => mark - (marks[at] as number)));
+  return memoryPieces * Math.min(...marks.slice(2).map((mark, at) => mark - (marks[at + 1] as number)));
 }
 
 /** Memory is counted from here; nothing is collected before it is read again, as the process has room enough (see budget-process.ts). */
