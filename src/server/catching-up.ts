@@ -1,6 +1,6 @@
 /**
  * Throttles this member while it catches up. The others have committed what it lacks and serve without it, maybe on the same cores; so
- * after each turn it rests as long as the turn took. Leaders never rest, nor does a member that replays its own log after a restart. Owns
+ * it rests as long as its turns have taken. Leaders never rest, nor does a member that replays its own log after a restart. Owns
  * the end of that state.
  */
 import type { Input } from '../node/input.ts';
@@ -9,11 +9,15 @@ import type { Index } from '../store/entry.ts';
 
 /** Limit on the total rest, as endless load could keep a member behind for ever, and a quorum may need it. */
 const restMsMax = 5_000;
+/** Short turns share one rest: a timer waits for whole milliseconds, which is many times such a turn. */
+const restMsMin = 4;
 
 export class CatchingUp {
   /** Highest index known as committed by others. Applying it ends the catch-up. */
   #goal: Index = 0;
   #restedMs = 0;
+  /** Time of the turns since the last rest. */
+  #workedMs = 0;
 
   /** Takes all input from other members. */
   heard(input: Input): void {
@@ -30,7 +34,10 @@ export class CatchingUp {
       return 0;
     }
     if (raft.role === 'leader' || this.#restedMs >= restMsMax) return 0;
-    const restMs = performance.now() - beganMs;
+    this.#workedMs += performance.now() - beganMs;
+    if (this.#workedMs < restMsMin) return 0;
+    const restMs = Math.floor(this.#workedMs);
+    this.#workedMs -= restMs;
     this.#restedMs += restMs;
     return restMs;
   }

@@ -14,9 +14,9 @@ const append = (prevIndex: number, commit: number): Input =>
   ({ type: 'message', message: { type: 'append', prevIndex, commit, entries: [{}] } }) as unknown as Input;
 
 /** The rest after a turn of a member that has applied so much. */
-function rest(catchingUp: CatchingUp, appliedIndex: number, role = 'follower'): number {
+function rest(catchingUp: CatchingUp, appliedIndex: number, role = 'follower', tookMs = turnMs): number {
   const beganMs = performance.now();
-  vi.advanceTimersByTime(turnMs);
+  vi.advanceTimersByTime(tookMs);
   return catchingUp.restMs({ machine: { appliedIndex }, raft: { role } } as unknown as Node, beganMs);
 }
 
@@ -26,6 +26,13 @@ test('it rests as long as a turn took until it has what was committed without it
   expect(rest(catchingUp, 11)).toBe(turnMs);
   expect(rest(catchingUp, 499)).toBe(turnMs);
   expect(rest(catchingUp, 500)).toBe(0);
+});
+
+test('short turns share a rest of whole milliseconds, which a timer can keep', () => {
+  const catchingUp = new CatchingUp();
+  catchingUp.heard(append(10, 500));
+  const rests = Array.from({ length: 48 }, () => rest(catchingUp, 11, 'follower', 0.25));
+  expect(rests.filter((ms) => ms > 0)).toEqual([4, 4, 4]);
 });
 
 test('so it does while it makes a state of an image', () => {
