@@ -81,19 +81,27 @@ export function narrowWord(keyLength: number, valueLength: number, sub: number):
   return (valueLength << VALUE_SHIFT) | (sub << KEY_BITS) | keyLength;
 }
 
+export function narrowKeyLength(word: number): number {
+  return word & ((1 << KEY_BITS) - 1);
+}
+
+export function narrowValueLength(word: number): number {
+  return word >>> VALUE_SHIFT;
+}
+
 export function flagsAt(words: Uint32Array, at: number): number {
   return (words[at + 2] as number) >>> 24;
 }
 
 export function keyLengthAt(words: Uint32Array, at: number): number {
   const word = words[at + 3] as number;
-  return (flagsAt(words, at) & FLAG.wide) === 0 ? word & ((1 << KEY_BITS) - 1) : word;
+  return (flagsAt(words, at) & FLAG.wide) === 0 ? narrowKeyLength(word) : word;
 }
 
 export function valueLengthAt(words: Uint32Array, at: number): number {
   const flags = flagsAt(words, at);
   return (flags & FLAG.wide) === 0
-    ? (words[at + 3] as number) >>> VALUE_SHIFT
+    ? narrowValueLength(words[at + 3] as number)
     : (words[at + wideWord(flags)] as number);
 }
 

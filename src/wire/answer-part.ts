@@ -3,6 +3,7 @@ import { answerPartBytes } from '../base/limits.ts';
 import type { KeyVersion } from '../state/key-version.ts';
 import { VersionFields } from '../state/version-fields.ts';
 import { putCopy, putHalvesField, putLength } from './proto-fields.ts';
+import { putUsual } from './usual-version.ts';
 import { putBytesHead, putNumbers, putVersion, sizeOf } from './version-encode.ts';
 
 /** A part ends after so many fields, as it may hold 30,000. Messages up to this size are written at once. */
@@ -29,14 +30,14 @@ function partBuffer(): Buffer {
 
 export class Part {
   buffer: Buffer;
-  #view: DataView;
+  view: DataView;
   at = 0;
   pieces = 0;
 
   /** `bytes`: the size of an answer that is written in one piece. */
   constructor(bytes?: number) {
     this.buffer = bytes === undefined ? partBuffer() : Buffer.allocUnsafeSlow(bytes);
-    this.#view = new DataView(this.buffer.buffer);
+    this.view = new DataView(this.buffer.buffer);
   }
 
   get room(): number {
@@ -55,7 +56,7 @@ export class Part {
     if (bytes.length < answerPartBytes / 2) return Buffer.from(bytes);
     buffers.set(bytes, this.buffer);
     this.buffer = partBuffer();
-    this.#view = new DataView(this.buffer.buffer);
+    this.view = new DataView(this.buffer.buffer);
     return bytes;
   }
 
@@ -70,7 +71,9 @@ export class Part {
 
   /** Writes a version, unless there is no room for it. Returns whether it did. */
   version(field: number, version: KeyVersion, withValue: boolean): boolean {
-    const end = putVersion(this.buffer, this.#view, this.at, field, version, withValue);
+    const end =
+      putUsual(this, field, version.block, version.at, withValue) ||
+      putVersion(this.buffer, this.view, this.at, field, version, withValue);
     if (end >= 0) this.at = end;
     return end >= 0;
   }

@@ -11,13 +11,15 @@ import {
   putLength,
   putNumberField,
 } from './proto-fields.ts';
+import { smallSize, usualSize } from './usual-version.ts';
 
 /** Of the version that is being measured or written. Not kept over a pause. */
 const fields = new VersionFields();
 
 /** Size of the field that holds a version. */
 export function versionFieldSize(version: KeyVersion, withValue: boolean): number {
-  return lengthFieldSize(sizeOf(fields.read(version), withValue));
+  const size = usualSize(version.block, version.at, withValue);
+  return size > 0 ? smallSize(size) + size : lengthFieldSize(sizeOf(fields.read(version), withValue));
 }
 
 /** Size of the KeyValue. */
