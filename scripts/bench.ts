@@ -8,6 +8,7 @@ import { lateArguments, lateHelp } from './bench/late/arguments.ts';
 import { late } from './bench/late/late.ts';
 import { listsArguments, listsHelp } from './bench/lists/arguments.ts';
 import { lists } from './bench/lists/lists.ts';
+import { NotPrepared } from './bench/load/prepared.ts';
 import { roadArguments, roadHelp } from './bench/road-arguments.ts';
 import { measureRoads } from './bench/roads.ts';
 import { stepsArguments, stepsHelp } from './bench/steps/arguments.ts';
@@ -23,7 +24,7 @@ try {
   else if (args[0] === 'lists') await run(listsArguments(args.slice(1)), listsHelp, checked(lists));
   else await run(roadArguments(args), roadHelp, measureRoads);
 } catch (error) {
-  if (!(error instanceof NoEtcd || error instanceof Lacking)) throw error;
+  if (!(error instanceof NoEtcd || error instanceof Lacking || error instanceof NotPrepared)) throw error;
   process.stderr.write(`bench: ${error.message}\n`);
   process.exitCode = 1;
 }

@@ -97,6 +97,17 @@ describe('bench', () => {
     });
   });
 
+  it('ends with one line if the cluster refuses its fill', { timeout: 60_000 }, () => {
+    const args = ['--import', 'tsx', script, 'size', '--members=1', '--keys=100', '--value-bytes=3000000'];
+    const { status, stderr } = spawnSync(process.execPath, args, {
+      encoding: 'utf8',
+      timeout: 50_000,
+      killSignal: 'SIGINT',
+    });
+    expect(status).toBe(1);
+    expect(stderr).toMatch(/^fill\nbench: preparing for the load: .* larger than max .*\n$/);
+  });
+
   it('says what it refuses, and shows what there is', () => {
     const run = (arg: string) => spawnSync(process.execPath, ['--import', 'tsx', script, arg], { encoding: 'utf8' });
     expect(run('sideways')).toMatchObject({ status: 2, stderr: 'bench: sideways is no road; --help lists all\n' });

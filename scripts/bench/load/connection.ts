@@ -278,6 +278,8 @@ export class Connection {
     const call = this.#calls.get(id);
     if (call === undefined) return;
     this.#calls.delete(id);
+    // A refused call gets no more window, and the rest of its request may stand before others.
+    if (this.#waiting.length > 0 && !this.#closed) this.#drain();
     call.ended(code, text);
   }
 

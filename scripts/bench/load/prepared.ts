@@ -7,6 +7,9 @@ import type { Told } from './meter.ts';
 import type { Part } from './part.ts';
 import { ClosedLoop } from './unary-loops.ts';
 
+/** The cluster has refused calls that a load needs first. */
+export class NotPrepared extends Error {}
+
 export interface Prepared extends Asked {
   /** Requests of stream number `n` of `keepAlive`. */
   readonly ofStream: (n: number) => Asked;
@@ -166,5 +169,5 @@ export async function callAll(
   const loop = new ClosedLoop(told, connections, Math.min(count, lanes, prefillLanes), { path, next, check });
   loop.start();
   await loop.finished();
-  if (problems.length > 0) throw new Error(`preparing for the load: ${problems[0]} (${problems.length} times)`);
+  if (problems.length > 0) throw new NotPrepared(`preparing for the load: ${problems[0]} (${problems.length} times)`);
 }
