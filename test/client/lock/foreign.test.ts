@@ -1,7 +1,7 @@
 /** One queue with other clients in it: etcdctl, and the server's own Lock and Election services. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { Running } from '../../real-clients/etcdctl-run.ts';
-import { etcdInstalled } from '../../support/real-etcd.ts';
+import { debian, missing } from '../../real-clients/targets.ts';
 import { Hall } from './hall.ts';
 
 let hall: Hall;
@@ -60,7 +60,11 @@ describe('the Lock service', () => {
   });
 });
 
-describe.skipIf(!etcdInstalled)('etcdctl', () => {
+describe('etcdctl', () => {
+  const lacking = missing({ 'etcd-client': debian['etcd-client'] });
+  beforeEach(({ skip }) => {
+    if (lacking !== undefined) skip(lacking);
+  });
   const endpoint = (): string => hall.target.endpoints[0] as string;
 
   test('lock: waits for us, we wait for it, a try finds it taken', async () => {
@@ -109,8 +113,10 @@ describe.skipIf(!etcdInstalled)('etcdctl', () => {
     await campaign.close();
     await seen.close();
   });
+});
 
-  test('the Election service: its leader yields to ours, and ours to it', async () => {
+describe('the Election service', () => {
+  test('its leader yields to ours, and ours to it', async () => {
     const id = await lease();
     const { leader } = (await hall.call('Election/Campaign', { name: 'board', lease: id, value: 'theirs' })) as {
       leader: Readonly<Record<string, string | number>>;
