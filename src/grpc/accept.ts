@@ -40,6 +40,7 @@ class Connection implements AcceptedConnection, Keeper {
   readonly address: string;
   /** Undefined until the first bytes show it. */
   protocol: Protocol | undefined;
+  estimate = 0;
   #deadlineMs = 0;
   #late: (() => void) | undefined;
   readonly #sendBudget: SendBudget;

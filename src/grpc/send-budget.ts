@@ -5,6 +5,8 @@
 
 /** A connection that keeps unsent bytes. */
 export interface Keeper {
+  /** Its last exact count, plus all bytes admitted since. Begins at 0, and belongs to the budget. */
+  estimate: number;
   /** Exact number of bytes it keeps. */
   kept(): number;
   cut(): void;
@@ -20,8 +22,7 @@ const spareShare = 1 / 4;
 
 export class SendBudget {
   readonly #limits: UnreadLimits;
-  /** Estimate for each: its last exact count, plus all bytes admitted since. */
-  readonly #keepers = new Map<Keeper, number>();
+  readonly #keepers = new Set<Keeper>();
   #estimate = 0;
 
   constructor(limits: UnreadLimits) {
@@ -29,9 +30,10 @@ export class SendBudget {
   }
 
   add(keeper: Keeper): void {
-    this.#keepers.set(keeper, 0);
+    this.#keepers.add(keeper);
   }
 
+  /** Answers that come later may still ask for it. */
   remove(keeper: Keeper): void {
     this.#keepers.delete(keeper);
   }
@@ -39,15 +41,15 @@ export class SendBudget {
   /** Whether `bytes` more may wait for this client. A single answer always may, however large. */
   admit(keeper: Keeper, bytes: number): boolean {
     const { perConnectionBytesMax, bytesMax } = this.#limits;
-    const estimate = (this.#keepers.get(keeper) ?? 0) + bytes;
+    const estimate = keeper.estimate + bytes;
     if (estimate > perConnectionBytesMax) {
       const kept = keeper.kept();
       if (kept > 0 && kept + bytes > perConnectionBytesMax) {
-        this.#keepers.set(keeper, kept);
+        keeper.estimate = kept;
         return false;
       }
-      this.#keepers.set(keeper, kept + bytes);
-    } else this.#keepers.set(keeper, estimate);
+      keeper.estimate = kept + bytes;
+    } else keeper.estimate = estimate;
     this.#estimate += bytes;
     if (this.#estimate > bytesMax) this.#makeRoom(bytes);
     return true;
@@ -56,15 +58,14 @@ export class SendBudget {
   /** Whether so little room is left for this client that its next answer need not be made. */
   full(keeper: Keeper): boolean {
     const nearly = (1 - spareShare) * this.#limits.perConnectionBytesMax;
-    if ((this.#keepers.get(keeper) ?? 0) <= nearly) return false;
-    const kept = keeper.kept();
-    this.#keepers.set(keeper, kept);
-    return kept > nearly;
+    if (keeper.estimate <= nearly) return false;
+    keeper.estimate = keeper.kept();
+    return keeper.estimate > nearly;
   }
 
   /** Counts exactly, then cuts the connections that keep the most until the total fits. */
   #makeRoom(bytes: number): void {
-    const all = [...this.#keepers.keys()].map((keeper) => ({ keeper, kept: keeper.kept() }));
+    const all = [...this.#keepers].map((keeper) => ({ keeper, kept: keeper.kept() }));
     all.sort((a, b) => b.kept - a.kept);
     this.#estimate = bytes;
     for (const { kept } of all) this.#estimate += kept;

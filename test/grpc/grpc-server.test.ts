@@ -6,6 +6,8 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2';
 import { connect as connectSocket, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { afterEach, expect, test } from 'vitest';
 import {
   clientSocketBytesMax,
@@ -34,6 +36,8 @@ interface Seen {
 }
 
 const seen: Seen = { ran: 0, aborted: 0, metadata: [], blocked: false };
+/** Connections of the calls that are answered only when they are over. */
+const forsaken: WeakRef<object>[] = [];
 const table: ServiceTable = {
   '/t/echo': {
     kind: 'unary',
@@ -68,6 +72,16 @@ const table: ServiceTable = {
       ctx.signal.addEventListener('abort', () => {
         seen.aborted++;
         reply.failed(new RpcError('Canceled', 'nobody hears it'));
+      });
+    },
+  },
+  '/t/too-late': {
+    kind: 'unary',
+    call: (request, ctx, reply) => {
+      forsaken.push(new WeakRef(ctx.connection ?? {}));
+      ctx.whenOver?.(() => {
+        reply.done(request);
+        seen.aborted++;
       });
     },
   },
@@ -303,6 +317,21 @@ test('a call that is given up in the same breath is not run', async () => {
   await until(() => seen.ran > 0, 'one is run');
   await call(session(port), '/t/echo', [body]);
   expect(seen.ran).toBe(2);
+});
+
+test('a connection that closes before its call is answered leaves nothing in memory', async () => {
+  setFlagsFromString('--expose_gc');
+  const gc = runInNewContext('gc') as () => void;
+  const { port } = await serve();
+  const socket = connectSocket(port, '127.0.0.1');
+  const fields = requestFields.map(([name, value]) => [name, name === ':path' ? '/t/too-late' : value] as const);
+  socket.write(Buffer.concat([http2Opening, headers(1, false, literals(fields)), data(1, framed([bytes('x')]), true)]));
+  await until(() => forsaken.length === 1, 'the call runs');
+  socket.resetAndDestroy();
+  await until(() => seen.aborted === 1, 'it is answered');
+  await new Promise(setImmediate);
+  gc();
+  expect(forsaken.map((connection) => connection.deref() === undefined)).toEqual([true]);
 });
 
 test('no call, no answer: other methods and content types get an HTTP status', async () => {

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { type Keeper, SendBudget } from '../../src/grpc/send-budget.ts';
 
 class Toy implements Keeper {
+  estimate = 0;
   bytes = 0;
   asked = 0;
   wasCut = false;
