@@ -61,6 +61,7 @@ export class HttpCall implements CallContext, Outgoing {
     this.#response = response;
     this.#options = options;
     response.once('close', () => this.#finish());
+    options.connections.whenClosed(request, () => this.#finish());
     // A broken connection also closes. Without a listener its error would end the process.
     response.on('error', () => this.#finish());
     this.timeoutMs = this.#readTimeout();
@@ -84,8 +85,9 @@ export class HttpCall implements CallContext, Outgoing {
     return this.#over;
   }
 
-  /** Cuts the connection of a client that is gone. */
+  /** Ends the call at once, and cuts the connection after the answers before this one. */
   leave(): void {
+    this.#finish();
     this.#response.destroy();
   }
 
@@ -181,7 +183,7 @@ export class HttpCall implements CallContext, Outgoing {
     if (this.#over) return;
     if (this.#torn) {
       // After part of an answer no error can be sent.
-      this.#response.destroy();
+      this.leave();
       return;
     }
     if (!this.#response.headersSent) this.#head(httpStatus(error), {});

@@ -23,6 +23,8 @@ export interface HttpConnections {
   waits(request: IncomingMessage, waits: boolean): void;
   /** Calls `step` if the client ends its side while it waits for an answer: most likely it is gone. */
   whenEnded(request: IncomingMessage, step: () => void): void;
+  /** Calls `step` if the connection closes before the answer is sent. Node tells only the answer whose turn it is. */
+  whenClosed(request: IncomingMessage, step: () => void): void;
   /** A long answer follows. A client that takes nothing of it for the time limit of a request is cut. */
   sends(request: IncomingMessage): void;
   /** Whether an answer of `bytes` may wait for the client. */
@@ -41,6 +43,7 @@ interface Peer {
   /** Requests whose clients wait for us. */
   readonly waiting: Set<IncomingMessage>;
   readonly whenEnded: Map<IncomingMessage, () => void>;
+  readonly whenClosed: Map<IncomingMessage, () => void>;
 }
 
 export class Http1Server implements ProtocolServer, HttpConnections {
@@ -70,6 +73,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
       this.#allow(peer);
       response.once('close', () => {
         peer.open.delete(response);
+        peer.whenClosed.delete(request);
         this.#allow(peer);
         if (this.#draining && peer.open.size === 0) request.socket.end();
       });
@@ -84,6 +88,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
       open: new Set(),
       waiting: new Set(),
       whenEnded: new Map(),
+      whenClosed: new Map(),
       halfClosed: false,
       late,
     };
@@ -94,7 +99,10 @@ export class Http1Server implements ProtocolServer, HttpConnections {
       for (const step of peer.whenEnded.values()) step();
       connection.allow(this.#halfClosedMs);
     });
-    socket.once('close', () => this.#peers.delete(socket));
+    socket.once('close', () => {
+      this.#peers.delete(socket);
+      for (const step of peer.whenClosed.values()) step();
+    });
     connection.keepsBy(() => {
       let bytes = 0;
       for (const response of peer.open) bytes += response.writableLength;
@@ -114,6 +122,10 @@ export class Http1Server implements ProtocolServer, HttpConnections {
 
   whenEnded(request: IncomingMessage, step: () => void): void {
     this.#peers.get(request.socket)?.whenEnded.set(request, step);
+  }
+
+  whenClosed(request: IncomingMessage, step: () => void): void {
+    this.#peers.get(request.socket)?.whenClosed.set(request, step);
   }
 
   sends({ socket }: IncomingMessage): void {

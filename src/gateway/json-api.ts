@@ -73,7 +73,7 @@ export class JsonApi {
   #once(method: Exclude<Method, { kind: 'bidi' }> | undefined, call: HttpCall, body: JsonBody): void {
     let called = false;
     const look = (ended: boolean): void => {
-      const found = called ? undefined : body.next(ended);
+      const found = called || call.over ? undefined : body.next(ended);
       if (found === undefined || found.type === 'more') return;
       called = true;
       this.#options.connections.waits(call.request, true);

@@ -2,7 +2,7 @@
 import { connect, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { Fixture, type FixtureOptions, until } from '../services/wire-client.ts';
-import { base64 } from './http-client.ts';
+import { ask, base64 } from './http-client.ts';
 
 let fixture: Fixture;
 const start = async (options: FixtureOptions = {}): Promise<void> => {
@@ -99,6 +99,39 @@ test('a call that waits is not cut for what was sent behind it, nor for what was
   expect(client.closed).toBe(false);
   member.held.get(7n)?.[0]?.();
   await until(() => client.received.includes('"leasehold"'), 'all are answered');
+  await until(() => client.closed, 'it idles and is closed');
+});
+
+const watch = { create_request: { key: base64('k') } };
+
+test('calls that wait behind another end with their connection', async () => {
+  await start();
+  const client = new Client(fixture.port);
+  for (let at = 0; at < 3; at++) client.post('/v3/watch', watch);
+  await until(() => fixture.member.hub.count === 3, 'all watch');
+  client.socket.resetAndDestroy();
+  await until(() => fixture.member.hub.count === 0, 'no watcher is left');
+});
+
+test.each(['resetAndDestroy', 'end'] as const)('a lock behind another call leaves no key after %s', async (leave) => {
+  await start({ http: { halfClosedMs: 600_000 } });
+  const { member } = fixture;
+  for (const id of [1n, 2n]) member.apply({ type: 'grant', id, ttlMs: 60_000 });
+  await ask(fixture.port, '/v3/lock/lock', JSON.stringify({ name: base64('m'), lease: 1 }));
+  const client = new Client(fixture.port);
+  client.post('/v3/watch', watch);
+  client.post('/v3/lock/lock', { name: base64('m'), lease: 2 });
+  await until(() => member.state.keyCount === 2 && member.hub.count > 1, 'it waits');
+  client.socket[leave]();
+  await until(() => member.state.keyCount === 1, 'its key is gone');
+});
+
+test('the rest of a body that comes after its deadline does not keep the connection from idling', async () => {
+  await start({ http: { idleMs: 200 } });
+  const client = new Client(fixture.port);
+  client.socket.resume().write('POST /v3/kv/put HTTP/1.1\r\nHost: m\r\nGrpc-Timeout: 2m\r\nContent-Length: 2\r\n\r\n');
+  await until(() => client.count('HTTP/1.1 ') === 1, 'it is late');
+  client.socket.write('{}');
   await until(() => client.closed, 'it idles and is closed');
 });
 
