@@ -152,7 +152,8 @@ export class GrpcConnection implements ConnectionHost, Peer {
 
   /** The socket is closed: ends its calls, some in each turn of the event loop. */
   lost(): void {
-    this.#line?.closed();
+    // An answer that comes later may still ask for it.
+    this.line.closed();
     if (this.#http2.lost(endedPerTurnMax)) setImmediate(() => this.lost());
     else this.#room.close();
   }

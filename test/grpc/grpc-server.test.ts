@@ -21,7 +21,7 @@ import { Prng } from '../../src/base/prng.ts';
 import { type AcceptOptions, ClientListener } from '../../src/grpc/accept.ts';
 import { GrpcServer, type GrpcServerOptions, readBytesPerTurnMax } from '../../src/grpc/grpc-server.ts';
 import { RpcError } from '../../src/wire/errors.ts';
-import type { ServiceTable } from '../../src/wire/transport.ts';
+import type { Line, ServiceTable } from '../../src/wire/transport.ts';
 import { http2Opening } from '../cluster/wire.ts';
 import { data, headers, literals, ping, requestFields, reset } from '../h2/peer.ts';
 import { bytes, framed, text, until } from '../services/wire-client.ts';
@@ -38,6 +38,8 @@ interface Seen {
 const seen: Seen = { ran: 0, aborted: 0, metadata: [], blocked: false };
 /** Connections of the calls that are answered only when they are over. */
 const forsaken: WeakRef<object>[] = [];
+/** What those calls keep of them, as a grant does. */
+const lines: (Line | undefined)[] = [];
 const table: ServiceTable = {
   '/t/echo': {
     kind: 'unary',
@@ -80,6 +82,7 @@ const table: ServiceTable = {
     call: (request, ctx, reply) => {
       forsaken.push(new WeakRef(ctx.connection ?? {}));
       ctx.whenOver?.(() => {
+        lines.push(ctx.connection?.line);
         reply.done(request);
         seen.aborted++;
       });
@@ -319,7 +322,7 @@ test('a call that is given up in the same breath is not run', async () => {
   expect(seen.ran).toBe(2);
 });
 
-test('a connection that closes before its call is answered leaves nothing in memory', async () => {
+test('a connection that closes before its call is answered leaves only its line, closed', async () => {
   setFlagsFromString('--expose_gc');
   const gc = runInNewContext('gc') as () => void;
   const { port } = await serve();
@@ -332,6 +335,7 @@ test('a connection that closes before its call is answered leaves nothing in mem
   await new Promise(setImmediate);
   gc();
   expect(forsaken.map((connection) => connection.deref() === undefined)).toEqual([true]);
+  expect(lines.map((line) => line?.closedMs)).toEqual([expect.any(Number)]);
 });
 
 test('no call, no answer: other methods and content types get an HTTP status', async () => {
