@@ -2,6 +2,7 @@
  * What a member tells of itself, asked by another one for people who look. A connection of its own, as messages may wait behind megabytes.
  * Knows no content: `services/look.ts` writes and reads it.
  */
+import { setMaxListeners } from 'node:events';
 import type { Channel } from './channel.ts';
 import { type Dialer, dial } from './dial.ts';
 import type { Place } from './place.ts';
@@ -11,7 +12,23 @@ const answerMsMax = 1_000;
 
 /** Undefined if the member does not answer soon. */
 export async function lookAt(dialer: Dialer, place: Place, stop: AbortSignal): Promise<Uint8Array | undefined> {
-  const signal = AbortSignal.any([stop, AbortSignal.timeout(answerMsMax)]);
+  // On Node 20 `AbortSignal.any` leaves something in `stop` for ever, and lets a timeout be collected before it fires.
+  const over = new AbortController();
+  const end = (): void => over.abort();
+  const timer = setTimeout(end, answerMsMax);
+  // Any number of people may look at once.
+  setMaxListeners(0, stop);
+  stop.addEventListener('abort', end);
+  if (stop.aborted) end();
+  try {
+    return await ask(dialer, place, over.signal);
+  } finally {
+    clearTimeout(timer);
+    stop.removeEventListener('abort', end);
+  }
+}
+
+async function ask(dialer: Dialer, place: Place, signal: AbortSignal): Promise<Uint8Array | undefined> {
   const dialed = await dial(dialer, place, 'look', signal);
   if (dialed.type !== 'open') return undefined;
   const { channel } = dialed;

@@ -1,4 +1,6 @@
 /** A member tells of itself when another one asks; whoever is no member learns nothing, and older members are not asked. */
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { pair, until } from './member.ts';
 import { helloOf, Stranger } from './raw.ts';
@@ -13,6 +15,24 @@ test('members ask each other what they tell of themselves', async () => {
   await until('the end of the link', () => !a.outgoing(2n).up);
   expect(await a.peers.look(2n)).toBeUndefined();
 });
+
+test('a member that does not tell is given up, also if garbage is collected meanwhile', async () => {
+  setFlagsFromString('--expose_gc');
+  const gc = runInNewContext('gc') as () => void;
+  let asked = false;
+  const report = (): Promise<Uint8Array> => {
+    asked = true;
+    return new Promise(() => {});
+  };
+  // No other limit ends it.
+  const timings = { handshakeMs: 60_000, silenceMs: 60_000 };
+  const { a } = await pair({ a: { timings }, b: { timings, more: { report } } });
+  await until('the link', () => a.outgoing(2n).up);
+  const looking = a.peers.look(2n);
+  await until('the question', () => asked);
+  gc();
+  expect(await looking).toBeUndefined();
+}, 5_000);
 
 test('a stranger is refused', async () => {
   const { b } = await pair({ b: { more: { report: async () => Buffer.from('all is well') } } });
