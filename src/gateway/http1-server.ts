@@ -160,7 +160,9 @@ export class Http1Server implements ProtocolServer, HttpConnections {
   /** While an answer is being sent, the client is late only if it takes nothing, which the socket's own timeout checks. */
   #late({ connection, open }: Peer): void {
     const { socket } = connection;
-    if (![...open].some((response) => response.writableEnded)) {
+    // Later answers only wait for it.
+    const [first] = open;
+    if (first?.writableEnded !== true) {
       socket.destroy();
       return;
     }

@@ -113,6 +113,16 @@ test('calls that wait behind another end with their connection', async () => {
   await until(() => fixture.member.hub.count === 0, 'no watcher is left');
 });
 
+test('an answer that waits behind a watch gives a client that has ended its side no more time', async () => {
+  await start({ http: { halfClosedMs: 200, requestMs: 600_000 } });
+  const client = new Client(fixture.port);
+  client.post('/v3/watch', watch);
+  client.post('/v3/kv/range', { key: base64('k') });
+  await until(() => fixture.member.hub.count === 1, 'it watches');
+  client.socket.end();
+  await until(() => fixture.member.hub.count === 0, 'no watcher is left');
+});
+
 test.each(['resetAndDestroy', 'end'] as const)('a lock behind another call leaves no key after %s', async (leave) => {
   await start({ http: { halfClosedMs: 600_000 } });
   const { member } = fixture;
