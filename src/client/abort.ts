@@ -2,6 +2,7 @@
  * Listening to AbortSignals. The library keeps at most one listener on a signal, however many parts wait for it, and removes it after the
  * last. So long-lived signals collect no listeners, and Node warns of no leak.
  */
+import { onSettled } from './settled.ts';
 
 /** The steps that wait for one signal, and the listener that runs them. */
 interface Waiting {
@@ -44,16 +45,19 @@ function listen(signal: AbortSignal): Waiting {
 /** Settles as the promise does, or rejects with the signal's reason as soon as it fires. A later rejection of the promise is ignored. */
 export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const undo = onAbort(signal, () => reject(signal.reason));
-    promise.then(
-      (value) => {
+    const leave = onSettled(promise, {
+      done: (value) => {
         undo();
         resolve(value);
       },
-      (error) => {
+      failed: (error) => {
         undo();
         reject(error);
       },
-    );
+    });
+    const undo = onAbort(signal, () => {
+      leave();
+      reject(signal.reason);
+    });
   });
 }

@@ -2,6 +2,7 @@
 import { onAbort } from '../abort.ts';
 import type { Clock } from '../clock.ts';
 import { cancelledError, LeaseError } from '../errors.ts';
+import { onSettled } from '../settled.ts';
 
 /** How long a caller waits, and the signal that cancels its wait. */
 export interface Patience {
@@ -20,16 +21,17 @@ export function patiently<T>(
     let undo = (): void => {};
     const over = (settle: () => void): void => {
       timer.cancel();
+      leave();
       undo();
       settle();
     };
     const cancelled = (): void => over(() => reject(cancelledError(signal as AbortSignal)));
     const late = (): void => over(() => reject(new LeaseError('unavailable', tooLate(), { retryable: true })));
     const timer = clock.after(timeoutMs, late);
-    awaited.then(
-      (value) => over(() => resolve(value)),
-      (error: unknown) => over(() => reject(error as LeaseError)),
-    );
+    const leave = onSettled(awaited, {
+      done: (value) => over(() => resolve(value)),
+      failed: (error) => over(() => reject(error as LeaseError)),
+    });
     if (signal !== undefined) undo = onAbort(signal, cancelled);
   });
 }

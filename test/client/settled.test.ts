@@ -1,0 +1,37 @@
+/** Callers that give up on a shared promise leave nothing behind, however long it stays pending. */
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { expect, test } from 'vitest';
+import { unlessAborted } from '../../src/client/abort.ts';
+import { systemClock } from '../../src/client/clock.ts';
+import { patiently } from '../../src/client/transport/patience.ts';
+
+type Wait = (shared: Promise<string>, signal: AbortSignal) => Promise<string>;
+
+const waits: readonly (readonly [string, Wait])[] = [
+  ['patiently', (shared, signal) => patiently(systemClock, shared, { timeoutMs: 60_000, signal }, () => 'late')],
+  ['unlessAborted', unlessAborted],
+];
+
+test.each(waits)('%s: who gives up is forgotten, and others get the result, also afterwards', async (_name, wait) => {
+  setFlagsFromString('--expose_gc');
+  const gc = runInNewContext('gc') as () => void;
+  let settle = (_value: string): void => {};
+  const shared = new Promise<string>((resolve) => {
+    settle = resolve;
+  });
+  const { signal: never } = new AbortController();
+  const staying = wait(shared, never);
+  const givenUp = ((): WeakRef<object> => {
+    const stop = new AbortController();
+    const waiting = wait(shared, stop.signal);
+    waiting.catch(() => {});
+    stop.abort('enough');
+    return new WeakRef(waiting);
+  })();
+  await new Promise(setImmediate);
+  gc();
+  expect(givenUp.deref()).toBeUndefined();
+  settle('chosen');
+  expect([await staying, await wait(shared, never)]).toEqual(['chosen', 'chosen']);
+});
