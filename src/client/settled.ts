@@ -1,4 +1,4 @@
-/** Listening to promises that many share. A promise keeps all that `then` was given until it settles, which an outage may put off for long. */
+/** Listening to shared promises. A promise keeps all that `then` was given until it settles, which an outage may put off for long. */
 
 interface Listener<T> {
   done(value: T): void;
