@@ -86,7 +86,7 @@ export class HttpCall implements CallContext, Outgoing {
   }
 
   /** Ends the call at once, and cuts the connection after the answers before this one. */
-  leave(): void {
+  cut(): void {
     this.#finish();
     this.#response.destroy();
   }
@@ -183,7 +183,7 @@ export class HttpCall implements CallContext, Outgoing {
     if (this.#over) return;
     if (this.#torn) {
       // After part of an answer no error can be sent.
-      this.leave();
+      this.cut();
       return;
     }
     if (!this.#response.headersSent) this.#head(httpStatus(error), {});

@@ -160,7 +160,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
   /** While an answer is being sent, the client is late only if it takes nothing, which the socket's own timeout checks. */
   #late({ connection, open }: Peer): void {
     const { socket } = connection;
-    // Later answers only wait for it.
+    // Only the first answer is being sent: a finished one behind it says nothing of the client.
     const [first] = open;
     if (first?.writableEnded !== true) {
       socket.destroy();

@@ -97,7 +97,7 @@ export class JsonApi {
     else if (method.kind === 'serverStream') method.call(message, call, call);
     else {
       // A client that is gone must not get a lock.
-      if (queued.test(call.route.name)) this.#options.connections.whenEnded(call.request, () => call.leave());
+      if (queued.test(call.route.name)) this.#options.connections.whenEnded(call.request, () => call.cut());
       answerOf(method.call, message, call)
         .then(
           (answer) => {

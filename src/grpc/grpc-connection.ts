@@ -152,7 +152,7 @@ export class GrpcConnection implements ConnectionHost, Peer {
 
   /** The socket is closed: ends its calls, some in each turn of the event loop. */
   lost(): void {
-    // An answer that comes later may still ask for it.
+    // Made now if there is none: one that a late answer makes would count as open, and keep this connection.
     this.line.closed();
     if (this.#http2.lost(endedPerTurnMax)) setImmediate(() => this.lost());
     else this.#room.close();

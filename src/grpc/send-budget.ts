@@ -33,7 +33,7 @@ export class SendBudget {
     this.#keepers.add(keeper);
   }
 
-  /** Answers that come later may still ask for it. */
+  /** For good: a late answer may still be admitted for it, and must not bring it back. */
   remove(keeper: Keeper): void {
     this.#keepers.delete(keeper);
   }

@@ -1,10 +1,9 @@
 /** Callers that give up on a shared promise leave nothing behind, however long it stays pending. */
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { unlessAborted } from '../../src/client/abort.ts';
 import { systemClock } from '../../src/client/clock.ts';
 import { patiently } from '../../src/client/transport/patience.ts';
+import { collectGarbage } from '../support/collect-garbage.ts';
 
 type Wait = (shared: Promise<string>, signal: AbortSignal) => Promise<string>;
 
@@ -14,8 +13,6 @@ const waits: readonly (readonly [string, Wait])[] = [
 ];
 
 test.each(waits)('%s: who gives up is forgotten, and others get the result, also afterwards', async (_name, wait) => {
-  setFlagsFromString('--expose_gc');
-  const gc = runInNewContext('gc') as () => void;
   let settle = (_value: string): void => {};
   const shared = new Promise<string>((resolve) => {
     settle = resolve;
@@ -30,7 +27,7 @@ test.each(waits)('%s: who gives up is forgotten, and others get the result, also
     return new WeakRef(waiting);
   })();
   await new Promise(setImmediate);
-  gc();
+  collectGarbage();
   expect(givenUp.deref()).toBeUndefined();
   settle('chosen');
   expect([await staying, await wait(shared, never)]).toEqual(['chosen', 'chosen']);

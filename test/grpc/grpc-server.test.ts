@@ -6,8 +6,6 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2';
 import { connect as connectSocket, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { afterEach, expect, test } from 'vitest';
 import {
   clientSocketBytesMax,
@@ -25,6 +23,7 @@ import type { Line, ServiceTable } from '../../src/wire/transport.ts';
 import { http2Opening } from '../cluster/wire.ts';
 import { data, headers, literals, ping, requestFields, reset } from '../h2/peer.ts';
 import { bytes, framed, text, until } from '../services/wire-client.ts';
+import { collectGarbage } from '../support/collect-garbage.ts';
 
 /** What reached the services. */
 interface Seen {
@@ -323,8 +322,6 @@ test('a call that is given up in the same breath is not run', async () => {
 });
 
 test('a connection that closes before its call is answered leaves only its line, closed', async () => {
-  setFlagsFromString('--expose_gc');
-  const gc = runInNewContext('gc') as () => void;
   const { port } = await serve();
   const socket = connectSocket(port, '127.0.0.1');
   const fields = requestFields.map(([name, value]) => [name, name === ':path' ? '/t/too-late' : value] as const);
@@ -333,7 +330,7 @@ test('a connection that closes before its call is answered leaves only its line,
   socket.resetAndDestroy();
   await until(() => seen.aborted === 1, 'it is answered');
   await new Promise(setImmediate);
-  gc();
+  collectGarbage();
   expect(forsaken.map((connection) => connection.deref() === undefined)).toEqual([true]);
   expect(lines.map((line) => line?.closedMs)).toEqual([expect.any(Number)]);
 });

@@ -1,6 +1,4 @@
 /** A connection in memory, frame by frame: what it answers, what ends a stream, what ends it all, and every limit. RFC 9113. */
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from 'vitest';
 import {
   callsGivenUpMax,
@@ -21,6 +19,7 @@ import {
 import { Prng } from '../../src/base/prng.ts';
 import { StreamRoom } from '../../src/h2/stream-room.ts';
 import { http2Frame } from '../cluster/wire.ts';
+import { collectGarbage } from '../support/collect-garbage.ts';
 import {
   data,
   emptySettings,
@@ -750,8 +749,6 @@ describe('limits', () => {
   });
 
   test('a message that is written is not kept for those that wait behind it', async () => {
-    setFlagsFromString('--expose_gc');
-    const gc = runInNewContext('gc') as () => void;
     const peer = H2Peer.settled();
     peer.send(settings([4, 1_005]), headers(1));
     const { stream } = lastCall(peer);
@@ -764,7 +761,7 @@ describe('limits', () => {
     peer.receive();
     // Until then nothing goes that a WeakRef was made of.
     await new Promise((resolve) => setImmediate(resolve));
-    gc();
+    collectGarbage();
     expect([stream.unsentBytes, written.deref() === undefined]).toEqual([6, true]);
   });
 

@@ -1,7 +1,6 @@
 /** A member tells of itself when another one asks; whoever is no member learns nothing, and older members are not asked. */
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
+import { collectGarbage } from '../support/collect-garbage.ts';
 import { pair, until } from './member.ts';
 import { helloOf, Stranger } from './raw.ts';
 
@@ -17,8 +16,6 @@ test('members ask each other what they tell of themselves', async () => {
 });
 
 test('a member that does not tell is given up, also if garbage is collected meanwhile', async () => {
-  setFlagsFromString('--expose_gc');
-  const gc = runInNewContext('gc') as () => void;
   let asked = false;
   const report = (): Promise<Uint8Array> => {
     asked = true;
@@ -30,7 +27,7 @@ test('a member that does not tell is given up, also if garbage is collected mean
   await until('the link', () => a.outgoing(2n).up);
   const looking = a.peers.look(2n);
   await until('the question', () => asked);
-  gc();
+  collectGarbage();
   expect(await looking).toBeUndefined();
 }, 5_000);
 

@@ -1,10 +1,9 @@
 /** Watches that come and go leave nothing: no watcher on the member, no listener on a signal that lives on, no memory. */
 import { getEventListeners } from 'node:events';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { until } from '../../services/wire-client.ts';
+import { collectGarbage } from '../../support/collect-garbage.ts';
 import { FakeClock, FakeMembers, settled } from '../fake-members.ts';
 import { startTarget } from '../target.ts';
 
@@ -45,8 +44,6 @@ test('on a member: 1,000 watches made and left, before and after they stood, rea
 });
 
 test('in the process: 10,000 watches, views and clients that came and went', async () => {
-  setFlagsFromString('--expose_gc');
-  const gc = runInNewContext('gc') as () => void;
   const clock = new FakeClock();
   const members = new FakeMembers();
   const { signal } = new AbortController();
@@ -68,7 +65,7 @@ test('in the process: 10,000 watches, views and clients that came and went', asy
   const heap = async (cycles: number): Promise<number> => {
     for (let i = 0; i < cycles; i++) await cycle(i);
     await settled();
-    gc();
+    collectGarbage();
     return process.memoryUsage().heapUsed;
   };
   const before = await heap(2_000);

@@ -1,12 +1,11 @@
 /** What a watch asks for and makes of what it is told, member by member and message by message. */
 import { Readable } from 'node:stream';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { beforeEach, expect, test } from 'vitest';
 import { Client, type Watch, type WatchEvent, type WatchOptions } from '../../../src/client/client.ts';
 import { CallFailure, grpcCodes, type LeaseError } from '../../../src/client/errors.ts';
 import { Feed } from '../../../src/client/watch/feed.ts';
 import { encode } from '../../../src/client/wire/codec.ts';
+import { collectGarbage } from '../../support/collect-garbage.ts';
 import { FakeClock, FakeMembers, settled } from '../fake-members.ts';
 
 let clock: FakeClock;
@@ -408,8 +407,6 @@ test('who stops while it waits ends the watch at once, on the member too', async
 });
 
 test('what was read is no longer kept, also where its reader never catches up', async () => {
-  setFlagsFromString('--expose_gc');
-  const gc = runInNewContext('gc') as () => void;
   const feed = new Feed<{ readonly n: number }>();
   feed.push({ n: 0 }, 1);
   feed.push({ n: 1 }, 1);
@@ -419,6 +416,6 @@ test('what was read is no longer kept, also where its reader never catches up', 
     expect((await feed.shift())?.n).toBe(n - 1);
   }
   await settled();
-  gc();
+  collectGarbage();
   expect(read.deref()).toBeUndefined();
 });
