@@ -18,11 +18,17 @@ const serializableRead: Check = async (member) => (member.state.revision >= 0 ? 
 const linearizableRead: Check = async (member) => {
   try {
     await member.barrier({ timeoutMs: checkMsMax, signal: AbortSignal.timeout(checkMsMax) });
-    return undefined;
+    return isPublished(member) ? undefined : 'local member has not published its name yet';
   } catch (error) {
     return toRpcError(error, () => {}).message;
   }
 };
+
+/** etcd serves nothing before it has published, so scripts expect a healthy member's name in the member list. */
+function isPublished(member: Member): boolean {
+  const { memberId } = member.header();
+  return member.members().some(({ id, name }) => id === memberId && name === member.options.name);
+}
 
 const nonLearner: Check = async (member) => (member.status().isLearner ? 'local member is learner' : undefined);
 

@@ -86,6 +86,17 @@ test('/livez and /readyz: ok, verbose, one check, excluded ones, what failed', a
   expect((await ask('/readyz/non_learner'))[1]).toContain('failed: local member is learner');
 });
 
+test.each(['', 'its former name'])('a member that is listed as "%s" lives, but is not ready', async (name) => {
+  const reason = 'local member has not published its name yet';
+  fixture.member.publishedName = name;
+  expect((await ask('/readyz/linearizable_read')).slice(0, 2)).toEqual([
+    503,
+    `[-]linearizable_read failed: ${reason}\n`,
+  ]);
+  expect((await ask('/health')).slice(0, 2)).toEqual([503, `{"health":"false","reason":"RANGE ERROR:${reason}"}`]);
+  expect((await ask('/livez'))[0]).toBe(200);
+});
+
 test('/metrics: etcd’s names and ours', async () => {
   const [status, body, type] = await ask('/metrics');
   expect(status).toBe(200);
