@@ -6,7 +6,7 @@ import { open, rename, rm } from 'node:fs/promises';
 import { LeaseError } from '../client/errors.ts';
 import { answersOf } from '../client/transport/server-stream.ts';
 import { type Command, type Context, onlyArgument } from './context.ts';
-import { errorText } from './errors.ts';
+import { errorText, tooLate } from './errors.ts';
 import { Exit, exitCodes } from './exit.ts';
 import { bytesText } from './go-text.ts';
 import { table } from './output/table.ts';
@@ -45,10 +45,9 @@ const save: Command = {
 /** Resolves to the server's version, or an empty text if it sends none. */
 async function receive(context: Context, part: string): Promise<string> {
   const { core } = await context.client();
-  const limit = context.values.isGiven('command-timeout')
-    ? [AbortSignal.timeout(context.values.ms('command-timeout'))]
-    : [];
-  const signal = AbortSignal.any([context.interrupted, ...limit]);
+  const { values, interrupted } = context;
+  const limit = values.isGiven('command-timeout') ? AbortSignal.timeout(values.ms('command-timeout')) : undefined;
+  const signal = limit === undefined ? interrupted : AbortSignal.any([interrupted, limit]);
   const handle = await open(part, 'w', 0o600);
   let said = '';
   try {
@@ -57,6 +56,9 @@ async function receive(context: Context, part: string): Promise<string> {
       said = version;
     }
     await handle.sync();
+  } catch (error) {
+    const isLate = limit?.aborted === true && error instanceof LeaseError && error.code === 'cancelled';
+    throw isLate ? failure(`${tooLate}: give the snapshot a longer --command-timeout, or none`) : error;
   } finally {
     await handle.close();
   }

@@ -15,13 +15,15 @@ export async function lookAt(dialer: Dialer, place: Place, stop: AbortSignal): P
   // On Node 20 `AbortSignal.any` leaves something in `stop` for ever, and lets a timeout be collected before it fires.
   const over = new AbortController();
   const end = (): void => over.abort();
+  // The dial may wait for this member's disk, which no signal ends.
+  const givenUp = new Promise<undefined>((resolve) => over.signal.addEventListener('abort', () => resolve(undefined)));
   const timer = setTimeout(end, answerMsMax);
   // Any number of people may look at once.
   setMaxListeners(0, stop);
   stop.addEventListener('abort', end);
   if (stop.aborted) end();
   try {
-    return await ask(dialer, place, over.signal);
+    return await Promise.race([ask(dialer, place, over.signal), givenUp]);
   } finally {
     clearTimeout(timer);
     stop.removeEventListener('abort', end);

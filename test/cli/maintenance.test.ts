@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { snapshotBodyBytes, snapshotHeadText } from '../../src/base/snapshot-head.ts';
+import { collectGarbage } from '../support/collect-garbage.ts';
 import { tool } from './run-tool.ts';
 import { type Script, ScriptedServer } from './scripted-server.ts';
 
@@ -160,6 +161,18 @@ describe('snapshot', () => {
       expect([existsSync(file), existsSync(`${file}.part`)]).toEqual([false, false]);
       server?.stop();
     }
+  });
+
+  it('save ends at --command-timeout and says so, also if garbage is collected meanwhile', async () => {
+    const Snapshot: Script[string] = () => {
+      collectGarbage();
+      return { messages: messages.slice(0, 1), stalls: true };
+    };
+    const run = await serve({ Snapshot });
+    const file = join(home, 's.db');
+    const { code, err } = await run('snapshot', 'save', file, '--command-timeout=2s');
+    expect([code, existsSync(file), existsSync(`${file}.part`)]).toEqual([5, false, false]);
+    expect(err).toMatch(/^Error: context deadline exceeded: .*--command-timeout.*\n$/);
   });
 
   it('status says what is in a file, in every format', async () => {

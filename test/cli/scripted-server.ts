@@ -101,12 +101,12 @@ function mount(server: Server, root: protobuf.Root, name: string, script: Script
     call.on('end', () => call.end());
     call.on('error', () => {});
   };
-  /** What the script answers under `messages`, one after the other. */
+  /** What the script answers under `messages`, one after the other. With `stalls`, the stream never ends. */
   const answers = (method: string) => (call: ServerWritableStream<Record<string, unknown>, object>) => {
     const given = answer(method, call.request);
     for (const message of 'messages' in given ? (given['messages'] as readonly object[]) : []) call.write(message);
     if (typeof given['code'] === 'number') call.emit('error', given);
-    else call.end();
+    else if (given['stalls'] !== true) call.end();
   };
   const implementation = Object.fromEntries(
     methods.map(({ name: method, requestStream, responseStream }) => {

@@ -3,8 +3,7 @@
  * one node among played peers, three members of the lease model, the machine alone. Titles begin with the number of the case;
  * `cases.test.ts` counts them.
  */
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+
 import { expect, test } from 'vitest';
 import { expireCommandsInFlightMax, leasesPerCommandMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
@@ -15,6 +14,7 @@ import { LeaseModel } from '../sim/lease-model.ts';
 import { modelCases, runModelCase } from '../sim/lease-model-cases.ts';
 import { del, Feeder, put, text } from '../state/commands.ts';
 import { eventsOf } from '../state/compare.ts';
+import { collectGarbage } from '../support/collect-garbage.ts';
 
 const expiredIn = (bench: Bench): bigint[] =>
   bench.decided.flatMap((command) => (command.type === 'expire' ? command.leases.map(({ id }) => id) : []));
@@ -141,8 +141,7 @@ test('C40 a leader steps down with expiries decided: none of them reaches the lo
 
 /** Bytes that are still in use after the garbage is gone. */
 function liveBytes(): number {
-  setFlagsFromString('--expose-gc');
-  runInNewContext('gc')();
+  collectGarbage();
   const { heapUsed, arrayBuffers } = process.memoryUsage();
   return heapUsed + arrayBuffers;
 }

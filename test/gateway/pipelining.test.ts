@@ -113,6 +113,28 @@ test('calls that wait behind another end with their connection', async () => {
   await until(() => fixture.member.hub.count === 0, 'no watcher is left');
 });
 
+test('an unfinished body behind another call gives its bytes back with its connection', async () => {
+  await start({ jsonBodiesBytes: 15_000, http: { requestMs: 600_000 } });
+  const { member } = fixture;
+  const put = JSON.stringify({ key: base64('large'), value: 'A'.repeat(10_000) });
+  /** Sends a watch and most of the put in one write. Two such bodies do not fit. */
+  const begun = async (): Promise<Socket> => {
+    const client = new Client(fixture.port);
+    client.socket.cork();
+    client.post('/v3/watch', watch);
+    client.socket.write(
+      `POST /v3/kv/put HTTP/1.1\r\nHost: m\r\nContent-Length: ${put.length}\r\n\r\n${put.slice(0, -1)}`,
+    );
+    client.socket.uncork();
+    await until(() => member.hub.count === 1, 'it watches');
+    return client.socket;
+  };
+  (await begun()).resetAndDestroy();
+  await until(() => member.hub.count === 0, 'no watcher is left');
+  (await begun()).write(put.slice(-1));
+  await until(() => member.state.keyCount === 1, 'the second put is taken');
+});
+
 test('an answer that waits behind a watch gives a client that has ended its side no more time', async () => {
   await start({ http: { halfClosedMs: 200, requestMs: 600_000 } });
   const client = new Client(fixture.port);

@@ -31,6 +31,14 @@ test('a member that does not tell is given up, also if garbage is collected mean
   expect(await looking).toBeUndefined();
 }, 5_000);
 
+test('a look is given up while the disk of the one who looks stands still', async () => {
+  const timings = { handshakeMs: 60_000, silenceMs: 60_000 };
+  const { a } = await pair({ a: { timings }, b: { timings } });
+  // A member waits for its disk to know the other's start before it reads a word of it.
+  a.boots.note = () => new Promise(() => {});
+  expect(await a.peers.look(2n)).toBeUndefined();
+}, 5_000);
+
 test('a stranger is refused', async () => {
   const { b } = await pair({ b: { more: { report: async () => Buffer.from('all is well') } } });
   const stranger = new Stranger(b.port).send(helloOf({ purpose: 'look', clusterId: 5n }));
