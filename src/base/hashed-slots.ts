@@ -3,10 +3,10 @@
  * order. A cell holds a slot and four bits of its key's hash, so a look-up usually compares one key. The cells are cut into parts that grow
  * and split one by one (extendible hashing), as growing them all would take long.
  */
+import { assert } from './assert.ts';
 import { type ByteString, stateMemory } from './bytes.ts';
 import { Int32Column } from './columns.ts';
 import { IntPieces } from './int-pieces.ts';
-import type { KeysOfSlots } from './slot-leaf.ts';
 
 /** The upper half of a hash chooses the part, its lowest bits the cell. */
 const PART_SHIFT = 16;
@@ -20,6 +20,13 @@ const slotsPerStep = 128;
 const slotsPerSearch = 8;
 /** The bits of a cell that hold the slot, counted from 1; the others are of the hash. 0 is an empty cell. */
 const SLOT_MASK = 0x0fff_ffff;
+/** Slots are below this. */
+export const slotsMax = SLOT_MASK;
+
+export interface ComparedKeys {
+  /** 0 if the slot's key is `key`. */
+  compare(slot: number, key: ByteString, same: 0): number;
+}
 
 interface Part {
   readonly cells: Int32Array;
@@ -29,7 +36,7 @@ interface Part {
 }
 
 export class HashedSlots {
-  readonly #keys: KeysOfSlots;
+  readonly #keys: ComparedKeys;
   #directory = [newPart(cellsMin, 1)];
   /** By slot, so that moving a cell reads no key. */
   readonly #hashes = new Int32Column();
@@ -43,7 +50,7 @@ export class HashedSlots {
   #hash = 0;
 
   /** `seed`: a uint32 unknown to clients; with it they could choose keys that all begin their search at one cell. */
-  constructor(keys: KeysOfSlots, seed: number) {
+  constructor(keys: ComparedKeys, seed: number) {
     this.#keys = keys;
     this.#seed = seed;
   }
@@ -101,6 +108,7 @@ export class HashedSlots {
   }
 
   #add(hash: number, slot: number): void {
+    assert(slot < slotsMax, 'S5: a member holds fewer than 2^28 keys');
     const part = this.#partOf(hash);
     put(part, hash, slot);
     if (part.size * 4 > part.cells.length * 3) this.#replace(part, (hash >>> PART_SHIFT) % part.stride);

@@ -2,9 +2,12 @@
  * What is in a snapshot file: one in etcd's format, counted and hashed as `etcdutl snapshot status` does, or one in the format of release
  * 0.1.0 (FORMATS.md), whose head says it.
  */
+import { randomInt } from 'node:crypto';
+import { emptyBytes } from '../base/bytes.ts';
 import { readSnapshotHead, snapshotBlockBytes, snapshotBodyBytes, snapshotHashBytes } from '../base/snapshot-head.ts';
 import { crc32c } from '../disk/crc32c.ts';
 import { hasHash, isHashed, type OpenFile, openFile } from '../disk/open-file.ts';
+import { NewestChanges } from '../etcd-file/newest-changes.ts';
 import { EtcdFile, EtcdFileDamage, isEtcdFile } from '../etcd-file/reader.ts';
 import { readKeyValue, readRevisionKey } from '../etcd-file/records.ts';
 import { Exit, exitCodes } from './exit.ts';
@@ -57,7 +60,7 @@ export function contentsOf(path: string): SnapshotContents {
 
 function etcdContents(file: OpenFile): SnapshotContents {
   const etcd = new EtcdFile(file);
-  const keys = new Set<string>();
+  const keys = new NewestChanges(randomInt(2 ** 32));
   let [hash, revision] = [0, 0];
   const add = (bytes: Buffer): void => {
     hash = crc32c(bytes, 0, bytes.length, hash);
@@ -70,13 +73,11 @@ function etcdContents(file: OpenFile): SnapshotContents {
       const change = bucket === 'key' ? readRevisionKey(key) : undefined;
       if (change === undefined) continue;
       revision = change.revision;
-      const name = Buffer.from(readKeyValue(value)?.key ?? []).toString('latin1');
-      if (change.isDeletion) keys.delete(name);
-      else keys.add(name);
+      keys.note(readKeyValue(value)?.key ?? emptyBytes, change.isDeletion ? 'deletion' : 0);
     }
   }
   const totalSize = file.length - (hasHash(file) ? snapshotHashBytes : 0);
-  return { hash, revision, totalKey: keys.size, totalSize };
+  return { hash, revision, totalKey: keys.keyCount, totalSize };
 }
 
 function ownContents(file: OpenFile): SnapshotContents {

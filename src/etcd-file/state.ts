@@ -2,13 +2,13 @@
  * The present state in a file of etcd: the newest value of each key, and the leases. Owns what leasehold takes over of them. History is
  * left out, and so are leases that a key names but the file does not have, as etcd forgets them at its next start.
  */
-import { type ByteString, byteString } from '../base/bytes.ts';
 import { leasesMax, leaseTtlSecondsMax } from '../base/limits.ts';
 import type { AuthRecord } from '../state/auth/codec.ts';
 import { type LeaseId, NO_LEASE } from '../state/command.ts';
 import type { KeyVersion } from '../state/key-version.ts';
 import { loneVersion } from '../state/version-writer.ts';
 import { readAuth } from './auth-records.ts';
+import { NewestChanges } from './newest-changes.ts';
 import { type EtcdFile, EtcdFileDamage } from './reader.ts';
 import { readKeyValue, readLease, readRevisionKey } from './records.ts';
 
@@ -27,10 +27,11 @@ export class EtcdState {
   readonly #leases = new Map<LeaseId, EtcdLease>();
   #revision = 1;
 
-  constructor(file: EtcdFile) {
+  /** `seed` as for `HashedSlots`. */
+  constructor(file: EtcdFile, seed = 0) {
     this.#file = file;
     for (const { value } of file.items('lease')) this.#addLease(value);
-    const newest = new Map<ByteString, number>();
+    const newest = new NewestChanges(seed);
     let changes = 0;
     for (const { key, value } of file.items('key')) {
       const at = changes++;
@@ -38,12 +39,10 @@ export class EtcdState {
       this.#revision = revision;
       // Of a revision that was raised by a restore there is only the number.
       if (value.length === 0) continue;
-      const name = byteString(readOr(readKeyValue(value), `the change at revision ${revision}`).key);
-      if (isDeletion) newest.delete(name);
-      else newest.set(name, at);
+      newest.note(readOr(readKeyValue(value), `the change at revision ${revision}`).key, isDeletion ? 'deletion' : at);
     }
     this.#isNewest = new Uint8Array(changes);
-    for (const at of newest.values()) this.#isNewest[at] = 1;
+    for (const at of newest.indexes()) this.#isNewest[at] = 1;
     for (const { key, value } of file.items('meta')) {
       if (!/^(scheduled|finished)CompactRev$/.test(key.toString('latin1'))) continue;
       this.#revision = Math.max(this.#revision, readRevisionKey(value)?.revision ?? 0);

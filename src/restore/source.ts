@@ -2,6 +2,7 @@
  * Tells what a source is, and opens it: a snapshot of etcd or of leasehold, the data directory of etcd, or that of a stopped member of
  * leasehold. Owns the refusals that depend on the kind. Only reads.
  */
+import { randomInt } from 'node:crypto';
 import { realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { dataPaths, memberPaths } from '../disk/data-paths.ts';
@@ -106,7 +107,7 @@ async function openDatabase(root: string, database: string, options: SourceOptio
 function etcdSource(file: OpenFile, what: string, { progress }: SourceOptions): Source {
   progress.show('reading');
   try {
-    const contents = new EtcdState(new EtcdFile(file));
+    const contents = new EtcdState(new EtcdFile(file), randomInt(2 ** 32));
     contents.auth();
     return { what, contents, notes: [] };
   } catch (error) {

@@ -1,0 +1,31 @@
+/** The newest change of each key, for files with more keys than V8's heap holds. */
+import { expect, test } from 'vitest';
+import { Prng } from '../../src/base/prng.ts';
+import { NewestChanges } from '../../src/etcd-file/newest-changes.ts';
+import { collectGarbage } from '../support/collect-garbage.ts';
+
+test('it does what a map does, with empty, short and huge keys', () => {
+  const prng = new Prng(3, 'changes');
+  const [newest, model] = [new NewestChanges(5), new Map<string, number>()];
+  const rare = ['', '\xff'.repeat(700_000), '\xff'.repeat(700_001), 'x'.repeat(1_500_000)];
+  for (let at = 0; at < 30_000; at++) {
+    const key = rare[prng.below(4_000)] ?? `key ${prng.below(5_000)}`;
+    const isDeletion = prng.below(3) === 0;
+    newest.note(Buffer.from(key, 'latin1'), isDeletion ? 'deletion' : at);
+    if (isDeletion) model.delete(key);
+    else model.set(key, at);
+  }
+  expect(newest.keyCount).toBe(model.size);
+  expect([...newest.indexes()].sort()).toEqual([...model.values()].sort());
+});
+
+test('keys take none of the heap', () => {
+  const heapBytes = (): number => {
+    collectGarbage();
+    return process.memoryUsage().heapUsed;
+  };
+  const [newest, count, before] = [new NewestChanges(5), 500_000, heapBytes()];
+  for (let at = 0; at < count; at++) newest.note(Buffer.from(`registry/pods/${at}`), at);
+  expect((heapBytes() - before) / count).toBeLessThan(8);
+  expect(newest.keyCount).toBe(count);
+});
