@@ -33,6 +33,11 @@ class SizeClass {
     return (1 << this.#cellBits) - 1;
   }
 
+  /** Whether it has so many lists, and none of them is free. */
+  isFull(listsMax: number): boolean {
+    return this.#free === 0 && this.#made >= listsMax;
+  }
+
   /** Returns an empty list. */
   make(): number {
     const list = this.#free > 0 ? this.#free - 1 : this.#made++;
@@ -63,6 +68,12 @@ class SizeClass {
 
 export class NumberLists {
   readonly #classes: SizeClass[] = [];
+  readonly #listsMax: number;
+
+  /** `listsMax`: of one size class, as a list's number has 31 bits. Tests lower it. */
+  constructor(listsMax = 2 ** (31 - CLASS_BITS)) {
+    this.#listsMax = listsMax;
+  }
 
   length(list: number): number {
     if (list === 0) return 0;
@@ -124,10 +135,12 @@ export class NumberLists {
   }
 
   #make(room: number): number {
-    const sizeClass = 31 - Math.clz32(room);
+    let sizeClass = 31 - Math.clz32(room);
+    // A deletion of very many keys gives each a list of one, and is never refused.
+    while (this.#classes[sizeClass]?.isFull(this.#listsMax) === true) sizeClass += 1;
     while (this.#classes.length <= sizeClass) this.#classes.push(new SizeClass(this.#classes.length));
     const at = (this.#classes[sizeClass] as SizeClass).make();
-    assert(at < 2 ** (31 - CLASS_BITS), 'number-lists: a list has a number of 31 bits');
+    assert(at < this.#listsMax, 'number-lists: a list has a number of 31 bits');
     return at * (CLASS_MASK + 1) + sizeClass + 1;
   }
 

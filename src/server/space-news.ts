@@ -16,6 +16,8 @@ export interface SpaceSeen {
   readonly diskLow: { readonly path: string; readonly freeBytes: number; readonly reserveBytes: number } | undefined;
   /** Undefined while there is enough. */
   readonly memoryLow: { readonly availableBytes: number; readonly reserveBytes: number } | undefined;
+  /** What is low is not the machine's memory, but what a member can hold. */
+  readonly isAtLimit?: boolean;
 }
 
 export interface SpaceLine {
@@ -24,7 +26,7 @@ export interface SpaceLine {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-type Cause = 'disk' | 'memory' | 'quota' | 'other member' | 'alarm';
+type Cause = 'disk' | 'memory' | 'limit' | 'quota' | 'other member' | 'alarm';
 
 /** Margin below the quota: a refused request may be this large. */
 const nearlyFull = 0.9;
@@ -58,9 +60,9 @@ export class SpaceNews {
   }
 }
 
-function causeOf({ self, alarms, sizeBytes, quotaBytes, diskLow, memoryLow }: SpaceSeen): Cause | undefined {
+function causeOf({ self, alarms, sizeBytes, quotaBytes, diskLow, memoryLow, isAtLimit }: SpaceSeen): Cause | undefined {
   if (diskLow !== undefined) return 'disk';
-  if (memoryLow !== undefined) return 'memory';
+  if (memoryLow !== undefined) return isAtLimit === true ? 'limit' : 'memory';
   if (sizeBytes >= quotaBytes) return 'quota';
   if (alarms.length === 0) return undefined;
   if (!alarms.includes(self)) return 'other member';
@@ -82,6 +84,11 @@ function lineOf(cause: Cause, now: SpaceSeen, wasTold: boolean): Omit<SpaceLine,
       return {
         text: `growth is refused: this machine or container has hardly any memory left; end other programs, or ${compact}`,
         fields: { ...memoryLow },
+      };
+    case 'limit':
+      return {
+        text: `growth is refused: the state is as large as a member can hold on any machine, history included; ${compact}`,
+        fields: { sizeBytes },
       };
     case 'quota':
       return {

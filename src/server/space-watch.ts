@@ -60,7 +60,7 @@ export class SpaceWatch {
       const { freeBytes, reserveBytes } = await disks.space();
       // The log and the image write a request up to four times.
       const space = { freeBytes, reserveBytes: Math.max(reserveBytes, 4 * config.requestBytesMax) };
-      const memoryLow = this.#memory.look(this.#clock(), node.machine.lessor.keys.blocks);
+      const memoryLow = this.#memory.look(this.#clock(), node.machine.lessor.keys);
       node.enqueue({ type: 'diskSpace', ...space, memoryLow });
       this.#tell(space, memoryLow);
     } catch (error) {
@@ -75,7 +75,7 @@ export class SpaceWatch {
     const { node, log, config } = this.#parts;
     const { machine, options } = node;
     const { sizeBytes, revision } = machine;
-    const { availableBytes, reserveBytes } = this.#memory;
+    const { availableBytes, reserveBytes, isAtLimit } = this.#memory;
     const line = this.#news.look({
       self: options.member,
       alarms: machine.alarms.list().flatMap(({ member, kind }) => (kind === 'noSpace' ? [member] : [])),
@@ -84,6 +84,7 @@ export class SpaceWatch {
       revision,
       diskLow: isSpaceLow(space) ? { path: config.dataDir, ...space } : undefined,
       memoryLow: isMemoryLow ? { availableBytes, reserveBytes } : undefined,
+      isAtLimit,
     });
     if (line !== undefined) log[line.level](line.text, line.fields);
     this.#forecast.note(nowMs, sizeBytes);

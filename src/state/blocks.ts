@@ -19,6 +19,8 @@ const blocksMax = 2 ** (32 - PLACE_BITS);
 const blockBytesMax = 8 << PLACE_BITS;
 /** A small store gets small blocks. */
 const blockBytesMin = 16 * 1024;
+/** What a deletion has besides its key: head, lease, two words if it is wide, and padding. */
+const deletionHeadBytesMax = 40;
 
 export class Blocks {
   /** By number; undefined while a number is unused. */
@@ -45,7 +47,7 @@ export class Blocks {
     return this.#bytes;
   }
 
-  /** Memory that places can still name, but for a part that deletions need. */
+  /** Memory that places can still name, but for a part that versions on the move and writes under way need. */
   get roomBytes(): number {
     return (blocksMax * 0.875 - this.#blocks.length + this.#unused.length) * blockBytesMax;
   }
@@ -77,7 +79,7 @@ export class Blocks {
   /** Takes a block in, written or not. Returns its number. */
   adopt(block: Block): number {
     const number = this.#unused.pop() ?? this.#blocks.length;
-    assert(number < blocksMax, 'S5: the quota keeps the state below the memory that places can name');
+    assert(number < blocksMax, 'S5: a member holds at most 32 GiB of keys and small values');
     this.#blocks[number] = block;
     this.#bytes += block.bytes.length;
     return number;
@@ -159,6 +161,12 @@ export class Blocks {
     if (!isAlone) this.#open = number;
     return number;
   }
+}
+
+/** The most of `roomBytes` that the deletion of a key takes. A block is closed when it is three quarters full, at the earliest. */
+export function deletionBytes(keyLength: number): number {
+  const bytes = deletionHeadBytesMax + keyLength;
+  return bytes > blockBytesMax / 4 ? blockBytesMax : bytes + (bytes >>> 1);
 }
 
 /** First word of a version in its block. */

@@ -5,11 +5,15 @@
 import { assert } from '../base/assert.ts';
 import type { ByteString } from '../base/bytes.ts';
 import { Int32Column } from '../base/columns.ts';
+import { slotsMax } from '../base/hashed-slots.ts';
 import { NumberLists } from '../base/number-lists.ts';
 import type { KeysOfSlots } from '../base/slot-leaf.ts';
-import { compareKeyAt } from './block.ts';
-import { Blocks, type Place, wordOf } from './blocks.ts';
+import { compareKeyAt, keyLengthAt } from './block.ts';
+import { Blocks, deletionBytes, type Place, wordOf } from './blocks.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
+
+/** What a free slot counts in `roomBytes`: about what a small key takes. */
+const slotBytes = 128;
 
 export class KeyTable implements KeysOfSlots {
   readonly blocks = new Blocks();
@@ -20,6 +24,14 @@ export class KeyTable implements KeysOfSlots {
   readonly #lists = new NumberLists();
   #free = 0;
   #slotCount = 0;
+  #keyCount = 0;
+  /** What it takes to delete all keys. */
+  #deletionBytes = 0;
+
+  /** How much the state may grow, whatever the machine has. Deletes are never refused, so their room is set aside (S5). */
+  get roomBytes(): number {
+    return Math.min(this.blocks.roomBytes - this.#deletionBytes, (slotsMax - this.#keyCount) * slotBytes);
+  }
 
   /** A slot for a new key, which must get a version at once. */
   newSlot(): KeySlot {
@@ -86,8 +98,15 @@ export class KeyTable implements KeysOfSlots {
 
   #push(slot: KeySlot, place: Place): void {
     const before = this.#newestPlace(slot);
-    if (before !== 0) this.#older.set(slot, this.#lists.push(this.#older.get(slot), before));
+    if (before === 0) this.#countKey(place, 1);
+    else this.#older.set(slot, this.#lists.push(this.#older.get(slot), before));
     this.#newest.set(slot, place);
+  }
+
+  /** The key of this version comes or goes. */
+  #countKey(place: Place, change: 1 | -1): void {
+    this.#keyCount += change;
+    this.#deletionBytes += change * deletionBytes(keyLengthAt(this.blocks.blockAt(place).words, wordOf(place)));
   }
 
   /** Frees the oldest `count` versions of a key, and its slot with the last one. */
@@ -98,6 +117,7 @@ export class KeyTable implements KeysOfSlots {
     if (listed > 0) this.#older.set(slot, this.#lists.dropFirst(older, listed));
     if (listed === count) return;
     assert(listed === count - 1, 'K6: a key has no more versions than that');
+    this.#countKey(this.#newestPlace(slot), -1);
     this.#newest.set(slot, 0);
     this.#older.set(slot, this.#free);
     this.#free = slot + 1;

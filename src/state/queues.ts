@@ -15,6 +15,8 @@ interface Interval {
 }
 
 const queuesMax = 1_000;
+/** Of all queues together: a place takes some 50 bytes of V8's heap, which no quota counts. */
+const queuedKeysMax = 2 ** 20;
 
 interface Place {
   readonly slot: KeySlot;
@@ -38,6 +40,10 @@ export class Queue {
 
   constructor(keys: KeyTable) {
     this.#keys = keys;
+  }
+
+  get count(): number {
+    return this.#count;
   }
 
   /** Adds a key that comes after all others. */
@@ -118,6 +124,10 @@ function countWhile<T>(items: readonly T[], holds: (item: T) => boolean): number
 export class Queues {
   /** By prefix, which ends with a slash. */
   readonly #queues = new Map<ByteString, Queue>();
+  /** Keys in all of them. */
+  #count = 0;
+  /** Tests lower it. */
+  keysMax = queuedKeysMax;
 
   find({ from }: Interval): Queue | undefined {
     return this.#queues.get(from);
@@ -125,26 +135,43 @@ export class Queues {
 
   /** Remembers the queue of all live keys in an interval. */
   keep({ from }: Interval, queue: Queue): void {
-    // The one remembered first goes first.
-    if (this.#queues.size >= queuesMax) this.#queues.delete(this.#queues.keys().next().value ?? '');
+    this.#forget(from);
     this.#queues.set(from, queue);
+    this.#count += queue.count;
+    this.#trim();
   }
 
   born(key: ByteString, slot: KeySlot, createRevision: number): void {
-    this.#each(key, (queue) => queue.born(key, slot, createRevision));
+    this.#count += this.#each(key, (queue) => queue.born(key, slot, createRevision));
+    this.#trim();
   }
 
   ended(key: ByteString, createRevision: number): void {
-    this.#each(key, (queue) => queue.ended(key, createRevision));
+    this.#count -= this.#each(key, (queue) => queue.ended(key, createRevision));
   }
 
-  /** Visits the queues that a key belongs to. */
-  #each(key: ByteString, visit: (queue: Queue) => void): void {
-    if (this.#queues.size === 0) return;
+  /** Forgets queues while there is too much. The one remembered first goes first. */
+  #trim(): void {
+    while (this.#queues.size > queuesMax || this.#count > this.keysMax)
+      this.#forget(this.#queues.keys().next().value ?? '');
+  }
+
+  #forget(prefix: ByteString): void {
+    this.#count -= this.#queues.get(prefix)?.count ?? 0;
+    this.#queues.delete(prefix);
+  }
+
+  /** Visits the queues that a key belongs to. Returns their number. */
+  #each(key: ByteString, visit: (queue: Queue) => void): number {
+    if (this.#queues.size === 0) return 0;
+    let visited = 0;
     for (let at = key.indexOf('/'); at >= 0; at = key.indexOf('/', at + 1)) {
       const queue = this.#queues.get(key.slice(0, at + 1));
-      if (queue !== undefined) visit(queue);
+      if (queue === undefined) continue;
+      visit(queue);
+      visited += 1;
     }
+    return visited;
   }
 }
 

@@ -66,7 +66,7 @@ export function* selecting(keys: Keys, range: Range, revision = range.revision):
   if (countLive === 0 || (range.countOnly && countLive !== undefined))
     return { versions: [], more: false, count: countLive };
   if (countLive !== undefined && countLive > shortQueueKeys && asksQueue(range) && isQueue(interval)) {
-    if (index.queues.find(interval) === undefined) {
+    if (index.queues.find(interval) === undefined && countLive <= index.queues.keysMax) {
       // Also while it only sorts, the rest may have to read the state.
       for (const steps = queueing(keys, range, interval, revision); steps.next().done !== true; ) yield true;
     }

@@ -5,7 +5,10 @@ import { NumberQueue } from '../../src/base/number-queue.ts';
 
 const number = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 
-test('lists of numbers do what arrays do, short and long ones side by side', () => {
+test.each([
+  ['', undefined],
+  [', also when their size classes are full', 1],
+])('lists of numbers do what arrays do, short and long ones side by side%s', (_, listsMax) => {
   const step = fc.oneof(
     fc.record({ type: fc.constant('push' as const), list: fc.nat(3), numbers: fc.array(number, { maxLength: 40 }) }),
     fc.record({
@@ -16,7 +19,7 @@ test('lists of numbers do what arrays do, short and long ones side by side', () 
   );
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-      const lists = new NumberLists();
+      const lists = new NumberLists(listsMax);
       const known = [0, 0, 0, 0];
       const model: number[][] = [[], [], [], []];
       for (const next of steps) {

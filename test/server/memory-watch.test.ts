@@ -7,9 +7,10 @@ const limitBytes = 4_000_000_000;
 test('memory that is short once is looked at again, and low when it is short still; nearly none is low at once', () => {
   let availableBytes = limitBytes;
   const watch = new MemoryWatch(() => availableBytes, limitBytes);
+  const blocks = { givenUpBytes: 0 };
   const lowWith = (bytes: number, nowMs: number): boolean => {
     availableBytes = bytes;
-    return watch.look(nowMs, { givenUpBytes: 0, roomBytes: limitBytes });
+    return watch.look(nowMs, { blocks, roomBytes: limitBytes });
   };
   const { reserveBytes } = watch;
   expect(lowWith(reserveBytes, 0)).toBe(false);
@@ -20,18 +21,19 @@ test('memory that is short once is looked at again, and low when it is short sti
   expect(lowWith(reserveBytes, 5_000)).toBe(false);
   expect(lowWith(reserveBytes / 2 - 1, 6_000)).toBe(true);
   expect(watch.availableBytes).toBe(reserveBytes / 2 - 1);
+  expect(watch.isAtLimit).toBe(false);
   // However much there is, the state can name no more.
   availableBytes = limitBytes;
-  expect(watch.look(7_000, { givenUpBytes: 0, roomBytes: 0 })).toBe(true);
+  expect([watch.look(7_000, { blocks, roomBytes: 0 }), watch.isAtLimit]).toEqual([true, true]);
 });
 
 test('V8 collects what the state has given up: much of it, any while memory is short, and a state that was replaced', () => {
   let [availableBytes, collections] = [limitBytes, 0];
   const collect = (): void => void collections++;
   const watch = new MemoryWatch(() => availableBytes, limitBytes, collect);
-  const state = { givenUpBytes: 0, roomBytes: limitBytes };
+  const state = { blocks: { givenUpBytes: 0 }, roomBytes: limitBytes };
   const collectionsWith = (givenUpBytes: number, now = state): number => {
-    now.givenUpBytes = givenUpBytes;
+    now.blocks.givenUpBytes = givenUpBytes;
     watch.look(0, now);
     return collections;
   };
@@ -39,6 +41,6 @@ test('V8 collects what the state has given up: much of it, any while memory is s
   availableBytes = 0;
   expect([140e6, 140e6 + 1, 140e6 + 1].map((bytes) => collectionsWith(bytes))).toEqual([2, 3, 3]);
   availableBytes = limitBytes;
-  const other = { givenUpBytes: 0, roomBytes: limitBytes };
+  const other = { blocks: { givenUpBytes: 0 }, roomBytes: limitBytes };
   expect([0, 1].map((bytes) => collectionsWith(bytes, other))).toEqual([4, 4]);
 });

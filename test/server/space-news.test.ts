@@ -47,6 +47,13 @@ test('memory: the line names the heap to start with', () => {
   );
 });
 
+test('a state at the limit of a member: the line does not blame the machine', () => {
+  const memoryLow = { availableBytes: 9, reserveBytes: 10 };
+  expect(lines({ memoryLow, isAtLimit: true, alarms: [1n] })[0]).toContain(
+    'as large as a member can hold on any machine',
+  );
+});
+
 test("another member's alarm: who it is, once", () => {
   const news = new SpaceNews();
   expect(news.look({ ...calm, alarms: [7n] })).toMatchObject({ level: 'warn', fields: { member: 7n } });

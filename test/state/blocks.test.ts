@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Machine } from '../../src/state/machine.ts';
 import { commandEntry } from '../node/lone-node.ts';
-import { put } from './commands.ts';
+import { del, put } from './commands.ts';
 
 const keys = 500;
 
@@ -64,4 +64,23 @@ test('a small version beside huge keys holds no block of their size', () => {
   for (const place of places) blocks.free(place);
   for (let block = blocks.sparse(); block !== undefined; block = blocks.sparse()) blocks.drop(block);
   expect([blocks.bytes, blocks.givenUpBytes > 20e6]).toEqual([0, true]);
+});
+
+test.each([
+  ['short', 60_000, 10],
+  ['long', 100, 200_000],
+  ['huge', 30, 300_000],
+])('S5: room is set aside to delete all keys, here %s ones, and comes back with the sweep', (_, count, length) => {
+  const { machine, blocks, apply, compact } = written(1, () => 20_000);
+  const setAside = (): number => blocks.roomBytes - machine.lessor.keys.roomBytes;
+  const before = setAside();
+  for (let at = 0; at < count; at++) apply(put(`p/${at}`.padEnd(length), ''));
+  const [aside, room] = [setAside() - before, blocks.roomBytes];
+  apply(del('p/', 'p0'));
+  expect(room - blocks.roomBytes).toBeGreaterThan(0);
+  // Room is counted in whole blocks.
+  expect(room - blocks.roomBytes).toBeLessThan(aside + 2 ** 20);
+  apply(put('k0', ''));
+  compact();
+  expect(setAside()).toBe(before);
 });
