@@ -18,17 +18,12 @@ const serializableRead: Check = async (member) => (member.state.revision >= 0 ? 
 const linearizableRead: Check = async (member) => {
   try {
     await member.barrier({ timeoutMs: checkMsMax, signal: AbortSignal.timeout(checkMsMax) });
-    return isPublished(member) ? undefined : 'local member has not published its name yet';
+    // etcd serves nothing before it has published, so scripts expect a healthy member's name and URLs in the member list.
+    return member.isPublished ? undefined : 'local member is not published yet';
   } catch (error) {
     return toRpcError(error, () => {}).message;
   }
 };
-
-/** etcd serves nothing before it has published, so scripts expect a healthy member's name in the member list. */
-function isPublished(member: Member): boolean {
-  const { memberId } = member.header();
-  return member.members().some(({ id, name }) => id === memberId && name === member.options.name);
-}
 
 const nonLearner: Check = async (member) => (member.status().isLearner ? 'local member is learner' : undefined);
 

@@ -24,7 +24,7 @@ interface Wanted {
   readonly from: MemberId;
 }
 
-/** The reason given to clients while this member withholds its state: it is wrong, or was dropped to make room for another. */
+/** The reason given to clients while this member withholds its state: it is wrong; or it is lost, or dropped to make room for another. */
 export type Withheld = 'corrupt' | 'noLeader';
 
 export class Agreement {

@@ -69,6 +69,7 @@ export class Node {
     this.#answers = new Answers(member, boot, this.#clients.leaseQueries, ports.peers);
     this.#submission = new Submission(member, boot, this.raft, ports, options.learnersMax);
     this.agreement = new Agreement(this.raft, ports, this.#clients, this.#imageWriter, options.recount);
+    if (restored.raft.needsSnapshot) this.agreement.withhold('noLeader');
     this.#duties = new LeaderDuties(options, this.raft, this.#machine, this.electionTimeoutMs, this.#clock, this.notes);
     this.#arrivals = new Arrivals({
       raft: this.raft,

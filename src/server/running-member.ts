@@ -221,6 +221,7 @@ export class RunningMember {
   }
 
   #ready(): void {
+    this.#member.isPublished = true;
     // etcd's words, which scripts wait for.
     this.#parts.log.info('ready to serve client requests');
     this.#parts.ready();

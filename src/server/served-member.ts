@@ -60,6 +60,8 @@ export class ServedMember implements Member {
   readonly notes: Notes;
   readonly leaseCallers = new LeaseCallers();
   readonly lostLeases: LostLeases;
+  readonly startedMs: number;
+  isPublished = false;
   readonly #node: Node;
   readonly #clusterId: bigint;
   readonly #requestTimeoutMs: number;
@@ -82,6 +84,7 @@ export class ServedMember implements Member {
       for (const listener of this.#withheldListeners) listener();
     };
     this.clock = options.clock ?? hostClock;
+    this.startedMs = this.clock.nowMs();
     this.#largeWrites = new LargeWrites(node, this.clock);
     this.notes = node.notes;
     const unsent = new Unsent();

@@ -25,14 +25,23 @@ export function guardCallers(
     Object.entries(table).map(([name, method]) => {
       const need = needs.get(name);
       assert(need !== undefined, 'A1: every method says what its callers need');
-      return [name, judged(method, need, member, logins, metrics)];
+      return [name, judged(name, method, need, member, logins, metrics)];
     }),
   );
 }
 
-function judged(method: Method, need: Need, member: Member, logins: Logins, metrics: AccessMetrics): Method {
+function judged(
+  name: string,
+  method: Method,
+  need: Need,
+  member: Member,
+  logins: Logins,
+  metrics: AccessMetrics,
+): Method {
   if (need === 'nothing') return method;
   const refusal = (ctx: CallContext): RpcError | undefined => {
+    // Without a state nobody knows whether users count. The status tells no more than the metrics, and shows what is wrong.
+    if (member.withheld === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return rpcError('noLeader');
     const stranger = logins.strangerAt(ctx);
     if (stranger !== undefined) metrics.withoutUser(stranger);
     return callerRefusal(member, logins, ctx, need === 'root');

@@ -3,12 +3,14 @@
 import { rpcError } from '../wire/errors.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { Answer, CallContext, Reply } from '../wire/transport.ts';
-import { Before, type Soon } from '../wire/waiter.ts';
+import { Before, type Soon, settle } from '../wire/waiter.ts';
+import { caughtUp, isCatchingUp } from './after-start.ts';
 import type { Member } from './member.ts';
 
 /** Resolves when the read may run. */
 export async function mayRead(member: Member, ctx: CallContext, serializable: boolean): Promise<void> {
   if (!serializable) await member.barrier(ctx);
+  else if (isCatchingUp(member)) await caughtUp(member, ctx);
   await readTurns.take(ctx.peer);
   mustBeWanted(member, ctx);
 }
@@ -26,8 +28,9 @@ export function whenMayRead(
     return read();
   };
   const waiter = new Before(reply, () => readTurns.inTurn(ctx.peer, checked));
-  if (serializable) waiter.done(undefined);
-  else member.barrierFor(waiter, ctx);
+  if (!serializable) member.barrierFor(waiter, ctx);
+  else if (isCatchingUp(member)) settle(waiter, caughtUp(member, ctx));
+  else waiter.done(undefined);
 }
 
 function mustBeWanted(member: Member, ctx: CallContext): void {

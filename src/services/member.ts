@@ -166,6 +166,9 @@ export interface Member {
    * Checked with every call.
    */
   readonly isLearner: boolean;
+  /** When it started, on `clock`, and whether the cluster has had its name and client URLs since. */
+  readonly startedMs: number;
+  readonly isPublished: boolean;
   /** Undefined if it does not lead. */
   readonly leadingTerm: number | undefined;
   /** Error for clients while this member's state must not be shown (D6); otherwise undefined. */

@@ -46,7 +46,7 @@ export function services(member: Member, { metrics, onBug, ...options }: Service
   const queues = new Queues(member, metrics, options.queueCalls);
   const ofState: ServiceTable = {
     ...kvService(member, onBug),
-    ...watchService(member, metrics, options.progressIntervalMs),
+    ...watchService(member, metrics, onBug, options.progressIntervalMs),
     ...leaseService(member, metrics, options.keepAlivesPerStream),
     ...leaseBatchService(member, metrics, options.keepAlivesPerStream),
     ...leaseGrantService(member, metrics),

@@ -2,8 +2,10 @@
 
 import { watchProgressMsDefault } from '../base/limits.ts';
 import type { Metrics } from '../ops/metrics.ts';
+import { toRpcError } from '../wire/errors.ts';
 import type { Method } from '../wire/transport.ts';
 import { EventBytes } from '../wire/watch-encode.ts';
+import { caughtUp, heldUntil, isCatchingUp } from './after-start.ts';
 import type { Member } from './member.ts';
 import type { Served } from './needs.ts';
 import { WatchChores } from './watch-chores.ts';
@@ -14,9 +16,10 @@ import { WatchTurns } from './watch-turns.ts';
 export function watchService(
   member: Member,
   { access }: Pick<Metrics, 'access'>,
+  onBug: (error: unknown) => void,
   progressIntervalMs = watchProgressMsDefault,
 ): Served {
-  return watchTable(member, progressIntervalMs, new EventBytes(), () => access.refused('not_permitted'));
+  return watchTable(member, progressIntervalMs, new EventBytes(), onBug, () => access.refused('not_permitted'));
 }
 
 /** The service with the caller's own encoder, whose counts it can read. */
@@ -24,6 +27,7 @@ export function watchTable(
   member: Member,
   progressIntervalMs: number,
   events: EventBytes,
+  onBug: (error: unknown) => void,
   denied: () => void = () => undefined,
 ): Served {
   const shared = { events, turns: new WatchTurns(), chores: new WatchChores(), denied };
@@ -32,7 +36,9 @@ export function watchTable(
     call: (incoming, outgoing, ctx) => {
       // Keeps streams from all sending progress at once.
       const jitterMs = member.clock.random() * progressIntervalMs * 0.1;
-      const requests = shared.chores.paced(incoming);
+      const fail = (error: unknown): void => outgoing.fail(toRpcError(error, onBug));
+      const due = isCatchingUp(member) ? heldUntil(caughtUp(member, ctx), incoming, fail) : incoming;
+      const requests = shared.chores.paced(due);
       new WatchStream(member, shared, requests, outgoing, ctx, progressIntervalMs + jitterMs, withCauses);
     },
   });

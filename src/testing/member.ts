@@ -245,7 +245,8 @@ export class TestMember implements Callable {
     const clientUrls = [`http://${endpoint}`];
     while (this.boot === boot && this.node !== undefined) {
       const known = this.node.machine.published.list().find(({ id }) => id === memberId);
-      if (known?.name === name && known.clientUrls.join() === clientUrls.join()) return;
+      member.isPublished = known?.name === name && known.clientUrls.join() === clientUrls.join();
+      if (member.isPublished) return;
       try {
         const patience = { timeoutMs: requestTimeoutMs, signal: new AbortController().signal };
         await member.propose({ type: 'publish', member: memberId, name, clientUrls }, patience);

@@ -85,7 +85,11 @@ test('a small heap holds a large state: refused at the quota, restarted, compact
   expect(await tool([...all, patient, 'defrag'])).toMatchObject(done);
   expect(await tool([...all, 'alarm', 'disarm'])).toMatchObject({ code: 0 });
   for (const one of cluster.members) await callerOf(one).put('again');
-  await pause(2_500);
-  for (const one of cluster.members) expect(one.logTail(1)).toContain('growth is taken again');
+  const lastNews = (one: MemberProcess): string | undefined =>
+    one
+      .logTail(100)
+      .match(/growth is (refused|taken again)/g)
+      ?.at(-1);
+  for (const one of cluster.members) await insist(async () => expect(lastNews(one)).toBe('growth is taken again'));
   expect((await settledDigests(cluster)).size).toBe(1);
 });

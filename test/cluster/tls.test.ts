@@ -13,6 +13,7 @@ import { start } from '../../cluster/start.ts';
 import { Client, type Lease } from '../../src/client/client.ts';
 import { tool } from '../cli/run-tool.ts';
 import { until } from '../services/wire-client.ts';
+import { insist } from './wire.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'leasehold-tls-'));
 afterAll(() => rmSync(home, { recursive: true, force: true }));
@@ -95,7 +96,8 @@ test('a cluster moves to TLS and to users under load', { timeout: 300_000 }, asy
     await leasectl('http', 'member', 'update', id, `--peer-urls=https://127.0.0.1:${port}`);
   }
   await restartAll('https', 'https');
-  expect(await leasectl('https', 'member', 'list')).not.toContain('http://');
+  // A put may be answered before the last member has published its new URL.
+  await insist(async () => expect(await leasectl('https', 'member', 'list')).not.toContain('http://'));
   const plain = new Client({ endpoints: endpointsOf('http'), timeout: '1s' });
   await expect(plain.get('app/0')).rejects.toThrow();
   plain.close();

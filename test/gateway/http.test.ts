@@ -86,9 +86,9 @@ test('/livez and /readyz: ok, verbose, one check, excluded ones, what failed', a
   expect((await ask('/readyz/non_learner'))[1]).toContain('failed: local member is learner');
 });
 
-test.each(['', 'its former name'])('a member that is listed as "%s" lives, but is not ready', async (name) => {
-  const reason = 'local member has not published its name yet';
-  fixture.member.publishedName = name;
+test('a member that is not published yet lives, but is not ready', async () => {
+  const reason = 'local member is not published yet';
+  fixture.member.isPublished = false;
   expect((await ask('/readyz/linearizable_read')).slice(0, 2)).toEqual([
     503,
     `[-]linearizable_read failed: ${reason}\n`,

@@ -193,3 +193,13 @@ test('a state that has no room beside the one that arrives goes first; nobody is
   late.turn();
   expect(late.node.machine.lessor.count).toBe(1);
 });
+
+test('K5: a member that starts without its image serves nobody until it has another', () => {
+  const lone = new LoneNode({}, true).follow(2, [empty(2, 2), commandEntry(3, 2, grant, 3n, 1)], 3);
+  lone.barrier();
+  lone.turn();
+  expect([lone.node.agreement.withheld, lone.said()]).toEqual(['noLeader', ['noLeader']]);
+  lone.node.enqueue(arriving([grant], false).input);
+  lone.turn();
+  expect([lone.node.agreement.withheld, lone.findings]).toEqual([undefined, []]);
+});

@@ -45,10 +45,10 @@ export class LoneNode {
   #writing = false;
   #imageIndex: Index | undefined;
 
-  /** `extra`: options that are not as usual. */
-  constructor(extra: Partial<NodeOptions> = {}) {
+  /** `extra`: options that are not as usual. `needsSnapshot`: its image is lost. */
+  constructor(extra: Partial<NodeOptions> = {}, needsSnapshot = false) {
     const machine = new Machine();
-    const raft = restored(3, [], { hardState: { term: 1, vote: 0n, commit: 1 }, applied: 0 });
+    const raft = restored(3, [], { hardState: { term: 1, vote: 0n, commit: 1 }, applied: 0, needsSnapshot });
     const options = { member: 1n, boot: 1, tickMs, ticksPerRaftTick: 1, electionTicks: 10, seed: 1n, quotaBytes: 1e9 };
     this.node = new Node(
       { ...options, ...extra },

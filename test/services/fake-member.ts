@@ -49,8 +49,8 @@ export class FakeMember implements Member {
   term = 2;
   quotaBytes = 512 * 1024 * 1024;
   isLearner = false;
-  /** Its name in the member list. */
-  publishedName = 'n1';
+  startedMs = this.clock.nowMs();
+  isPublished = true;
   leadingTerm: number | undefined;
   nowMs = 0;
   frozenLeftMs = 0;
@@ -239,7 +239,7 @@ export class FakeMember implements Member {
       clientUrls: [`http://127.0.0.1:2379`],
       isLearner,
     });
-    return [entry(otherMember, 'n2', false), entry(learner, 'n3', true), entry(memberId, this.publishedName, false)];
+    return [entry(otherMember, 'n2', false), entry(learner, 'n3', true), entry(memberId, 'n1', false)];
   }
 
   async defragment(): Promise<void> {

@@ -93,7 +93,7 @@ class Server {
   readonly table: ReturnType<typeof watchTable>;
 
   constructor(progressIntervalMs = 600_000) {
-    this.table = watchTable(this.member, progressIntervalMs, this.events);
+    this.table = watchTable(this.member, progressIntervalMs, this.events, (bug) => expect.unreachable(String(bug)));
   }
 
   put(key: string, value = 'v'): void {

@@ -1,4 +1,4 @@
-/** What a backup holds that is taken in the first moments of a member, which serves while it still applies its log. Real processes. */
+/** What a backup or a read holds that is taken in the first moments of a member, which serves while it still applies its log. Real processes. */
 import { rmSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
@@ -56,6 +56,16 @@ test('a backup asked for in the first moment after a start holds all that was ac
   const [, member] = await killed(1);
   member.start();
   expect(await revisionOfBackup(member)).toBe(puts + 1);
+});
+
+test('K5: so does a serializable read', async () => {
+  const [, member] = await killed(1);
+  member.start();
+  const body = JSON.stringify({ key: btoa('first'), serializable: true });
+  const ask = () => fetch(`http://${member.endpoint}/v3/kv/range`, { method: 'POST', body }).catch(() => undefined);
+  let answer = await ask();
+  for (let tries = 0; answer === undefined && tries < 10_000; tries++) answer = await pause(2).then(ask);
+  expect(await answer?.json()).toMatchObject({ header: { revision: String(puts + 1) } });
 });
 
 test('without a quorum a member gives a backup of what it knows to be committed', async () => {

@@ -1,0 +1,111 @@
+/** K5: what a member shows between its start and its first barrier, and while it has no state. */
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { UnavailableError } from '../../src/wire/errors.ts';
+import { numberOf } from '../../src/wire/int64.ts';
+import { wire } from '../../src/wire/messages.ts';
+import { bytes, Fixture, text, until, type WireClient } from './wire-client.ts';
+
+let fixture: Fixture;
+let client: WireClient;
+/** The barriers that wait, for the test to end. */
+let barriers: { readonly reach: () => void; readonly fail: (error: unknown) => void }[];
+
+beforeEach(async () => {
+  fixture = await Fixture.start();
+  client = fixture.client();
+  barriers = [];
+  const { member } = fixture;
+  member.isPublished = false;
+  member.barrier = () => new Promise((reach, fail) => barriers.push({ reach, fail }));
+  member.put('k', 'old');
+});
+afterEach(async () => {
+  await fixture.stop();
+  expect(fixture.bugs).toEqual([]);
+});
+
+const asked = { key: bytes('k'), serializable: true };
+const nextBarrier = async (): Promise<(typeof barriers)[number]> => {
+  await until(() => barriers.length > 0, 'a barrier waits');
+  return barriers.shift() as (typeof barriers)[number];
+};
+const get = async (): Promise<string> => {
+  const { kvs } = await client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, asked);
+  return text(kvs[0]?.value ?? bytes(''));
+};
+
+describe('a member that has started', () => {
+  test.each([
+    ['Range', () => wire.RangeRequest.encode(asked)],
+    ['Txn', () => wire.TxnRequest.encode({ success: [{ requestRange: asked }] })],
+  ])('answers a serializable %s when it has caught up', async (method, request) => {
+    const answer = client.raw(`/etcdserverpb.KV/${method}`, request());
+    const barrier = await nextBarrier();
+    fixture.member.put('k', 'new');
+    barrier.reach();
+    expect(text((await answer) as Uint8Array)).toContain('new');
+  });
+
+  test('lists the members then', async () => {
+    const answer = client.raw('/etcdserverpb.Cluster/MemberList', bytes(''));
+    (await nextBarrier()).fail(new UnavailableError('timedOut'));
+    expect(await answer).toEqual({ code: 14, text: 'etcdserver: request timed out' });
+  });
+
+  test('begins a watch from now on then, and goes on with its stream', async () => {
+    const watch = client.watch();
+    watch.send({ createRequest: { key: bytes('k') } });
+    const barrier = await nextBarrier();
+    // The request has arrived when a later call is answered.
+    await client.raw('/etcdserverpb.Maintenance/Status', bytes(''));
+    fixture.member.put('k', 'missed while it was down');
+    barrier.reach();
+    expect(numberOf((await watch.next()).header?.revision ?? 0)).toBe(3);
+    fixture.member.put('k', 'new');
+    expect((await watch.next()).events.map(({ kv }) => text(kv?.value ?? bytes('')))).toEqual(['new']);
+    watch.send({ cancelRequest: { watchId: 0 } });
+    expect((await watch.next()).canceled).toBe(true);
+  });
+
+  test('ends a held watch whose barrier fails, or whose request cannot be read', async () => {
+    const late = client.bidi('/etcdserverpb.Watch/Watch');
+    (await nextBarrier()).fail(new UnavailableError('timedOut'));
+    expect(await late.status).toMatchObject({ code: 14 });
+    const bad = client.bidi('/etcdserverpb.Watch/Watch');
+    bad.write(bytes('\x0a\x7f'));
+    (await nextBarrier()).reach();
+    expect(await bad.status).toMatchObject({ code: 13 });
+  });
+
+  test('waits for a leader for three election timeouts, and then shows what it has', async () => {
+    const { member } = fixture;
+    member.leader = 0n;
+    member.startedMs = Number.POSITIVE_INFINITY;
+    const answer = get();
+    (await nextBarrier()).fail(new UnavailableError('noLeader'));
+    const again = await nextBarrier();
+    member.startedMs = member.clock.nowMs() - 3 * member.options.electionTimeoutMs;
+    again.fail(new UnavailableError('noLeader'));
+    expect([await answer, await get(), barriers]).toEqual(['old', 'old', []]);
+  });
+
+  test('needs no barrier once it is published', async () => {
+    fixture.member.isPublished = true;
+    expect([await get(), barriers]).toEqual(['old', []]);
+  });
+});
+
+test('A1: a member without a state knows no users, so it tells only its status', async () => {
+  fixture.member.withheld = 'noLeader';
+  for (const method of ['Cluster/MemberList', 'Maintenance/HashKV', 'Maintenance/Defragment', 'KV/Range'])
+    expect(await client.raw(`/etcdserverpb.${method}`, bytes(''))).toEqual({ code: 14, text: 'etcdserver: no leader' });
+  expect(await client.raw('/leasehold.v1.Cluster/Look', bytes(''))).toMatchObject({ code: 14 });
+  expect(await client.raw('/etcdserverpb.Maintenance/Status', bytes(''))).toBeInstanceOf(Uint8Array);
+  const health = await client.call(
+    '/grpc.health.v1.Health/Check',
+    wire.HealthCheckRequest,
+    wire.HealthCheckResponse,
+    {},
+  );
+  expect(health.status).toBe(2);
+});
