@@ -118,6 +118,12 @@ function mountSmall(mebibytes: number): string | Error {
   return mount;
 }
 
+function fillUp(file: string): void {
+  expect(() => {
+    for (;;) appendFileSync(file, Buffer.alloc(mebibyte, 1));
+  }).toThrow('ENOSPC');
+}
+
 function resize(mount: string, mebibytes: number): void {
   execFileSync('mount', ['-o', `remount,size=${mebibytes}m`, mount]);
 }
@@ -186,13 +192,10 @@ test('S5: a small disk, really: growth is refused before it is full, the rest go
   );
 
   // 6. Somebody else takes the reserve too: the disk's own refusal ends the member, and not what it acknowledged.
-  try {
-    for (;;) appendFileSync(join(mount, 'ballast'), Buffer.alloc(mebibyte, 1));
-  } catch (error) {
-    expect(error).toMatchObject({ code: 'ENOSPC' });
-  }
   let deleted = 0;
   await see(async () => {
+    // Again and again: a member on a full disk frees what log it can.
+    fillUp(join(mount, 'ballast'));
     const key = `fill/${deleted + 1}`;
     deleted += await again.delete(key).catch(() => 0);
     return !member.running;
