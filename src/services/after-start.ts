@@ -1,32 +1,40 @@
 /**
  * Holds reads that need no barrier until a member that has started has caught up. Its disk may lack its last commits, and all that the
  * cluster did meanwhile: it would show an older state than before, and a watch from now on would get old events as new ones. etcd serves
- * nobody so long. Without a leader the reads go on here, so that the last member of a cluster can still be read (K5).
+ * nobody so long. Here the hold ends after some seconds, so that a member that is cut off, or is the last one, can be read (K5).
  */
 import { NO_MEMBER } from '../store/entry.ts';
-import { UnavailableError } from '../wire/errors.ts';
+import { rpcError, UnavailableError } from '../wire/errors.ts';
 import type { CallContext, Incoming, Sink } from '../wire/transport.ts';
 import type { Member } from './member.ts';
 
-/** Members that start together have a leader after so many election timeouts. */
-const leaderlessTimeoutsMax = 3;
+/** The longest hold, in election timeouts from the start. Members that start together have a leader after three. */
+const timeoutsMax = { leaderless: 3, led: 10 };
 
 /** Whether such reads wait. A member publishes behind a barrier. */
 export function isCatchingUp(member: Member): boolean {
   if (member.isPublished) return false;
-  const isEarly = member.clock.nowMs() - member.startedMs < leaderlessTimeoutsMax * member.options.electionTimeoutMs;
-  return isEarly || member.status().leader !== NO_MEMBER;
+  const timeouts = member.status().leader === NO_MEMBER ? timeoutsMax.leaderless : timeoutsMax.led;
+  return member.clock.nowMs() - member.startedMs < timeouts * member.options.electionTimeoutMs;
 }
 
-/** Resolves when they may go on. Rejects as a barrier does, but not for want of a leader. */
+/** Resolves when they may go on. */
 export async function caughtUp(member: Member, ctx: CallContext): Promise<void> {
-  while (isCatchingUp(member)) {
-    try {
-      return await member.barrier(ctx);
-    } catch (error) {
-      const isLeaderless = error instanceof UnavailableError && error.why === 'noLeader';
-      if (!isLeaderless || member.withheld !== undefined || ctx.signal.aborted) throw error;
-    }
+  const usersCounted = member.state.permits.enabled;
+  while (isCatchingUp(member) && !(await reachesBarrier(member, ctx)));
+  // The caller came in as nobody, whatever his token says. He asks again, and is judged anew.
+  if (member.state.permits.enabled && !usersCounted) throw rpcError('usersChanged');
+}
+
+/** Tries for one election timeout. Rejects if to try again is of no use. */
+async function reachesBarrier(member: Member, { signal }: CallContext): Promise<boolean> {
+  try {
+    await member.barrier({ timeoutMs: member.options.electionTimeoutMs, signal });
+    return true;
+  } catch (error) {
+    const isLate = error instanceof UnavailableError && (error.why === 'noLeader' || error.why === 'timedOut');
+    if (!isLate || member.withheld !== undefined || signal.aborted) throw error;
+    return false;
   }
 }
 

@@ -8,7 +8,6 @@ import { refusalError } from '../wire/errors.ts';
 import { bigintOf, type Int, int64Of } from '../wire/int64.ts';
 import { wire } from '../wire/messages.ts';
 import type { CallContext } from '../wire/transport.ts';
-import { caughtUp } from './after-start.ts';
 import { Headers } from './header.ts';
 import type { Member } from './member.ts';
 import { unary } from './method.ts';
@@ -40,7 +39,7 @@ export function clusterService(member: Member): Served {
   };
   return {
     '/etcdserverpb.Cluster/MemberList': unary(wire.MemberListRequest, wire.MemberListResponse, async (message, ctx) => {
-      await (message.linearizable ? member.barrier(ctx) : caughtUp(member, ctx));
+      if (message.linearizable) await member.barrier(ctx);
       return list();
     }),
     '/etcdserverpb.Cluster/MemberAdd': unary(wire.MemberAddRequest, wire.MemberAddResponse, async (message, ctx) => {

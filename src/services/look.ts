@@ -123,7 +123,7 @@ function reportOf(member: Member, metrics: Metrics): Sparse<MemberReport> {
     commitIndex: status.commitIndex,
     appliedIndex: status.appliedIndex,
     sizeBytes: status.sizeBytes,
-    errors: statusErrors(status),
+    errors: statusErrors(status, member),
     ...metrics.leaseTotals(),
     history: metrics.pastTotals,
     frozenLeftMs: Math.ceil(member.frozenLeftMs),

@@ -34,7 +34,7 @@ export function maintenanceService(member: Member, onBug: (error: unknown) => vo
         raftIndex: status.commitIndex,
         raftTerm: status.term,
         raftAppliedIndex: status.appliedIndex,
-        errors: statusErrors(status),
+        errors: statusErrors(status, member),
         isLearner: status.isLearner,
         storageVersion: etcdClusterVersion,
         dbSizeQuota: status.quotaBytes,
@@ -84,8 +84,9 @@ export function maintenanceService(member: Member, onBug: (error: unknown) => vo
   };
 }
 
-/** Errors in StatusResponse, in etcd's words. */
-export function statusErrors(status: MemberStatus): readonly string[] {
+/** Errors in StatusResponse, in etcd's words where it has any. */
+export function statusErrors(status: MemberStatus, { withheld }: Member): readonly string[] {
   const unled = status.leader === NO_MEMBER ? [errorText('noLeader')] : [];
-  return [...unled, ...status.alarms.map(alarmText)];
+  const stateless = withheld === 'noLeader' ? ['leasehold: this member waits for the state of another'] : [];
+  return [...unled, ...stateless, ...status.alarms.map(alarmText)];
 }

@@ -96,8 +96,20 @@ test('alarms, mixed versions, clocks apart, nobody who leads, members that are d
 test.each([
   ['etcdserver: user name is empty', '--user=NAME'],
   ['etcdserver: authentication failed, invalid user ID or password', 'docs/OPERATING.md#a-lost-password'],
-])('who is turned away with "%s" is not told to start anything', (error, fix) => {
+  ['etcdserver: no leader', 'lacks a leader or its state'],
+])('who is turned away with "%s" hears what that means', (error, fix) => {
   expect(findings([], [{ name: 'n1', error }], nowSeconds)[0]?.fix).toContain(fix);
+});
+
+test('a member that waits for its state is named', () => {
+  const found = findings(
+    [member('n1'), member('n2', 'etcd_server_snapshot_apply_in_progress_total 1')],
+    [],
+    nowSeconds,
+  );
+  expect(found.filter(({ ok }) => !ok)).toMatchObject([
+    { check: 'state', says: 'n2 waits for the state of another member' },
+  ]);
 });
 
 let target: Target;

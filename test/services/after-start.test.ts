@@ -1,8 +1,9 @@
 /** K5: what a member shows between its start and its first barrier, and while it has no state. */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { UnavailableError } from '../../src/wire/errors.ts';
 import { numberOf } from '../../src/wire/int64.ts';
 import { wire } from '../../src/wire/messages.ts';
+import { FakeMember } from './fake-member.ts';
 import { bytes, Fixture, text, until, type WireClient } from './wire-client.ts';
 
 let fixture: Fixture;
@@ -11,7 +12,7 @@ let client: WireClient;
 let barriers: { readonly reach: () => void; readonly fail: (error: unknown) => void }[];
 
 beforeEach(async () => {
-  fixture = await Fixture.start();
+  fixture = await Fixture.start({ member: new FakeMember({ electionTimeoutMs: 600_000 }) });
   client = fixture.client();
   barriers = [];
   const { member } = fixture;
@@ -46,10 +47,12 @@ describe('a member that has started', () => {
     expect(text((await answer) as Uint8Array)).toContain('new');
   });
 
-  test('lists the members then', async () => {
-    const answer = client.raw('/etcdserverpb.Cluster/MemberList', bytes(''));
-    (await nextBarrier()).fail(new UnavailableError('timedOut'));
-    expect(await answer).toEqual({ code: 14, text: 'etcdserver: request timed out' });
+  test('has a caller ask again if users have begun to count meanwhile', async () => {
+    const answer = client.raw('/etcdserverpb.KV/Range', wire.RangeRequest.encode(asked));
+    const barrier = await nextBarrier();
+    vi.spyOn(fixture.member.state.permits, 'enabled', 'get').mockReturnValue(true);
+    barrier.reach();
+    expect(await answer).toMatchObject({ code: 14, text: expect.stringContaining('users have changed') });
   });
 
   test('begins a watch from now on then, and goes on with its stream', async () => {
@@ -69,7 +72,7 @@ describe('a member that has started', () => {
 
   test('ends a held watch whose barrier fails, or whose request cannot be read', async () => {
     const late = client.bidi('/etcdserverpb.Watch/Watch');
-    (await nextBarrier()).fail(new UnavailableError('timedOut'));
+    (await nextBarrier()).fail(new UnavailableError('stopped'));
     expect(await late.status).toMatchObject({ code: 14 });
     const bad = client.bidi('/etcdserverpb.Watch/Watch');
     bad.write(bytes('\x0a\x7f'));
@@ -77,15 +80,19 @@ describe('a member that has started', () => {
     expect(await bad.status).toMatchObject({ code: 13 });
   });
 
-  test('waits for a leader for three election timeouts, and then shows what it has', async () => {
+  test.each([
+    ['noLeader', 0n, 3],
+    ['timedOut', 7n, 10],
+  ] as const)('shows what it has when barriers fail for long with %s', async (why, leader, timeouts) => {
     const { member } = fixture;
-    member.leader = 0n;
-    member.startedMs = Number.POSITIVE_INFINITY;
+    const startedAgo = (count: number): number => member.clock.nowMs() - count * member.options.electionTimeoutMs;
+    member.leader = leader;
+    member.startedMs = startedAgo(timeouts - 1);
     const answer = get();
-    (await nextBarrier()).fail(new UnavailableError('noLeader'));
+    (await nextBarrier()).fail(new UnavailableError(why));
     const again = await nextBarrier();
-    member.startedMs = member.clock.nowMs() - 3 * member.options.electionTimeoutMs;
-    again.fail(new UnavailableError('noLeader'));
+    member.startedMs = startedAgo(timeouts);
+    again.fail(new UnavailableError(why));
     expect([await answer, await get(), barriers]).toEqual(['old', 'old', []]);
   });
 
@@ -100,7 +107,10 @@ test('A1: a member without a state knows no users, so it tells only its status',
   for (const method of ['Cluster/MemberList', 'Maintenance/HashKV', 'Maintenance/Defragment', 'KV/Range'])
     expect(await client.raw(`/etcdserverpb.${method}`, bytes(''))).toEqual({ code: 14, text: 'etcdserver: no leader' });
   expect(await client.raw('/leasehold.v1.Cluster/Look', bytes(''))).toMatchObject({ code: 14 });
-  expect(await client.raw('/etcdserverpb.Maintenance/Status', bytes(''))).toBeInstanceOf(Uint8Array);
+  const status = await client.raw('/etcdserverpb.Maintenance/Status', bytes(''));
+  expect(wire.StatusResponse.decode(status as Uint8Array).errors).toEqual([
+    expect.stringContaining('waits for the state'),
+  ]);
   const health = await client.call(
     '/grpc.health.v1.Health/Check',
     wire.HealthCheckRequest,

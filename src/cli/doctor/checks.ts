@@ -42,7 +42,7 @@ export function findings(
   silent: readonly Silent[],
   nowSeconds: number,
 ): readonly Finding[] {
-  const all = [answering(members, silent), alarms(members), versions(members), clocks(members)];
+  const all = [answering(members, silent), states(members), alarms(members), versions(members), clocks(members)];
   for (const { check, fix, measure, unit, max } of measured) {
     const worst = highest(members, measure);
     if (worst === undefined) continue;
@@ -146,7 +146,21 @@ function fixOf(silent: readonly Silent[], isLeaderless: boolean): string {
   if (says('authentication failed'))
     return 'root sets a new password; if it is that of root: docs/OPERATING.md#a-lost-password';
   const start = 'start what is down, or check that its address is the one that it advertises';
+  if (silent.every(({ error }) => error.includes('no leader')))
+    return `it runs, but lacks a leader or its state, and its log says which; ask the other members too, and ${start}`;
   return isLeaderless ? `${start}; if it is lost for good: docs/BACKUPS.md#when-a-majority-is-lost` : start;
+}
+
+/** Only if there is something to say. */
+function states(members: readonly Examined[]): Finding | undefined {
+  const waiting = members.filter(({ metrics }) => metrics.value('etcd_server_snapshot_apply_in_progress_total') === 1);
+  if (waiting.length === 0) return undefined;
+  return {
+    check: 'state',
+    ok: false,
+    says: waiting.map(({ name }) => `${name} waits for the state of another member`).join('; '),
+    fix: 'the leader sends it by itself; if this lasts, see the logs of both, and check that each reaches the other',
+  };
 }
 
 function alarms(members: readonly Examined[]): Finding | undefined {
