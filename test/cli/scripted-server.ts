@@ -106,7 +106,7 @@ function mount(server: Server, root: protobuf.Root, name: string, script: Script
     const given = answer(method, call.request);
     for (const message of 'messages' in given ? (given['messages'] as readonly object[]) : []) call.write(message);
     if (typeof given['code'] === 'number') call.emit('error', given);
-    else if (given['stalls'] !== true) call.end();
+    else if (!('stalls' in given)) call.end();
   };
   const implementation = Object.fromEntries(
     methods.map(({ name: method, requestStream, responseStream }) => {
