@@ -57,6 +57,7 @@ async function receive(context: Context, part: string): Promise<string> {
     }
     await handle.sync();
   } catch (error) {
+    // This also keeps `limit` alive: on Node 20 `AbortSignal.any` lets a timeout be collected.
     const isLate = limit?.aborted === true && error instanceof LeaseError && error.code === 'cancelled';
     throw isLate ? failure(`${tooLate}: give the snapshot a longer --command-timeout, or none`) : error;
   } finally {

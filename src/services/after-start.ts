@@ -1,7 +1,7 @@
 /**
  * Holds reads that need no barrier until a member that has started has caught up. Its disk may lack its last commits, and all that the
- * cluster did meanwhile: it would show an older state than before, and a watch from now on would get old events as new ones. etcd serves
- * nobody so long. Here the hold ends after some seconds, so that a member that is cut off, or is the last one, can be read (K5).
+ * cluster did meanwhile: it would show an older state than before, and a watch from now on would get old events as new ones. The hold
+ * ends after some seconds, so that a member that is cut off, or is the last one, can be read (K5).
  */
 import { NO_MEMBER } from '../store/entry.ts';
 import { rpcError, UnavailableError } from '../wire/errors.ts';
@@ -11,7 +11,7 @@ import type { Member } from './member.ts';
 /** The longest hold, in election timeouts from the start. Members that start together have a leader after three. */
 const timeoutsMax = { leaderless: 3, led: 10 };
 
-/** Whether such reads wait. A member publishes behind a barrier. */
+/** Whether such reads wait. A published member has caught up: `server/publishing.ts` passes a barrier first. */
 export function isCatchingUp(member: Member): boolean {
   if (member.isPublished) return false;
   const timeouts = member.status().leader === NO_MEMBER ? timeoutsMax.leaderless : timeoutsMax.led;
@@ -21,7 +21,7 @@ export function isCatchingUp(member: Member): boolean {
 /** Resolves when they may go on. */
 export async function caughtUp(member: Member, ctx: CallContext): Promise<void> {
   const usersCounted = member.state.permits.enabled;
-  while (isCatchingUp(member) && !(await reachesBarrier(member, ctx)));
+  while (isCatchingUp(member)) if (await reachesBarrier(member, ctx)) break;
   // The caller came in as nobody, whatever his token says. He asks again, and is judged anew.
   if (member.state.permits.enabled && !usersCounted) throw rpcError('usersChanged');
 }

@@ -166,8 +166,9 @@ export interface Member {
    * Checked with every call.
    */
   readonly isLearner: boolean;
-  /** When it started, on `clock`, and whether the cluster has had its name and client URLs since. */
+  /** On `clock`. */
   readonly startedMs: number;
+  /** It has seen, since its start, that the member list has its name and client URLs. */
   readonly isPublished: boolean;
   /** Undefined if it does not lead. */
   readonly leadingTerm: number | undefined;

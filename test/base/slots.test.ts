@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it, test, vi } from 'vitest';
-import { HashedSlots } from '../../src/base/hashed-slots.ts';
+import { HashedSlots, slotsMax } from '../../src/base/hashed-slots.ts';
 import { IntPieces } from '../../src/base/int-pieces.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { type KeysOfSlots, LEAF_MAX } from '../../src/base/slot-leaf.ts';
@@ -144,4 +144,11 @@ test('HashedSlots finds each key that is there, while others come and go', () =>
   }
   expect(model.size).toBeGreaterThan(5_000);
   for (const [each, slot] of model) expect(slots.hashed.find(each)).toBe(slot);
+});
+
+test('S5: the last slot that a cell can name is found, and the next one is refused', () => {
+  const slots = new HashedSlots({ compare: () => 0 }, 1);
+  slots.add('last', slotsMax - 1);
+  expect(slots.find('last')).toBe(slotsMax - 1);
+  expect(() => slots.add('beyond', slotsMax)).toThrow('S5');
 });

@@ -97,6 +97,7 @@ test.each([
   ['etcdserver: user name is empty', '--user=NAME'],
   ['etcdserver: authentication failed, invalid user ID or password', 'docs/OPERATING.md#a-lost-password'],
   ['etcdserver: no leader', 'lacks a leader or its state'],
+  ['etcdserver: no leader', 'docs/BACKUPS.md#when-a-majority-is-lost'],
 ])('who is turned away with "%s" hears what that means', (error, fix) => {
   expect(findings([], [{ name: 'n1', error }], nowSeconds)[0]?.fix).toContain(fix);
 });

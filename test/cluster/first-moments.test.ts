@@ -58,7 +58,7 @@ test('a backup asked for in the first moment after a start holds all that was ac
   expect(await revisionOfBackup(member)).toBe(puts + 1);
 });
 
-test('K5: so does a serializable read', async () => {
+test('K5: a serializable read in the first moment after a start shows all that was acknowledged', async () => {
   const [, member] = await killed(1);
   member.start();
   const body = JSON.stringify({ key: btoa('first'), serializable: true });

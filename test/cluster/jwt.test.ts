@@ -65,7 +65,7 @@ async function put(endpoint: string, token: string): Promise<string> {
 }
 
 test('a token of one member is good on all', async () => {
-  // A member that has not applied AuthEnable yet ignores tokens, as in etcd. A login waits for that.
+  // A member that has not applied AuthEnable yet ignores tokens. A login waits for that.
   for (const endpoint of ours.endpoints) await login(endpoint);
   for (const from of ours.endpoints) {
     const token = await login(from);

@@ -43,7 +43,7 @@ test('a token is good on every member, until its password is changed', async () 
     auth(member, 'Authenticate', wire.AuthenticateRequest, { name, password: 'pw' }).then(({ token }) => token);
   const [ann, root] = [await login(0, 'ann'), await login(1, 'root')];
   for (const member of [0, 1, 2]) {
-    // A member that has not applied AuthEnable yet ignores tokens, as in etcd. A login waits for that.
+    // A member that has not applied AuthEnable yet ignores tokens. A login waits for that.
     await login(member, 'ann');
     expect(await put(member, 'a', ann)).toBe('OK');
     expect(await put(member, 'b', ann)).toBe('etcdserver: permission denied');

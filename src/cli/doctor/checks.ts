@@ -146,12 +146,12 @@ function fixOf(silent: readonly Silent[], isLeaderless: boolean): string {
   if (says('authentication failed'))
     return 'root sets a new password; if it is that of root: docs/OPERATING.md#a-lost-password';
   const start = 'start what is down, or check that its address is the one that it advertises';
-  if (silent.every(({ error }) => error.includes('no leader')))
-    return `it runs, but lacks a leader or its state, and its log says which; ask the other members too, and ${start}`;
-  return isLeaderless ? `${start}; if it is lost for good: docs/BACKUPS.md#when-a-majority-is-lost` : start;
+  const runs = 'who says "no leader" runs, but lacks a leader or its state: see its log, and ask the other members';
+  const lost = 'if it is lost for good: docs/BACKUPS.md#when-a-majority-is-lost';
+  return [...(says('no leader') ? [runs] : []), start, ...(isLeaderless ? [lost] : [])].join('; ');
 }
 
-/** Only if there is something to say. */
+/** A member without its state may know a leader and answer, so no other finding shows it. */
 function states(members: readonly Examined[]): Finding | undefined {
   const waiting = members.filter(({ metrics }) => metrics.value('etcd_server_snapshot_apply_in_progress_total') === 1);
   if (waiting.length === 0) return undefined;
