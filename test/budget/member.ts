@@ -93,6 +93,8 @@ export class CountedMember {
       firstLeaseNumber: seed,
       onUnavailable: () => undefined,
     });
+    // Budgets are those of a member that serves. Until then, serializable reads wait for a barrier.
+    served.isPublished = true;
     const onBug = (error: unknown): never => {
       throw error;
     };
