@@ -24,6 +24,7 @@ export const dataFormats: readonly DataFormat[] = [
   },
   { number: 3, release: '0.2.0', allows: 'users, roles and callers' },
   { number: 4, release: '0.2.0', allows: 'causes of deletions, txns that make leases, freeze' },
+  { number: 5, release: '0.2.0', allows: 'version files beside LevelDB' },
 ];
 
 /** Format of a directory whose image was converted from an older image format; releases before 0.1.0 delete such an image. */
@@ -38,6 +39,19 @@ export const usersDataFormat = 3;
 /** Format of what etcd lacks. The state remembers when it began, see decision 0037. */
 export const extrasDataFormat = 4;
 
+/** Format of an image with version files. It concerns one member's disk alone, see decision 0041. */
+export const versionFilesDataFormat = 5;
+
+/** Whether a directory in this format takes version files: no release reads it and not them, so they close no way back. */
+export function allowsVersionFiles(format: number): boolean {
+  return format >= extrasDataFormat;
+}
+
+/** The format that other members must read, beside a directory in this one. */
+export function sharedDataFormat(format: number): number {
+  return format === versionFilesDataFormat ? extrasDataFormat : format;
+}
+
 /** First byte of a commands entry: by the newest that is in it. */
 export const entryFormats = { plain: 1, withUsers: 2, withExtras: 3 } as const;
 
@@ -49,7 +63,7 @@ export function dataFormatOfEntry(entryFormat: number | undefined): number {
 
 /** Lowest and highest format this program reads. */
 export const oldestDataFormat = 1;
-export const newestDataFormat = 4;
+export const newestDataFormat = 5;
 
 /** The first release that knows `format`; undefined for formats of later programs. */
 export function releaseOfDataFormat(format: number): string | undefined {

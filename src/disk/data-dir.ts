@@ -10,12 +10,12 @@ import type { LogBase, WriteGroup } from '../store/entry.ts';
 import type { Membership } from '../store/membership.ts';
 import { DataDirError, fileSystemError, isFileSystemAnswer } from './data-dir-error.ts';
 import { type DataPaths, generationOfName, generationPaths, memberPaths } from './data-paths.ts';
+import type { DiskImage } from './disk-image.ts';
 import { isThere, makeDirectory, noSeam, removeTree, type StepSeam, syncDirectory } from './durable.ts';
 import { fsLogDisk } from './fs-log-disk.ts';
 import { type Identity, type MemberKey, parseIdentity, writeIdentity } from './identity.ts';
 import { createImage } from './image-directory.ts';
 import { KnownBoots } from './known-boots.ts';
-import type { LevelImage } from './level-image.ts';
 import type { LogDisk } from './log-disk.ts';
 import { writeMembers } from './members-file.ts';
 import { removedMark } from './resident.ts';
@@ -32,7 +32,7 @@ export interface Creation {
   readonly initial: WriteGroup;
   /** Where the log begins, if not at its first entry: `fill` then writes an image that ends there. */
   readonly base?: LogBase;
-  readonly fill?: (image: LevelImage) => Promise<void>;
+  readonly fill?: (image: DiskImage) => Promise<void>;
   /** What that image needs. */
   readonly dataFormat?: number;
   readonly logs?: LogDisk;

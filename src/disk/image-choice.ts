@@ -9,6 +9,7 @@ import type { Index } from '../store/entry.ts';
 import type { LoadedLog } from '../store/wal.ts';
 import type { WalIdentity } from '../store/wal-format.ts';
 import { DataDirError } from './data-dir-error.ts';
+import { DiskImage } from './disk-image.ts';
 import { isThere } from './durable.ts';
 import type { Identity } from './identity.ts';
 import {
@@ -20,7 +21,6 @@ import {
   type WeighImage,
 } from './image-directory.ts';
 import type { ImagesAside } from './images-aside.ts';
-import { LevelImage } from './level-image.ts';
 
 /** A choice that is not carried out yet. */
 export type ImageChoice =
@@ -29,7 +29,7 @@ export type ImageChoice =
   /** Intact, in `directory`, closed. */
   | { readonly type: 'aside'; readonly directory: string; readonly machine: Machine; readonly format: number }
   /** The current image, open and never written, beside a trimmed log: it waits for a snapshot. */
-  | { readonly type: 'waiting'; readonly image: LevelImage; readonly why: string }
+  | { readonly type: 'waiting'; readonly image: DiskImage; readonly why: string }
   | LostImage;
 
 /** `found`: the current image. `log`: the log that the choice must fit. */
@@ -64,7 +64,7 @@ export async function chooseImage(
 
 /** The image that the member starts with. */
 export interface PlacedImage {
-  readonly image: LevelImage;
+  readonly image: DiskImage;
   readonly machine: Machine;
   /** A line for the operator, unless the current image was used. */
   readonly line: string | undefined;
@@ -90,7 +90,7 @@ export async function placeImage(
       if (await isThere(directory)) await aside.put(identity.boot);
       await aside.takeBack(choice.directory);
       const line = `${directory}: taken back from ${choice.directory}, which is whole and goes with the log`;
-      return { image: await LevelImage.open(directory), machine: choice.machine, line };
+      return { image: await DiskImage.open(directory), machine: choice.machine, line };
     }
     case 'lost': {
       const kept = (await isThere(directory)) ? await aside.put(identity.boot) : undefined;

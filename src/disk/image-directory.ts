@@ -11,16 +11,16 @@ import { MachineLoader } from '../state/machine-loader.ts';
 import type { ImageRecord } from '../store/image.ts';
 import type { WalIdentity } from '../store/wal-format.ts';
 import { DataDirError } from './data-dir-error.ts';
+import { DiskImage } from './disk-image.ts';
 import { isThere, makeDirectory } from './durable.ts';
 import { whyNotOurs, writeOwner } from './image-owner.ts';
 import { ImageThreads } from './image-threads.ts';
-import { LevelImage } from './level-image.ts';
 import { levelTrouble } from './level-trouble.ts';
 import { damagedTable, loadTables } from './table-load.ts';
 
 export interface GoodImage {
   readonly type: 'good';
-  readonly image: LevelImage;
+  readonly image: DiskImage;
   readonly machine: Machine;
   /** The image's format, from its meta record. */
   readonly format: number;
@@ -35,14 +35,14 @@ export interface LostImage {
 }
 
 /** Throws if the image does not fit into this process's memory. */
-export type WeighImage = (image: LevelImage) => Promise<void>;
+export type WeighImage = (image: DiskImage) => Promise<void>;
 
 export type FoundImage = GoodImage | LostImage;
 
 /** Creates an empty image owned by `identity`. Resolves when it would survive power loss. */
-export async function createImage(directory: string, identity: WalIdentity): Promise<LevelImage> {
+export async function createImage(directory: string, identity: WalIdentity): Promise<DiskImage> {
   await makeDirectory(directory);
-  const image = await LevelImage.create(directory);
+  const image = await DiskImage.create(directory);
   await writeOwner(directory, identity);
   return image;
 }
@@ -70,11 +70,11 @@ export async function readImage(
 }
 
 async function openImage(directory: string, weigh: WeighImage | undefined, threads: ImageThreads): Promise<FoundImage> {
-  let image: LevelImage | undefined;
+  let image: DiskImage | undefined;
   try {
-    image = await LevelImage.open(directory);
+    image = await DiskImage.open(directory);
     await weigh?.(image);
-    const fromTables = await image.readTables((all) => loadTables(all, threads));
+    const fromTables = await image.level.readTables((all) => loadTables(all, threads));
     // Memory may not hold two states. Only what LevelDB itself reads is ever called damaged.
     if (fromTables === undefined) await threads.close().then(collectSoon);
     const loaded = fromTables ?? (await load(image.scan()));

@@ -6,10 +6,17 @@ import type { Moment, Store } from './level-batch.ts';
 /** Limit on native memory for one read of the iterator. */
 const readBytesMax = 1024 * 1024;
 
-/** The records in key order; with `after`, those above that key. */
-export async function* readChunks(store: Store, snapshot: Moment, after?: Uint8Array): AsyncIterable<ImageRecord[]> {
+/** Which keys, as LevelDB's options say it. */
+type Bounds = Partial<Record<'gt' | 'gte' | 'lt', Uint8Array>>;
+
+/** The records in key order; without `snapshot`, the present ones. */
+export async function* readChunks(
+  store: Store,
+  snapshot: Moment | undefined,
+  bounds: Bounds = {},
+): AsyncIterable<ImageRecord[]> {
   const iterator = store.iterator({
-    ...(after === undefined ? {} : { gt: after }),
+    ...bounds,
     snapshot,
     fillCache: false,
     highWaterMarkBytes: readBytesMax,

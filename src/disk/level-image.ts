@@ -1,19 +1,17 @@
 /**
- * The image on LevelDB: a rebuildable cache of the applied state. Owns one open store, one synced batch at a time, and consistent reads for
- * scans and snapshots. Does not verify its records (`state/image-verifier.ts` does), and never repairs: LevelDB's own checks are too weak
- * to trust, so any damage leads to a rebuilt image. Invariants: S1 (synced before `done`), S4 (the first error is final), D3 (a batch is
- * atomic).
+ * The image's part in LevelDB. Owns one open store, one synced batch at a time, and consistent reads for snapshots. Does not verify its
+ * records (`state/image-verifier.ts` does), and never repairs: LevelDB's own checks are too weak to trust, so any damage leads to a rebuilt
+ * image. Invariants: S1 (synced before it resolves), D3 (a batch is atomic).
  */
 import { type FileHandle, open as openFile } from 'node:fs/promises';
 import { Level } from 'level';
 import { assert } from '../base/assert.ts';
-import type { Image, ImageBatch, ImageRecord } from '../store/image.ts';
-import type { DiskDone } from '../store/wal.ts';
+import type { ImageBatch, ImageRecord } from '../store/image.ts';
+import { withDescriptor } from './descriptors.ts';
 import { dropAhead, nativeOf, SharedMoment, type Store, writeAhead, writeWhole } from './level-batch.ts';
 import { readChunks } from './level-chunks.ts';
 import { tablesInUse } from './level-files/manifest.ts';
 import { isLeftToLevel, mergeTables, type TableRange } from './level-files/table-merge.ts';
-import { levelTrouble } from './level-trouble.ts';
 import { isWorthTables, keepTables, TableMoment } from './table-moment.ts';
 
 /** Lets tests make a write fail. */
@@ -37,18 +35,16 @@ export interface ImageSnapshot {
 /** Upper bound on the record families; a key begins with its family's number. */
 const familiesMax = 16;
 
-/** Retries of a write while this process has no free descriptor. Connections of strangers, for example, are closed within seconds. */
-const outOfFilesTriesMax = 300;
-const outOfFilesPauseMs = 100;
+type Batch = Pick<ImageBatch, 'ops' | 'newFrom'>;
 
-export class LevelImage implements Image {
+export class LevelImage {
   readonly #store: Store;
   readonly #directory: string;
   /** Open from the start, so that it can be synced even without free descriptors. */
   readonly #names: FileHandle;
   readonly #seam: LevelImageSeam | undefined;
+  /** Never rejects. */
   #outstanding: Promise<void> | undefined;
-  #failure: Error | undefined;
   /** The image before a batch that is written in parts. */
   #before: SharedMoment | undefined;
   /** All records stand in tables: LevelDB makes one of its log when it opens a store. */
@@ -110,33 +106,30 @@ export class LevelImage implements Image {
     return this.#store.status === 'open';
   }
 
-  /** The first failed write, if any: all later ones fail too. */
-  get failure(): Error | undefined {
-    return this.#failure;
-  }
-
-  write(batch: ImageBatch, done: DiskDone): void {
+  /** Writes and syncs a batch. Write nothing after one has failed. */
+  async commit(batch: Batch): Promise<void> {
     assert(this.#outstanding === undefined, 'image: at most one write outstanding');
     this.#isInTables = false;
-    this.#outstanding = this.#carryOut(batch).then(
-      () => this.#finish(done, undefined),
-      (error: unknown) => this.#finish(done, error instanceof Error ? error : new Error(String(error))),
-    );
+    const written = this.#carryOut(batch).finally(() => {
+      this.#outstanding = undefined;
+    });
+    this.#outstanding = written.catch(() => undefined);
+    await written;
   }
 
-  /** Reads all current records in key order, in chunks of limited size. `mayUseTables`: as `wholeSnapshot` does. */
-  async *scan(mayUseTables = false): AsyncIterable<ImageRecord[]> {
-    const snapshot = mayUseTables ? await this.wholeSnapshot() : this.snapshot();
-    try {
-      yield* snapshot.chunks();
-    } finally {
-      await snapshot.close();
-    }
+  /** Makes the names of new files in its directory durable. */
+  syncNames(): Promise<void> {
+    return this.#names.sync();
+  }
+
+  /** The records with keys in [from, to), between two batches. */
+  range(from: Uint8Array, to: Uint8Array): AsyncIterable<ImageRecord[]> {
+    return readChunks(this.#store, undefined, { gte: from, lt: to });
   }
 
   /**
    * Lets `read` take the records from the tables, several times faster, if the image was just opened. Undefined if that does not work, or
-   * `read` says so: `scan` then tells what the image holds.
+   * `read` says so: a snapshot then tells what the image holds.
    */
   async readTables<T>(read: (all: TableRange) => Promise<T | undefined>): Promise<T | undefined> {
     if (!this.#isInTables) return undefined;
@@ -214,9 +207,8 @@ export class LevelImage implements Image {
     await this.#names.close();
   }
 
-  async #carryOut(batch: ImageBatch): Promise<void> {
+  async #carryOut(batch: Batch): Promise<void> {
     if (this.#held !== undefined) await this.#held;
-    if (this.#failure !== undefined) throw this.#failure;
     if (batch.newFrom === undefined) return this.#untilDone(batch);
     // Readers see the image before it until all of it is there, between two tries too.
     const before = new SharedMoment(this.#store);
@@ -230,28 +222,15 @@ export class LevelImage implements Image {
     }
   }
 
-  async #untilDone(batch: ImageBatch): Promise<void> {
-    for (let tries = 1; ; tries++) {
-      try {
-        return await this.#write(batch);
-      } catch (error) {
-        // LevelDB opens a new file before it applies a write, so a write is done or not. Descriptors may become free soon.
-        if (tries === outOfFilesTriesMax || !/too many open files/i.test(levelTrouble(error).text)) throw error;
-        await new Promise((resolve) => setTimeout(resolve, outOfFilesPauseMs));
-      }
-    }
+  /** LevelDB opens a new file before it applies a write, so a write that lacks a descriptor is not done. */
+  #untilDone(batch: Batch): Promise<void> {
+    return withDescriptor(() => this.#write(batch));
   }
 
-  async #write(batch: ImageBatch): Promise<void> {
+  async #write(batch: Batch): Promise<void> {
     this.#seam?.beforeWrite();
     const [store, names] = [this.#store, this.#names];
     if (batch.newFrom === undefined) await writeWhole(store, names, batch.ops);
     else await writeAhead(store, names, batch.ops, batch.newFrom);
-  }
-
-  #finish(done: DiskDone, error: Error | undefined): void {
-    this.#outstanding = undefined;
-    if (error !== undefined) this.#failure ??= error;
-    done(this.#failure);
   }
 }

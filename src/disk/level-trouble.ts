@@ -1,4 +1,5 @@
-/** Classifies errors of LevelDB by their codes and texts. */
+/** Classifies errors of the image: those of LevelDB by their codes and texts. */
+import { VersionFileDamage } from './version-files/damage.ts';
 
 /**
  * `locked`: another process has the store. `fileSystem`: the machine refused (permissions, space, open files) and the bytes may be intact.
@@ -9,6 +10,7 @@ export type LevelTroubleKind = 'locked' | 'fileSystem' | 'damaged' | 'other';
 
 /** Classifies an error of LevelDB and returns its innermost text. */
 export function levelTrouble(error: unknown): { readonly kind: LevelTroubleKind; readonly text: string } {
+  if (error instanceof VersionFileDamage) return { kind: 'damaged', text: error.message };
   const codes: string[] = [];
   let inner: unknown = error;
   for (; inner instanceof Error; inner = inner.cause) {

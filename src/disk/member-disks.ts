@@ -4,7 +4,12 @@
  * what is written. Invariants: S1, S7, D5, R11.
  */
 import { assert } from '../base/assert.ts';
-import { oldestDataFormat, takenOverImageDataFormat } from '../base/data-format.ts';
+import {
+  allowsVersionFiles,
+  oldestDataFormat,
+  takenOverImageDataFormat,
+  versionFilesDataFormat,
+} from '../base/data-format.ts';
 import type { SnapshotHead } from '../raft/message.ts';
 import { IMAGE_FORMAT } from '../state/image-meta.ts';
 import type { Index, WriteGroup } from '../store/entry.ts';
@@ -12,10 +17,10 @@ import type { ImageBatch } from '../store/image.ts';
 import { dataFormatOfEntries, dataFormatOfMembership, decodeMembership } from '../store/membership.ts';
 import type { DiskDone } from '../store/wal.ts';
 import { type DataPaths, generationPaths, memberPaths } from './data-paths.ts';
+import type { DiskImage } from './disk-image.ts';
 import { removeTree, type StepSeam, syncDirectory } from './durable.ts';
 import { type Identity, writeIdentity } from './identity.ts';
 import type { ImagesAside } from './images-aside.ts';
-import type { LevelImage } from './level-image.ts';
 import type { ClosableWal, LogDisk } from './log-disk.ts';
 import { refreshMembers } from './members-file.ts';
 import { Ownership } from './ownership.ts';
@@ -28,7 +33,7 @@ export interface MemberDisksParts {
   readonly paths: DataPaths;
   readonly identity: Identity;
   readonly wal: ClosableWal;
-  readonly image: LevelImage;
+  readonly image: DiskImage;
   /** The image's format as found at start. */
   readonly imageFormat: number;
   readonly aside: ImagesAside;
@@ -46,7 +51,7 @@ export class MemberDisks {
   #identity: Identity;
   #clusterId: bigint;
   #wal: ClosableWal;
-  #image: LevelImage;
+  #image: DiskImage;
   #imageFormat: number;
   #aside: ImagesAside | undefined;
   /** Serializes rewrites of IDENTITY; after a failed one all later ones fail (S4). */
@@ -121,7 +126,11 @@ export class MemberDisks {
       }
       this.#written(done, error);
     };
-    this.#sealed(dataFormatOfImage(this.#imageFormat), written, () => this.#image.write(batch, written));
+    const usesFiles = allowsVersionFiles(this.#identity.dataFormat);
+    this.#sealed(usesFiles ? versionFilesDataFormat : dataFormatOfImage(this.#imageFormat), written, () => {
+      this.#image.mayUseFiles = usesFiles;
+      this.#image.write(batch, written);
+    });
   }
 
   /** Writes MEMBERS anew: `payload` is that of the configuration entry just applied. Nothing waits for it. */
@@ -151,7 +160,7 @@ export class MemberDisks {
     return openSnapshotFile(this.#image);
   }
 
-  /** As `LevelImage.compact`. */
+  /** As `DiskImage.compact`. */
   compactImage(): Promise<void> {
     return this.#image.compact();
   }

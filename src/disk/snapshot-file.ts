@@ -3,6 +3,7 @@
  * read it alike. It reads that moment twice: first to verify the records, so that a damaged image is never sent (S2), and to count the
  * file's pages; then to make them. Holds a few pages, a few tables and a million leases at most, however slow the reader is.
  */
+
 import { Pauses, type Steps } from '../base/steps.ts';
 import { type AuthItems, authItems } from '../etcd-file/auth-records.ts';
 import {
@@ -23,7 +24,8 @@ import { type Opened, Opener } from '../state/opener.ts';
 import { readVersion } from '../state/version-record.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { sizeOfRecord } from '../store/joined-record.ts';
-import type { ImageSnapshot, LevelImage } from './level-image.ts';
+import type { DiskImage } from './disk-image.ts';
+import type { ImageSnapshot } from './level-image.ts';
 import { levelTrouble } from './level-trouble.ts';
 import { ImageUnreadable, refuseUnreadable } from './snapshot-read.ts';
 
@@ -59,7 +61,7 @@ interface Plan {
 
 /** Rejects with `ImageUnreadable` if the image is damaged. */
 export async function openSnapshotFile(
-  image: LevelImage,
+  image: DiskImage,
   perRange = leasesPerRange,
   tableBytesMin?: number,
 ): Promise<SnapshotFile> {
@@ -99,7 +101,7 @@ export async function openSnapshotFile(
   }
 }
 
-async function planned(image: LevelImage, moment: ImageSnapshot, perRange: number): Promise<Plan> {
+async function planned(image: DiskImage, moment: ImageSnapshot, perRange: number): Promise<Plan> {
   const verifier = new ImageVerifier();
   const [keys, leases] = [new TreeSize(), new TreeSize()];
   const samples: bigint[] = [];

@@ -5,8 +5,8 @@
 import type { SnapshotMeta } from '../raft/types.ts';
 import { ImageDamage, ImageVerifier } from '../state/image-verifier.ts';
 import type { ImageRecord } from '../store/image.ts';
+import type { DiskImage } from './disk-image.ts';
 import { snapshotMetaOfRecord } from './image-meta.ts';
-import type { LevelImage } from './level-image.ts';
 import { levelTrouble } from './level-trouble.ts';
 import { unreadableTable } from './snapshot-tables.ts';
 
@@ -24,7 +24,7 @@ export interface SnapshotSource {
 export class ImageUnreadable extends Error {
   override readonly name = 'ImageUnreadable';
 
-  constructor(image: LevelImage, what: string, cause?: unknown) {
+  constructor(image: DiskImage, what: string, cause?: unknown) {
     const remedy = 'the next start rebuilds it, from the log or from another member';
     super(`${image.directory}: the image is damaged (${what}); ${remedy}`, cause === undefined ? undefined : { cause });
   }
@@ -37,9 +37,9 @@ export class NoImageYet extends Error {
 
 /**
  * Opens the image for streaming. Rejects with `NoImageYet`, or with `ImageUnreadable` if the image is damaged. `tableBytesMin`: as for
- * `LevelImage.wholeSnapshot`.
+ * `DiskImage.wholeSnapshot`.
  */
-export async function openSnapshot(image: LevelImage, tableBytesMin?: number): Promise<SnapshotSource> {
+export async function openSnapshot(image: DiskImage, tableBytesMin?: number): Promise<SnapshotSource> {
   await refuseUnreadable(image);
   const moment = await image
     .wholeSnapshot(tableBytesMin)
@@ -79,13 +79,13 @@ export async function openSnapshot(image: LevelImage, tableBytesMin?: number): P
 }
 
 /** Call this before LevelDB reads much of the image. Throws `ImageUnreadable` if such a read would end the process. */
-export async function refuseUnreadable(image: LevelImage): Promise<void> {
+export async function refuseUnreadable(image: DiskImage): Promise<void> {
   const what = image.isOpen ? await unreadableTable(image) : undefined;
   if (what !== undefined) throw new ImageUnreadable(image, what);
 }
 
 async function* verified(
-  image: LevelImage,
+  image: DiskImage,
   first: ImageRecord[],
   rest: AsyncIterator<ImageRecord[]>,
   noted: (error: unknown) => unknown,
@@ -106,12 +106,12 @@ async function* verified(
   }
 }
 
-function believe(image: LevelImage, read: unknown): void {
+function believe(image: DiskImage, read: unknown): void {
   if (read instanceof ImageDamage) throw new ImageUnreadable(image, read.what);
 }
 
 /** Turns damage reported by LevelDB into `ImageUnreadable`. Errors after a close, as by an install, are not damage. */
-function judge(image: LevelImage, error: unknown): unknown {
+function judge(image: DiskImage, error: unknown): unknown {
   if (error instanceof ImageUnreadable || error instanceof NoImageYet || !image.isOpen) return error;
   const { kind, text } = levelTrouble(error);
   return kind === 'damaged' ? new ImageUnreadable(image, text, error) : error;

@@ -6,22 +6,23 @@
  * One snapshot at a time: first receiving, then staged, until the node installs or discards it. Calls are carried out one by one, in order.
  */
 import { assert } from '../base/assert.ts';
+import { allowsVersionFiles, oldestDataFormat, versionFilesDataFormat } from '../base/data-format.ts';
 import { snapshotStageBytesMax } from '../base/limits.ts';
 import type { SnapshotHead } from '../raft/message.ts';
 import { ImageDamage, ImageVerifier, UnknownImage } from '../state/image-verifier.ts';
 import type { ImageOp, ImageRecord } from '../store/image.ts';
 import { decodeMembership, type Membership } from '../store/membership.ts';
-import type { WalIdentity } from '../store/wal-format.ts';
 import type { GenerationPaths } from './data-paths.ts';
+import type { DiskImage } from './disk-image.ts';
 import { makeDirectory, removeTree, type StepSeam } from './durable.ts';
+import type { Identity } from './identity.ts';
 import { createImage } from './image-directory.ts';
 import { snapshotMetaOfRecord } from './image-meta.ts';
-import type { LevelImage } from './level-image.ts';
 
 /** The next generation. */
 export interface NextGeneration {
   readonly paths: GenerationPaths;
-  readonly owner: WalIdentity;
+  readonly owner: Identity;
 }
 
 /** A complete, verified image, ready for `Input{snapshotStaged}`. */
@@ -41,10 +42,10 @@ export class SnapshotRefused extends Error {
 
 /** A staged snapshot for the installer. */
 export interface TakenSnapshot {
-  readonly image: LevelImage;
+  readonly image: DiskImage;
   /** The image's format. */
   readonly format: number;
-  /** The data format that its records need. */
+  /** The data format that its records and files need. */
   readonly dataFormat: number;
   readonly membership: Membership;
 }
@@ -52,7 +53,7 @@ export interface TakenSnapshot {
 interface Receiving {
   readonly head: SnapshotHead;
   readonly generation: NextGeneration;
-  readonly image: LevelImage;
+  readonly image: DiskImage;
   readonly verifier: ImageVerifier;
   /** The first that was found. */
   damage: ImageDamage | undefined;
@@ -82,8 +83,8 @@ export class SnapshotStage {
     this.#seam = seam;
   }
 
-  /** Starts a stream. It replaces one that is still arriving, but not a staged snapshot. */
-  begin(head: SnapshotHead): Promise<void> {
+  /** Starts a stream. It replaces one that is still arriving, but not a staged snapshot. `senderFormat`: its data format. */
+  begin(head: SnapshotHead, senderFormat = oldestDataFormat): Promise<void> {
     return this.#inOrder(async () => {
       if (this.#staged !== undefined || this.#handedOver) {
         throw new SnapshotRefused('another snapshot waits to be installed');
@@ -94,6 +95,7 @@ export class SnapshotStage {
       this.#seam('stage directory');
       await makeDirectory(generation.paths.directory);
       const image = await createImage(generation.paths.image, generation.owner);
+      image.mayUseFiles = allowsVersionFiles(Math.max(generation.owner.dataFormat, senderFormat));
       this.#receiving = {
         head,
         generation,
@@ -118,9 +120,12 @@ export class SnapshotStage {
       if (first !== undefined) await this.#dropOnError(async () => refuseUnknown(first));
       for (const record of records) {
         const read = receiving.damage ?? receiving.verifier.read(record);
-        if (read instanceof ImageDamage) receiving.damage = read;
-        const bytes = record.key.length + record.value.length;
         receiving.recordCount += 1;
+        if (read instanceof ImageDamage) {
+          receiving.damage = read;
+          return;
+        }
+        const bytes = record.key.length + record.value.length;
         receiving.sizeBytes += bytes;
         receiving.waiting.push(record);
         receiving.waitingBytes += bytes;
@@ -239,12 +244,12 @@ function refuseUnknown(first: ImageRecord): void {
   if (meta instanceof UnknownImage) throw new SnapshotRefused(`the image it sends is ${meta.what}`);
 }
 
-async function remove(generation: NextGeneration, image: LevelImage): Promise<void> {
+async function remove(generation: NextGeneration, image: DiskImage): Promise<void> {
   await image.close();
   await removeTree(generation.paths.directory);
 }
 
-function verdictOn({ head, verifier, damage }: Receiving): Omit<TakenSnapshot, 'image'> {
+function verdictOn({ head, image, verifier, damage }: Receiving): Omit<TakenSnapshot, 'image'> {
   const meta = damage ?? verifier.finish();
   if (meta instanceof ImageDamage) throw new SnapshotRefused(meta.what);
   const membership = decodeMembership(meta.configuration);
@@ -254,5 +259,6 @@ function verdictOn({ head, verifier, damage }: Receiving): Omit<TakenSnapshot, '
   if (appliedIndex !== index || appliedTerm !== term) {
     throw new SnapshotRefused(`the image is of (${appliedIndex}, ${appliedTerm}), its head said (${index}, ${term})`);
   }
-  return { format: verifier.format, dataFormat: verifier.dataFormat, membership };
+  const dataFormat = Math.max(verifier.dataFormat, image.mayUseFiles ? versionFilesDataFormat : oldestDataFormat);
+  return { format: verifier.format, dataFormat, membership };
 }

@@ -6,23 +6,23 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { stepsMsMax } from '../base/steps.ts';
+import type { DiskImage } from './disk-image.ts';
 import { tablesInUse } from './level-files/manifest.ts';
-import type { LevelImage } from './level-image.ts';
 import { tableDamageSteps } from './table-check.ts';
 
 /** How long a good result is cached: an unreachable member is sent a snapshot again and again. */
 const readMsMax = 60_000;
 
 /** Time of the last good check of each table. */
-const goodTables = new WeakMap<LevelImage, Map<string, number>>();
+const goodTables = new WeakMap<DiskImage, Map<string, number>>();
 
 /** One line about the first unreadable or damaged table; undefined if all are good, or if the image was closed meanwhile. */
-export async function unreadableTable(image: LevelImage): Promise<string | undefined> {
+export async function unreadableTable(image: DiskImage): Promise<string | undefined> {
   const what = await firstUnreadable(image).catch((error: unknown) => `its list of tables: ${notRead(error)}`);
   return image.isOpen ? what : undefined;
 }
 
-async function firstUnreadable(image: LevelImage): Promise<string | undefined> {
+async function firstUnreadable(image: DiskImage): Promise<string | undefined> {
   const before = goodTables.get(image);
   const good = new Map<string, number>();
   goodTables.set(image, good);

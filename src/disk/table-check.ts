@@ -8,7 +8,7 @@
  */
 import { join } from 'node:path';
 import { maskedCrc32c } from './crc32c.ts';
-import { FileReader } from './level-files/file-reader.ts';
+import { FileReader } from './file-reader.ts';
 import { blocksNamedIn, footerBytes } from './level-files/table.ts';
 import { type Block, VarintReader } from './level-files/varint-reader.ts';
 

@@ -93,7 +93,7 @@ export class TableMoment {
     } catch (error) {
       if (!isLeftToLevel(error)) throw error;
     }
-    yield* readChunks(this.#store, this.#moment, last);
+    yield* readChunks(this.#store, this.#moment, last === undefined ? {} : { gt: last });
   }
 
   /** Leaves later reads to LevelDB. Returns whether that is a change. */

@@ -185,7 +185,7 @@ export class Acceptor {
     channel.open(this.#own.timings);
     if (hello.purpose === 'messages') return this.#carry(channel, hello);
     if (hello.purpose === 'look') return report(channel, this.#events.report(), this.#own);
-    void this.#receiveSnapshot(channel, hello.member);
+    void this.#receiveSnapshot(channel, hello);
   }
 
   #greet(channel: Channel, hello: Hello): void {
@@ -277,8 +277,8 @@ export class Acceptor {
     return undefined;
   }
 
-  async #receiveSnapshot(channel: Channel, member: MemberId): Promise<void> {
-    const refused = await this.#snapshots.run(channel, member);
+  async #receiveSnapshot(channel: Channel, { member, dataFormat }: Hello): Promise<void> {
+    const refused = await this.#snapshots.run(channel, { member, dataFormat });
     if (refused !== undefined && !this.#closed) this.#tell(channel, member, refused);
   }
 

@@ -3,6 +3,7 @@
  * Owns both ends of the stream; others read and stage the image. Each side writes only as fast as the other reads, so a snapshot neither
  * fills memory nor delays heartbeats. An interrupted stream is discarded. Invariants: R11 (all or nothing).
  */
+
 import { peerFrameBytesMax, snapshotFrameBytesMax } from '../base/limits.ts';
 import type { SnapshotHead } from '../raft/message.ts';
 import type { MemberId } from '../store/entry.ts';
@@ -10,6 +11,7 @@ import type { ImageRecord } from '../store/image.ts';
 import type { Channel } from './channel.ts';
 import { type Dialer, dial } from './dial.ts';
 import { type FrameBytes, FrameWriter, seal } from './frame.ts';
+import type { Hello } from './hello.ts';
 import { Parts } from './parts.ts';
 import type { Place } from './place.ts';
 import { type Refusal, readRefusal, refusal, writeRefusal } from './refusal.ts';
@@ -25,8 +27,8 @@ import {
 
 /** The destination of a leader's image. One stream at a time. Each successful `begin` is followed by one `end` or `abort`. */
 export interface SnapshotReceiver {
-  /** Prepares for a stream. An exception refuses it, and its message goes to the sender. */
-  begin(head: SnapshotHead): void | Promise<void>;
+  /** Prepares for a stream. An exception refuses it, and its message goes to the sender, whose data format this is. */
+  begin(head: SnapshotHead, dataFormat: number): void | Promise<void>;
   /** In key order. The next chunk waits for this one. */
   chunk(records: readonly ImageRecord[]): void | Promise<void>;
   /** All records have arrived: verify and stage them. Throws for a bad image, and then cleans up itself. */
@@ -146,6 +148,8 @@ function* cut(records: readonly ImageRecord[]): Generator<readonly ImageRecord[]
   if (start < records.length) yield records.slice(start);
 }
 
+type Sender = Pick<Hello, 'member' | 'dataFormat'>;
+
 interface Intake {
   readonly from: MemberId;
   readonly term: number;
@@ -166,9 +170,9 @@ export class SnapshotIntake {
     this.#closeMs = closeMs;
   }
 
-  /** Runs a stream from `member` to its end, after the handshake. Resolves with the refusal, if any. */
-  async run(channel: Channel, member: MemberId): Promise<Refusal | undefined> {
-    const refused = await this.#admit(channel, member);
+  /** Runs a stream from `sender` to its end, after the handshake. Resolves with the refusal, if any. */
+  async run(channel: Channel, sender: Sender): Promise<Refusal | undefined> {
+    const refused = await this.#admit(channel, sender);
     if (refused === undefined) {
       channel.write('snapshotTaken', () => {});
       channel.finish('snapshot taken', this.#closeMs);
@@ -179,7 +183,7 @@ export class SnapshotIntake {
     return refused;
   }
 
-  async #admit(channel: Channel, member: MemberId): Promise<Refusal | undefined> {
+  async #admit(channel: Channel, { member, dataFormat }: Sender): Promise<Refusal | undefined> {
     const frame = await channel.read();
     if (frame === undefined) return refusal('badMessage', channel.why ?? 'closed');
     const head = frame.type === 'snapshotHead' ? readSnapshotHead(frame.body) : undefined;
@@ -198,16 +202,16 @@ export class SnapshotIntake {
     });
     this.#current = { from: head.from, term: head.term, channel, over };
     try {
-      return await this.#receive(channel, head);
+      return await this.#receive(channel, head, dataFormat);
     } finally {
       this.#current = undefined;
       isOver();
     }
   }
 
-  async #receive(channel: Channel, head: SnapshotHead): Promise<Refusal | undefined> {
+  async #receive(channel: Channel, head: SnapshotHead, dataFormat: number): Promise<Refusal | undefined> {
     try {
-      await this.#receiver.begin(head);
+      await this.#receiver.begin(head, dataFormat);
     } catch (error) {
       return refusal('busy', error instanceof Error ? error.message : 'not now');
     }

@@ -10,8 +10,8 @@ import { oldestDataFormat, usersDataFormat } from '../base/data-format.ts';
 import { createMember, memberExists } from '../disk/data-dir.ts';
 import { DataDirError, fileSystemError, isFileSystemAnswer } from '../disk/data-dir-error.ts';
 import { type DataPaths, dataPaths } from '../disk/data-paths.ts';
+import type { DiskImage } from '../disk/disk-image.ts';
 import { isThere } from '../disk/durable.ts';
-import type { LevelImage } from '../disk/level-image.ts';
 import { lockDataDir } from '../disk/lock.ts';
 import type { MemberConfig } from '../ops/config.ts';
 import { dataDirMistake } from '../ops/config-files.ts';
@@ -162,7 +162,7 @@ function newCluster(digest: string, { initialCluster, initialClusterToken }: Mem
   return { ...own, clusterId: restoredClusterId(own.clusterId, clusterOf(initialClusterToken).clusterId) };
 }
 
-function writerOf(image: LevelImage): TakeOps {
+function writerOf(image: DiskImage): TakeOps {
   return (ops) =>
     new Promise((done, failed) => {
       image.write({ ops, appliedIndex: restoredAt.index }, (error) => (error === undefined ? done() : failed(error)));

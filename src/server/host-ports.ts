@@ -14,7 +14,6 @@ import { holdsMore } from '../ops/memory.ts';
 import type { Metrics } from '../ops/metrics.ts';
 import type { Peers } from '../peer/peers.ts';
 import type { SnapshotReceiver } from '../peer/snapshot-stream.ts';
-import type { SnapshotHead } from '../raft/message.ts';
 import { versionQuotaBytes } from '../state/growth.ts';
 import type { MemberId } from '../store/entry.ts';
 import { dataFormatOfEntries } from '../store/membership.ts';
@@ -123,8 +122,8 @@ export function snapshotReceiver(
     return open.stage;
   };
   return {
-    begin: async (head: SnapshotHead) => {
-      await stage().begin(head);
+    begin: async (head, dataFormat) => {
+      await stage().begin(head, dataFormat);
       log.info('receiving a snapshot', { from: head.from, index: head.meta.index });
     },
     chunk: (records) => stage().chunk(records),

@@ -5,8 +5,8 @@
 import { readdir, stat } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
-import { mergeTables } from '../disk/level-files/table-merge.ts';
-import type { LevelImage } from '../disk/level-image.ts';
+import type { DiskImage } from '../disk/disk-image.ts';
+import { passRecords } from '../disk/table-load.ts';
 import { availableMemory, holdsMore } from '../ops/memory.ts';
 import { versionQuotaBytes } from '../state/growth.ts';
 import { Opener } from '../state/opener.ts';
@@ -21,7 +21,7 @@ const imageBytesPerThread = 64 * 1024 * 1024;
 const threadBytes = 64 * 1024 * 1024;
 const threadsMax = 3;
 
-type WeighedImage = Pick<LevelImage, 'directory' | 'scan' | 'readTables'>;
+type WeighedImage = Pick<DiskImage, 'directory' | 'scan'> & { readonly level: Pick<DiskImage['level'], 'readTables'> };
 
 /** Skips leases, which take little, and unreadable records, which loading will report. */
 export async function weighImage(image: Omit<WeighedImage, 'directory'>): Promise<number> {
@@ -33,7 +33,7 @@ export async function weighImage(image: Omit<WeighedImage, 'directory'>): Promis
     if (read !== undefined) bytes += versionQuotaBytes + read.keyLength + read.valueLength;
     return true;
   };
-  if (await image.readTables((all) => mergeTables(all, add))) return bytes;
+  if (await image.level.readTables((all) => passRecords(all, add))) return bytes;
   bytes = 0;
   for await (const chunk of image.scan()) chunk.forEach(add);
   return bytes;

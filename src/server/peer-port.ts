@@ -2,6 +2,7 @@
  * The peer port of this member. It opens before anything else, so that members with empty directories can ask each other, and starts once
  * the boot counter is on disk.
  */
+import { sharedDataFormat } from '../base/data-format.ts';
 import type { Booted } from '../disk/boot.ts';
 import { disownMember } from '../disk/data-dir.ts';
 import { dataPaths } from '../disk/data-paths.ts';
@@ -70,7 +71,7 @@ export async function openPeers(
     },
     steadyMs: config.steadyMs,
     ...(config.advertisePeerUrls[0] === undefined ? {} : { url: config.advertisePeerUrls[0] }),
-    dataFormat: () => user?.disks.identity.dataFormat ?? known.dataFormat,
+    dataFormat: () => sharedDataFormat(user?.disks.identity.dataFormat ?? known.dataFormat),
     membersForJoiner: () => user?.membersForJoiner() ?? Promise.resolve(undefined),
     report: () => user?.report() ?? Promise.resolve(new Uint8Array()),
     listNumber: () => user?.listNumber() ?? known.membership?.change?.number ?? 1,

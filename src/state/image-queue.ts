@@ -3,13 +3,14 @@
  * large buffers: thousands of small ones, alive until the next batch, were most of the garbage collector's work. Splits them only as the
  * batch is read: at once, a full batch blocked everything for 10 to 40 ms. Knows nothing of their meaning.
  */
-import { crc32Viewed } from '../base/crc.ts';
+
 import type { GrowingList } from '../base/pages.ts';
 import { Viewed } from '../base/viewed.ts';
 import type { ImageOp, ImageOps } from '../store/image.ts';
 import { RecordSum } from './digest.ts';
-import { CRC_BYTES, type Maker, type Unsealed, writeWord } from './image-fields.ts';
+import { CRC_BYTES, type Maker, type Unsealed } from './image-fields.ts';
 import { hashedLength, writeChecksum } from './image-records.ts';
+import { UnsealedRecord } from './unsealed-record.ts';
 
 /** A larger record gets a buffer of its own. */
 const CHUNK_BYTES = 256 * 1024;
@@ -23,7 +24,7 @@ interface Part {
   ops(): Generator<ImageOp>;
 }
 
-/** A buffer and its records: start, end of key and end of each. A record that ends with its key is a deletion. */
+/** A buffer and its records: start, length of the key and size of each. A deletion has only its key here, and a negative size. */
 class Chunk extends Viewed implements Part {
   readonly marks: number[] = [];
 
@@ -34,8 +35,11 @@ class Chunk extends Viewed implements Part {
   *ops(): Generator<ImageOp> {
     const { marks } = this;
     for (let i = 0; i < marks.length; i += 3) {
-      const [start, keyEnd, end] = [marks[i] as number, marks[i + 1] as number, marks[i + 2] as number];
-      yield { key: this.part(start, keyEnd), value: keyEnd === end ? undefined : this.part(keyEnd, end) };
+      const start = marks[i] as number;
+      const keyLength = marks[i + 1] as number;
+      const size = marks[i + 2] as number;
+      if (size > 0) yield new UnsealedRecord(this, start, keyLength, start + size);
+      else yield { key: this.part(start, start + keyLength), value: undefined, freedBytes: -size };
     }
   }
 }
@@ -103,9 +107,8 @@ export class ImageQueue {
     const start = this.#at;
     const end = start + length;
     write(bytes, start);
-    writeWord(bytes, crc32Viewed(chunk, start, end - CRC_BYTES), end - CRC_BYTES);
     this.sum.add(bytes, start, end - CRC_BYTES, chunk.view);
-    marks.push(start, start + keyLength, end);
+    marks.push(start, keyLength, length);
     this.#at = end;
     this.#bytes += length;
   }
@@ -133,7 +136,7 @@ export class ImageQueue {
     const start = this.#at;
     const end = start + keyLength;
     this.#room.copy(bytes, start, 0, keyLength);
-    marks.push(start, end, end);
+    marks.push(start, keyLength, -length);
     this.#at = end;
     this.#bytes += keyLength;
   }

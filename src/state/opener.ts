@@ -1,9 +1,11 @@
 /** Joins the keys and values of an image's records, one at a time, in a reused buffer, and checks their checksums. */
+
 import { crc32Viewed } from '../base/crc.ts';
 import { Viewed } from '../base/viewed.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { JoinedRecord } from '../store/joined-record.ts';
 import { CRC_BYTES } from './image-fields.ts';
+import { UnsealedRecord } from './unsealed-record.ts';
 
 /** A record with a good checksum. */
 export type Opened = JoinedRecord;
@@ -13,6 +15,7 @@ export class Opener {
 
   /** The record, valid until the next call; undefined if the checksum is wrong. */
   open(record: ImageRecord): Opened | undefined {
+    if (record instanceof UnsealedRecord) return record;
     const joined = record instanceof JoinedRecord ? record : this.#joined(record);
     const { room, start, keyLength } = joined;
     const end = joined.end - CRC_BYTES;

@@ -1,6 +1,6 @@
 /**
  * The contract of the image on disk: an ordered map of records that mirrors the applied state. It can be rebuilt, so a damaged image is
- * discarded. Implementations: `disk/level-image.ts` and the twin `store/memory-image.ts`. `state/image-records.ts` makes record keys and
+ * discarded. Implementations: `disk/disk-image.ts` and the twin `store/memory-image.ts`. `state/image-records.ts` makes record keys and
  * values; here they are bytes. Invariants: S1, S2, D3, R11.
  */
 import type { DiskDone } from './wal.ts';
@@ -21,6 +21,8 @@ export type RecordsAsRead = Iterable<ImageRecord | undefined>;
 export interface ImageOp {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
+  /** Of the deletion of a version: the size of its record. */
+  readonly freedBytes?: number;
 }
 
 /** Operations in order; may be read repeatedly. Reading may create them, so keep none that are not needed. */

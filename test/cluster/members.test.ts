@@ -45,7 +45,7 @@ test('a follower, then the leader are removed: both stop for good, and the last 
   const [one, two] = cluster.members.filter((member) => member !== leader) as [MemberProcess, MemberProcess];
   await callerOf(leader).put('before');
   // A new cluster rises by itself, as soon as all are there.
-  await vi.waitFor(() => expect(formatOf(leader)).toBe('leasehold identity format 4'), 5_000);
+  await vi.waitFor(() => expect(formatOf(leader)).toBe('leasehold identity format 5'), 5_000);
 
   await cluster.shrink(two, one);
   expect(await namesAt(two)).toEqual([leader.name, two.name].sort());

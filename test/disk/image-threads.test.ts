@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
+import { DiskImage } from '../../src/disk/disk-image.ts';
 import { createImage, readImage } from '../../src/disk/image-directory.ts';
 import { ImageThreads } from '../../src/disk/image-threads.ts';
-import { LevelImage } from '../../src/disk/level-image.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { ImageOp } from '../../src/store/image.ts';
 import { del, Feeder, put } from '../state/commands.ts';
@@ -15,7 +15,10 @@ import { scratchDirectory } from './scratch.ts';
 const owner = { clusterId: 1n, memberId: 2n, generation: 1 };
 
 /** A state in a dozen tables and more: leases, a member, deletions, and versions that get a block or memory of their own. */
-async function written(bend = (op: ImageOp): ImageOp => op): Promise<{ directory: string; feeder: Feeder }> {
+async function written(
+  bend = (op: ImageOp): ImageOp => op,
+  roundsInTables = 10,
+): Promise<{ directory: string; feeder: Feeder }> {
   const directory = join(await scratchDirectory(), 'image');
   const image = await createImage(directory, owner);
   const prng = new Prng(1n, 'threads');
@@ -27,6 +30,7 @@ async function written(bend = (op: ImageOp): ImageOp => op): Promise<{ directory
       const value = Buffer.alloc(i === 600 ? 200_000 : prng.pick([0, 100, 8_000]), prng.below(256));
       feeder.do(prng.chance(0.1) ? del(key) : { ...put(key, '', { lease: prng.pick([0n, 5n]) }), value });
     }
+    image.mayUseFiles = round >= roundsInTables;
     const ops = Array.from(feeder.machine.takeImageBatch()?.ops ?? [], bend);
     await new Promise((done) => image.write({ ops, appliedIndex: feeder.machine.appliedIndex }, done));
     if (round === 7) await image.compact();
@@ -59,10 +63,13 @@ function seen(machine: Machine | string): unknown {
   return [before, machine.digest(), values()];
 }
 
-test('threads read parts of the tables, and the state is the one that wrote them', async () => {
-  const { directory, feeder } = await written();
+test.each([
+  ['the tables', 10],
+  ['tables and version files', 3],
+])('threads read parts of %s, and the state is the one that wrote them', async (_, rounds) => {
+  const { directory, feeder } = await written(undefined, rounds);
   const wanted = seen(feeder.machine);
-  const scan = vi.spyOn(LevelImage.prototype, 'scan');
+  const scan = vi.spyOn(DiskImage.prototype, 'scan');
   for (const count of [0, 1, 3]) {
     const threads = new ImageThreads(() => count);
     expect(seen(await read(directory, threads))).toEqual(wanted);
@@ -82,7 +89,7 @@ test.each([
   const program = join(directory, '..', 'thread.cjs');
   const head = 'const port = require("node:worker_threads").parentPort;';
   if (onJob !== undefined) await writeFile(program, `${head} port.on("message", ([name]) => { ${onJob}; });`);
-  const scan = vi.spyOn(LevelImage.prototype, 'scan');
+  const scan = vi.spyOn(DiskImage.prototype, 'scan');
   expect(seen(await read(directory, new ImageThreads(() => 2, pathToFileURL(program))))).toEqual(seen(feeder.machine));
   expect(scan).not.toHaveBeenCalled();
   scan.mockRestore();

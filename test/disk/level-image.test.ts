@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { imageOpsPerStepMax } from '../../src/base/limits.ts';
+import { DiskImage } from '../../src/disk/disk-image.ts';
 import { mergeTables } from '../../src/disk/level-files/table-merge.ts';
 import { LevelImage } from '../../src/disk/level-image.ts';
 import type { ImageOp, ImageOps, ImageRecord } from '../../src/store/image.ts';
@@ -25,7 +26,7 @@ imageContract('level', async (): Promise<ImageSubject> => {
       if (error !== undefined) throw error;
     },
   };
-  let image = await LevelImage.create(directory, seam);
+  let image = new DiskImage(await LevelImage.create(directory, seam));
   return {
     write: (batch) =>
       new Promise((resolve, reject) => {
@@ -43,7 +44,7 @@ imageContract('level', async (): Promise<ImageSubject> => {
     },
     scan: () => all(image.scan()),
     snapshot: async () => {
-      const snapshot = image.snapshot();
+      const snapshot = image.level.snapshot();
       return async () => {
         const records = await all(snapshot.chunks());
         await snapshot.close();
@@ -52,7 +53,7 @@ imageContract('level', async (): Promise<ImageSubject> => {
     },
     reopen: async () => {
       await image.close();
-      image = await LevelImage.open(directory, seam);
+      image = new DiskImage(await LevelImage.open(directory, seam));
     },
     failNextWrite: (error) => {
       failure = error;
@@ -69,7 +70,7 @@ describe('the image on LevelDB', () => {
     const beforeWrite = (): void => {
       if (refusals-- > 0) throw Object.assign(new Error(text), { code: 'LEVEL_IO_ERROR' });
     };
-    const image = await LevelImage.create(directory, { beforeWrite });
+    const image = new DiskImage(await LevelImage.create(directory, { beforeWrite }));
     const batch = { ops: [{ key: Buffer.from('a'), value: Buffer.from('1') }], appliedIndex: 1 };
     expect(await new Promise((resolve) => image.write(batch, resolve))).toBeUndefined();
     expect(refusals).toBe(-1);
@@ -79,26 +80,26 @@ describe('the image on LevelDB', () => {
 
   test('opening what is not there fails and makes no store', async () => {
     const directory = join(await scratchDirectory(), 'image');
-    await expect(LevelImage.open(directory)).rejects.toThrow();
+    await expect(DiskImage.open(directory)).rejects.toThrow();
     const names = await readdir(directory).catch(() => []);
     expect(names.filter((name) => name === 'CURRENT' || name.startsWith('MANIFEST'))).toEqual([]);
   });
 
   test('making one where one is fails and leaves it whole', async () => {
     const directory = join(await scratchDirectory(), 'image');
-    const image = await LevelImage.create(directory);
+    const image = await DiskImage.create(directory);
     await new Promise<void>((resolve) =>
       image.write({ ops: [{ key: Buffer.from('a'), value: Buffer.from('1') }], appliedIndex: 1 }, () => resolve()),
     );
     await image.close();
-    await expect(LevelImage.create(directory)).rejects.toThrow();
-    const again = await LevelImage.open(directory);
+    await expect(DiskImage.create(directory)).rejects.toThrow();
+    const again = await DiskImage.open(directory);
     expect(await all(again.scan())).toHaveLength(1);
     await again.close();
   });
 
   test('a large image is read in bounded chunks that together are everything, in order', async () => {
-    const image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+    const image = await DiskImage.create(join(await scratchDirectory(), 'image'));
     const ops = Array.from({ length: 5000 }, (_, at) => {
       const key = Buffer.alloc(8);
       key.writeBigUInt64BE(BigInt(at * 7919));
@@ -122,7 +123,7 @@ describe('the image on LevelDB', () => {
 });
 
 test('the operations of a large batch are made a bounded number in a step, and others get the event loop in between', async () => {
-  const image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  const image = await DiskImage.create(join(await scratchDirectory(), 'image'));
   const length = 3 * imageOpsPerStepMax + 1;
   let step = 0;
   let counting = true;
@@ -156,13 +157,13 @@ describe('a batch whose new records are written ahead', () => {
     value,
   }));
   const keysOf = (records: readonly ImageRecord[]): string[] => records.map(({ key }) => Buffer.from(key).toString());
-  const write = (image: LevelImage, ops: ImageOps, from?: Uint8Array): Promise<Error | undefined> =>
+  const write = (image: DiskImage, ops: ImageOps, from?: Uint8Array): Promise<Error | undefined> =>
     new Promise((resolve) => image.write({ ops, appliedIndex: 1, newFrom: from }, resolve));
   const oldKeys = ['a', 'n1', 'z'];
 
   test('readers see the image before it until all is there, and then all', async () => {
     const directory = join(await scratchDirectory(), 'image');
-    const image = await LevelImage.create(directory);
+    const image = await DiskImage.create(directory);
     await write(image, old);
     const seen: Promise<ImageRecord[]>[] = [];
     function* made(): Generator<ImageOp> {
@@ -179,13 +180,13 @@ describe('a batch whose new records are written ahead', () => {
     const whole = ['n1', ...keysOf(news), 'z'];
     expect(keysOf(await all(image.scan()))).toEqual(whole);
     await image.close();
-    const again = await LevelImage.open(directory);
+    const again = await DiskImage.open(directory);
     expect(keysOf(await all(again.scan()))).toEqual(whole);
     await again.close();
   });
 
   test('readers see the image before it between two tries too', async () => {
-    const image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+    const image = await DiskImage.create(join(await scratchDirectory(), 'image'));
     await write(image, old);
     let tries = 0;
     let seen: Promise<ImageRecord[]> | undefined;
@@ -203,7 +204,7 @@ describe('a batch whose new records are written ahead', () => {
 
   test('one that does not end leaves nothing behind at the next start', async () => {
     const directory = join(await scratchDirectory(), 'image');
-    const image = await LevelImage.create(directory);
+    const image = await DiskImage.create(directory);
     await write(image, old);
     function* broken(): Generator<ImageOp> {
       yield { key: Buffer.from('a'), value: undefined };
@@ -213,23 +214,23 @@ describe('a batch whose new records are written ahead', () => {
     expect(await write(image, { length: 100, [Symbol.iterator]: broken }, newFrom)).toBeInstanceOf(Error);
     expect((await all(image.scan())).length).toBeGreaterThan(oldKeys.length);
     await image.close();
-    const again = await LevelImage.open(directory);
+    const again = await DiskImage.open(directory);
     expect(keysOf(await all(again.scan()))).toEqual(oldKeys);
     // The quick way of a start sees the same.
     const inTables: string[] = [];
-    await again.readTables((tables) => mergeTables(tables, ({ key }) => inTables.push(key.toString()) > 0));
+    await again.level.readTables((tables) => mergeTables(tables, ({ key }) => inTables.push(key.toString()) > 0));
     expect(inTables).toEqual(oldKeys);
     await again.close();
   });
 });
 
 test('whoever stops reading early leaves no memory behind', async () => {
-  const image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  const image = await DiskImage.create(join(await scratchDirectory(), 'image'));
   const value = Buffer.alloc(4 * 1024, 7);
   const ops = Array.from({ length: 250 }, (_, n) => ({ key: Buffer.from(String(n)), value }));
   await new Promise<void>((resolve) => image.write({ ops, appliedIndex: 1 }, () => resolve()));
   const beginning = async (): Promise<void> => {
-    const snapshot = image.snapshot();
+    const snapshot = image.level.snapshot();
     for await (const chunk of snapshot.chunks()) {
       expect(chunk.length * value.length).toBeGreaterThan(500 * 1024);
       break;
@@ -248,7 +249,7 @@ test('whoever stops reading early leaves no memory behind', async () => {
 
 test('a reader who takes his time hears of damage when he comes to it, and nobody before', async () => {
   const directory = join(await scratchDirectory(), 'image');
-  const filled = await LevelImage.create(directory);
+  const filled = await DiskImage.create(directory);
   const ops = Array.from({ length: 4_000 }, (_, at) => ({
     key: Buffer.from(`k${10_000 + at}`),
     value: Buffer.alloc(500),
@@ -264,7 +265,7 @@ test('a reader who takes his time hears of damage when he comes to it, and nobod
   const early: unknown[] = [];
   const hear = (reason: unknown): void => void early.push(reason);
   process.on('unhandledRejection', hear);
-  const image = await LevelImage.open(directory);
+  const image = await DiskImage.open(directory);
   let records = 0;
   const reading = async (): Promise<void> => {
     for await (const chunk of image.scan()) {

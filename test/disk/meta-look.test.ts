@@ -2,7 +2,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { generationPaths } from '../../src/disk/data-paths.ts';
-import { LevelImage } from '../../src/disk/level-image.ts';
+import { DiskImage } from '../../src/disk/disk-image.ts';
 import { lookAtMeta } from '../../src/disk/meta-look.ts';
 import { freshMember, generationOf, run } from './small-member.ts';
 
@@ -22,7 +22,7 @@ test('sees what LevelDB would read, wherever it lies, and opens nothing', async 
     expect(await readdir(image)).toEqual(names);
     if (upTo !== 60) continue;
     // Everything in tables.
-    const store = await LevelImage.open(image);
+    const store = await DiskImage.open(image);
     await store.compact();
     await store.close();
     expect((await lookAtMeta(image))?.type).toBe('meta');
@@ -33,7 +33,7 @@ test('no flipped bit of the manifest hides the newest meta record', async () => 
   const paths = await freshMember();
   const { image } = generationOf(paths);
   for (const upTo of [5, 25]) await run(paths, { upTo, imageEvery: 1 });
-  await (await LevelImage.open(image)).close();
+  await (await DiskImage.open(image)).close();
   const path = join(image, (await readFile(join(image, 'CURRENT'), 'latin1')).trim());
   const manifest = await readFile(path);
   for (const [at, byte] of manifest.entries()) {
@@ -47,7 +47,7 @@ test('a meta record that was deleted is none, in the log and in a table', async 
   await run(paths, { upTo: 25, imageEvery: 5 });
   const { image } = generationPaths(paths.member, 1);
   for (const compacted of [false, true]) {
-    const store = await LevelImage.open(image);
+    const store = await DiskImage.open(image);
     if (compacted) await store.compact();
     else
       await new Promise<void>((resolve, reject) => {

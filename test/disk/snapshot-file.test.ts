@@ -3,7 +3,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
-import { LevelImage } from '../../src/disk/level-image.ts';
+import { DiskImage } from '../../src/disk/disk-image.ts';
 import { openSnapshotFile, snapshotPieceBytes } from '../../src/disk/snapshot-file.ts';
 import { ImageUnreadable } from '../../src/disk/snapshot-read.ts';
 import { EtcdFile } from '../../src/etcd-file/reader.ts';
@@ -19,18 +19,18 @@ import { entryOf, randomLog } from '../state/commands.ts';
 import { scratchDirectory } from './scratch.ts';
 import { entryAt, machineAt } from './small-member.ts';
 
-function write(image: LevelImage, batch: ImageBatch): Promise<void> {
+function write(image: DiskImage, batch: ImageBatch): Promise<void> {
   return new Promise((resolve, reject) => image.write(batch, (error) => (error ? reject(error) : resolve())));
 }
 
-async function imageOf(machine: Machine): Promise<LevelImage> {
-  const image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+async function imageOf(machine: Machine): Promise<DiskImage> {
+  const image = await DiskImage.create(join(await scratchDirectory(), 'image'));
   const batch = machine.takeImageBatch();
   if (batch !== undefined) await write(image, batch);
   return image;
 }
 
-async function read(image: LevelImage, leasesPerRange?: number): Promise<Buffer> {
+async function read(image: DiskImage, leasesPerRange?: number): Promise<Buffer> {
   const file = await openSnapshotFile(image, leasesPerRange);
   const pieces: Buffer[] = [];
   for await (const piece of file.pieces()) pieces.push(piece);
@@ -109,7 +109,7 @@ describe('a snapshot file', () => {
     await write(image, { ops: [{ key: Uint8Array.of(2, 0), value: Uint8Array.of(1) }], appliedIndex: 51 });
     await expect(openSnapshotFile(image)).rejects.toBeInstanceOf(ImageUnreadable);
     await image.close();
-    const empty = await LevelImage.create(join(await scratchDirectory(), 'image'));
+    const empty = await DiskImage.create(join(await scratchDirectory(), 'image'));
     await expect(openSnapshotFile(empty)).rejects.toThrow(/meta record is missing/);
     await empty.close();
   });
@@ -129,7 +129,7 @@ describe('a snapshot file', () => {
 
 test('merging tables gives back the room of what was deleted, while writes go on', async () => {
   const directory = join(await scratchDirectory(), 'image');
-  const image = await LevelImage.create(directory);
+  const image = await DiskImage.create(directory);
   const sizeOf = async (): Promise<number> => {
     const files = (await readdir(directory)).filter((name) => name.endsWith('.ldb'));
     const sizes = await Promise.all(files.map(async (name) => (await stat(join(directory, name))).size));

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Booted } from '../../src/disk/boot.ts';
 import { type DataPaths, dataPaths } from '../../src/disk/data-paths.ts';
+import { DiskImage } from '../../src/disk/disk-image.ts';
 import { isThere } from '../../src/disk/durable.ts';
-import { LevelImage } from '../../src/disk/level-image.ts';
 import { ImageUnreadable, NoImageYet } from '../../src/disk/snapshot-read.ts';
 import { SnapshotRefused } from '../../src/disk/snapshot-stage.ts';
 import type { SnapshotHead } from '../../src/raft/message.ts';
@@ -236,9 +236,9 @@ describe('a large snapshot', () => {
 
   test.each(['first', 'last'])('S4: is not staged if its %s write fails', async (which) => {
     const { paths, booted } = await follower();
-    const { write } = LevelImage.prototype;
+    const { write } = DiskImage.prototype;
     const failing = which === 'first' ? records[0] : records.at(-1);
-    const spy = vi.spyOn(LevelImage.prototype, 'write').mockImplementation(function (this: LevelImage, batch, done) {
+    const spy = vi.spyOn(DiskImage.prototype, 'write').mockImplementation(function (this: DiskImage, batch, done) {
       if ([...batch.ops].some((op) => op === failing)) setTimeout(() => done(new Error('no space')), 20);
       else write.call(this, batch, done);
     });

@@ -2,15 +2,15 @@
 import { readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { DiskImage } from '../../src/disk/disk-image.ts';
 import { tablesInUse } from '../../src/disk/level-files/manifest.ts';
-import { LevelImage } from '../../src/disk/level-image.ts';
 import { openSnapshotFile } from '../../src/disk/snapshot-file.ts';
 import { ImageUnreadable, openSnapshot } from '../../src/disk/snapshot-read.ts';
 import type { ImageBatch } from '../../src/store/image.ts';
 import { scratchDirectory } from './scratch.ts';
 import { machineAt } from './small-member.ts';
 
-let image: LevelImage;
+let image: DiskImage;
 /** A table that LevelDB reads from. */
 let table: string;
 
@@ -21,7 +21,7 @@ function write(batch: ImageBatch): Promise<void> {
 }
 
 beforeEach(async () => {
-  image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  image = await DiskImage.create(join(await scratchDirectory(), 'image'));
   const batch = machineAt(600).takeImageBatch();
   if (batch === undefined) throw new Error('the machine holds nothing');
   await write(batch);
@@ -34,7 +34,7 @@ beforeEach(async () => {
 afterEach(() => image.close());
 
 async function expectRefused(what: RegExp): Promise<void> {
-  for (const open of [openSnapshot, (of: LevelImage) => openSnapshotFile(of)]) {
+  for (const open of [openSnapshot, (of: DiskImage) => openSnapshotFile(of)]) {
     const error = await open(image).then(
       () => undefined,
       (thrown: unknown) => thrown,

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { crc32c } from '../../src/disk/crc32c.ts';
+import { DiskImage } from '../../src/disk/disk-image.ts';
 import { ImageThreads } from '../../src/disk/image-threads.ts';
-import { LevelImage } from '../../src/disk/level-image.ts';
 import { tableDamage, tableDamageSteps } from '../../src/disk/table-check.ts';
 import { damagedTable } from '../../src/disk/table-load.ts';
 import { scratchDirectory } from './scratch.ts';
@@ -23,7 +23,7 @@ test('CRC-32C gives the published values (RFC 3720 B.4)', () => {
 async function table(valueBytes = 40): Promise<Buffer> {
   const directory = join(await scratchDirectory(), 'image');
   const prng = new Prng(1);
-  const image = await LevelImage.create(directory);
+  const image = await DiskImage.create(directory);
   const ops = Array.from({ length: 300 }, (_, at) => ({
     key: Buffer.from(`key ${String(at).padStart(5, '0')}`),
     value: Buffer.from(Array.from({ length: valueBytes }, () => prng.below(256))),
@@ -31,7 +31,7 @@ async function table(valueBytes = 40): Promise<Buffer> {
   await new Promise<void>((resolve) => image.write({ ops, appliedIndex: 1 }, () => resolve()));
   await image.close();
   // Opening moves what is in the log into a table.
-  await (await LevelImage.open(directory)).close();
+  await (await DiskImage.open(directory)).close();
   const names = (await readdir(directory)).filter((name) => /\.(ldb|sst)$/.test(name));
   expect(names).toHaveLength(1);
   expect(await damagedTable(directory, new ImageThreads())).toBeUndefined();

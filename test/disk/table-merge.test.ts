@@ -3,17 +3,17 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
+import { DiskImage } from '../../src/disk/disk-image.ts';
 import * as manifest from '../../src/disk/level-files/manifest.ts';
 import { MalformedTable, TableCursor } from '../../src/disk/level-files/table.ts';
 import { mergeTables, type TableRange } from '../../src/disk/level-files/table-merge.ts';
-import { LevelImage } from '../../src/disk/level-image.ts';
 import type { ImageOp, ImageRecord } from '../../src/store/image.ts';
 import { scratchDirectory } from './scratch.ts';
 
 const textOf = ({ key, value }: ImageRecord): string =>
   [key, value].map((bytes) => Buffer.from(bytes).toString('base64')).join(' ');
 
-function write(image: LevelImage, ops: readonly ImageOp[]): Promise<unknown> {
+function write(image: DiskImage, ops: readonly ImageOp[]): Promise<unknown> {
   return new Promise((done) => image.write({ ops, appliedIndex: 1 }, done));
 }
 
@@ -24,9 +24,9 @@ async function textsOf(range: TableRange): Promise<string[]> {
 }
 
 /** Each opening makes a table. */
-async function reopened(image: LevelImage): Promise<LevelImage> {
+async function reopened(image: DiskImage): Promise<DiskImage> {
   await image.close();
-  return LevelImage.open(image.directory);
+  return DiskImage.open(image.directory);
 }
 
 /** Puts and deletions of few keys, some of which begin with others. */
@@ -40,7 +40,7 @@ function drawOps(prng: Prng, count: number): ImageOp[] {
 
 test('tables that overlap, with replaced and deleted records, give what LevelDB gives, whole and in parts', async () => {
   const prng = new Prng(1n, 'tables');
-  let image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  let image = await DiskImage.create(join(await scratchDirectory(), 'image'));
   for (let round = 1; round <= 12; round++) {
     await write(image, drawOps(prng, 150));
     // Before LevelDB merges by itself, at a moment of its own.
@@ -48,7 +48,7 @@ test('tables that overlap, with replaced and deleted records, give what LevelDB 
     image = await reopened(image);
     const its: string[] = [];
     for await (const chunk of image.scan()) its.push(...chunk.map(textOf));
-    expect(await image.readTables(textsOf)).toEqual(its);
+    expect(await image.level.readTables(textsOf)).toEqual(its);
     const [a, b] = drawOps(prng, 2)
       .map(({ key }) => key)
       .sort(Buffer.compare);
@@ -57,17 +57,17 @@ test('tables that overlap, with replaced and deleted records, give what LevelDB 
       await textsOf({ ...all, from: a, to: b }),
       await textsOf({ ...all, from: b }),
     ];
-    expect((await image.readTables(inParts))?.flat()).toEqual(its);
+    expect((await image.level.readTables(inParts))?.flat()).toEqual(its);
   }
   await image.close();
 });
 
 test('the tables that are listed stay, however LevelDB merges before and after it lists them', async () => {
   const prng = new Prng(2n, 'tables');
-  let image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  let image = await DiskImage.create(join(await scratchDirectory(), 'image'));
   await write(image, drawOps(prng, 50));
   image = await reopened(image);
-  const its = await image.readTables(textsOf);
+  const its = await image.level.readTables(textsOf);
   const listed = manifest.tablesInUse;
   const merge = async (): Promise<void> => {
     // The deletion of a key that is not there makes all tables overlap another one, and changes no record.
@@ -83,17 +83,17 @@ test('the tables that are listed stay, however LevelDB merges before and after i
     await merge();
     return tables;
   });
-  expect(await image.readTables(textsOf)).toEqual(its);
+  expect(await image.level.readTables(textsOf)).toEqual(its);
   expect([late.mock.calls.length, its?.length]).not.toContain(0);
   late.mockRestore();
   await image.close();
 });
 
 test('tables do not count once the image is written to, or if a record is not taken', async () => {
-  let image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  let image = await DiskImage.create(join(await scratchDirectory(), 'image'));
   await write(image, [{ key: Uint8Array.of(0), value: Uint8Array.of(1) }]);
   image = await reopened(image);
-  const takes = (answer: boolean) => image.readTables((all) => mergeTables(all, () => answer));
+  const takes = (answer: boolean) => image.level.readTables((all) => mergeTables(all, () => answer));
   expect([await takes(true), await takes(false)]).toEqual([true, false]);
   await write(image, [{ key: Uint8Array.of(9), value: Uint8Array.of(2) }]);
   expect(await takes(true)).toBeUndefined();
@@ -101,7 +101,7 @@ test('tables do not count once the image is written to, or if a record is not ta
 });
 
 test('a table with any byte changed, or cut off anywhere, is read to an end or called malformed', async () => {
-  const image = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  const image = await DiskImage.create(join(await scratchDirectory(), 'image'));
   await write(
     image,
     Array.from({ length: 20 }, (_, n) => ({ key: Uint8Array.of(9, n), value: Buffer.alloc(n) })),

@@ -1,12 +1,14 @@
 /** Backups and snapshots read a large image from its tables, while it is written, and must find what LevelDB finds. */
+
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
+import { DiskImage } from '../../src/disk/disk-image.ts';
 import * as levelBatch from '../../src/disk/level-batch.ts';
 import * as levelChunks from '../../src/disk/level-chunks.ts';
 import * as manifest from '../../src/disk/level-files/manifest.ts';
 import * as tableMerge from '../../src/disk/level-files/table-merge.ts';
-import { type ImageSnapshot, LevelImage } from '../../src/disk/level-image.ts';
+import type { ImageSnapshot } from '../../src/disk/level-image.ts';
 import { openSnapshotFile } from '../../src/disk/snapshot-file.ts';
 import { ImageUnreadable, openSnapshot } from '../../src/disk/snapshot-read.ts';
 import * as space from '../../src/disk/space.ts';
@@ -14,19 +16,19 @@ import type { ImageOp, ImageRecord } from '../../src/store/image.ts';
 import { scratchDirectory } from './scratch.ts';
 import { machineAt } from './small-member.ts';
 
-const open: LevelImage[] = [];
+const open: DiskImage[] = [];
 afterEach(async () => {
   vi.restoreAllMocks();
   for (const image of open.splice(0)) await image.close();
 });
 
-async function create(): Promise<LevelImage> {
-  open.push(await LevelImage.create(join(await scratchDirectory(), 'image')));
-  return open.at(-1) as LevelImage;
+async function create(): Promise<DiskImage> {
+  open.push(await DiskImage.create(join(await scratchDirectory(), 'image')));
+  return open.at(-1) as DiskImage;
 }
 
-function write(image: LevelImage, ops: Iterable<ImageOp>): Promise<unknown> {
-  return new Promise((done) => image.write({ ops: [...ops], appliedIndex: 1 }, done));
+function write(image: DiskImage, ops: Iterable<ImageOp>): Promise<unknown> {
+  return image.level.commit({ ops: [...ops] });
 }
 
 /** Looks at the records only when all are read, as readers may keep them. */
@@ -61,7 +63,7 @@ test('moments between writes that never pause stay as they were, through merges,
     // Two at once, while a write is under way; the next one may come before them or wait.
     if (round % 3 === 0) taken.push(image.wholeSnapshot(0), image.wholeSnapshot(0));
     await writing;
-    states.push(await closed(image.snapshot()));
+    states.push(await closed(image.level.snapshot()));
   }
   await image.compact();
   const iterating = vi.spyOn(levelChunks, 'readChunks');
@@ -105,14 +107,14 @@ test('LevelDB reads on where a listed table is gone, and reads all if the list i
     lists.push(await manifest.tablesInUse(image.directory));
   }
   const [older = new Map(), now = new Map()] = lists;
-  const whole = await closed(image.snapshot());
+  const whole = await closed(image.level.snapshot());
   const gone = new Map([...now, ['999999.ldb', { sizeBytes: 1, lowest: Buffer.of(2, 1, 3), highest: Buffer.of(3) }]]);
   const iterating = vi.spyOn(levelChunks, 'readChunks');
   vi.spyOn(manifest, 'tablesInUse').mockResolvedValueOnce(gone).mockResolvedValueOnce(older);
   expect(await closed(await image.wholeSnapshot(0))).toEqual(whole);
-  expect(iterating.mock.lastCall?.[2]?.[0]).toBe(2);
+  expect(iterating.mock.lastCall?.[2]?.gt?.[0]).toBe(2);
   expect(await closed(await image.wholeSnapshot(0))).toEqual(whole);
-  expect(iterating.mock.lastCall?.[2]).toBeUndefined();
+  expect(iterating.mock.lastCall?.[2]?.gt).toBeUndefined();
 });
 
 test('tables of an older moment are not believed', async () => {
@@ -145,7 +147,7 @@ test('during a defragmentation LevelDB reads, so that no write waits for the mer
     compactRange: () => stalled,
     approximateSize: async () => 0,
   });
-  const compacting = image.compact();
+  const compacting = image.level.compact();
   const listing = vi.spyOn(manifest, 'tablesInUse');
   await closed(await image.wholeSnapshot(0));
   expect(listing).not.toHaveBeenCalled();
@@ -164,13 +166,13 @@ test('a read fails once the image is closed', async () => {
   await expect(chunks.next()).rejects.toThrow(/closed/);
 });
 
-async function imageOfState(): Promise<LevelImage> {
+async function imageOfState(): Promise<DiskImage> {
   const image = await create();
   await write(image, machineAt(600).takeImageBatch()?.ops ?? []);
   return image;
 }
 
-async function fileOf(image: LevelImage, tableBytesMin?: number): Promise<Buffer> {
+async function fileOf(image: DiskImage, tableBytesMin?: number): Promise<Buffer> {
   const file = await openSnapshotFile(image, undefined, tableBytesMin);
   const pieces: Buffer[] = [];
   for await (const piece of file.pieces()) pieces.push(piece);
@@ -203,7 +205,7 @@ test('a snapshot whose tables do not verify fails without a verdict, and the nex
   expect(first.damage).toBeUndefined();
   await first.close();
   const second = await openSnapshot(image, 0);
-  expect(await textsOf(second.chunks)).toEqual(await closed(image.snapshot()));
+  expect(await textsOf(second.chunks)).toEqual(await closed(image.level.snapshot()));
   await second.close();
 });
 

@@ -1,6 +1,6 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { snapshotRetryMs } from '../../src/base/limits.ts';
-import type { LevelImage } from '../../src/disk/level-image.ts';
+import type { DiskImage } from '../../src/disk/disk-image.ts';
 import { ImageUnreadable } from '../../src/disk/snapshot-read.ts';
 import type { Input } from '../../src/node/input.ts';
 import { type HostPortsParts, hostPorts } from '../../src/server/host-ports.ts';
@@ -33,7 +33,7 @@ test('a snapshot that did not arrive is not tried again at once, and its image i
 });
 
 test('the node hears that its image is damaged, whether that shows at once or while it is sent', async () => {
-  const damage = new ImageUnreadable({ directory: 'image' } as LevelImage, 'a record is missing');
+  const damage = new ImageUnreadable({ directory: 'image' } as DiskImage, 'a record is missing');
   const source = { meta: { index: 7, term: 2 }, damage, close: () => Promise.resolve() };
   for (const openSnapshot of [() => Promise.reject(damage), () => Promise.resolve(source)]) {
     const input = await new Promise<Input>((enqueue) => {

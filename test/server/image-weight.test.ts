@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { LevelImage } from '../../src/disk/level-image.ts';
+import { DiskImage } from '../../src/disk/disk-image.ts';
 import { memoryReserve } from '../../src/ops/memory.ts';
 import { refuseTooLarge, threadsFor, weighImage } from '../../src/server/image-weight.ts';
 import { Machine } from '../../src/state/machine.ts';
@@ -25,7 +25,13 @@ function imageOf(count: number, size: number, keyOf: (i: number) => string) {
     scans += 1;
     yield records;
   };
-  return { records, scan, readTables: async () => undefined, scans: () => scans, quotaBytes: machine.sizeBytes };
+  return {
+    records,
+    scan,
+    level: { readTables: async () => undefined },
+    scans: () => scans,
+    quotaBytes: machine.sizeBytes,
+  };
 }
 
 test('what is weighed is what the quota counts of such a state', async () => {
@@ -39,10 +45,10 @@ test('what is weighed is what the quota counts of such a state', async () => {
 
 test('an image that was just opened is weighed from its tables', async () => {
   const { records, quotaBytes } = imageOf(300, 1_000, (i) => `k${i % 7}`);
-  const written = await LevelImage.create(join(await scratchDirectory(), 'image'));
+  const written = await DiskImage.create(join(await scratchDirectory(), 'image'));
   await new Promise((done) => written.write({ ops: records, appliedIndex: 300 }, done));
   await written.close();
-  const image = await LevelImage.open(written.directory);
+  const image = await DiskImage.open(written.directory);
   const scan = vi.spyOn(image, 'scan');
   expect([await weighImage(image), scan.mock.calls.length]).toEqual([quotaBytes, 0]);
   await image.close();

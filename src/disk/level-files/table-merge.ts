@@ -2,12 +2,14 @@
  * Reads the records of a store from its tables, without LevelDB, which makes two buffers for each record and keeps the tables mapped into
  * memory. Of the entries with one key the newest counts. Does not see what stands only in LevelDB's log. Decision 0008.
  */
+
 import { join } from 'node:path';
 import { asBuffer, compareBytes, emptyBytes } from '../../base/bytes.ts';
 import { LastKey } from '../../base/key-order.ts';
 import { Viewed } from '../../base/viewed.ts';
 import type { JoinedRecord } from '../../store/joined-record.ts';
-import { FileReader } from './file-reader.ts';
+import { FileReader } from '../file-reader.ts';
+import { VersionFileDamage } from '../version-files/damage.ts';
 import type { Table } from './manifest.ts';
 import { MalformedTable, TableCursor } from './table.ts';
 
@@ -27,9 +29,13 @@ export async function mergeTables(range: TableRange, take: TakeRecord): Promise<
   return (await merging(range, take).next()).done === true;
 }
 
-/** Whether an error of a merge says only that the tables are not as listed, so that LevelDB must read them. */
+/** Whether an error of a merge says only that the files are not as listed, so that LevelDB must read the tables. */
 export function isLeftToLevel(error: unknown): boolean {
-  return error instanceof MalformedTable || (error as NodeJS.ErrnoException).code === 'ENOENT';
+  return (
+    error instanceof MalformedTable ||
+    error instanceof VersionFileDamage ||
+    (error as NodeJS.ErrnoException).code === 'ENOENT'
+  );
 }
 
 /** Passes the records. Yields whenever `take` returns false, and then goes on behind that record. */

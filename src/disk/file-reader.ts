@@ -4,8 +4,8 @@
  */
 import { open } from 'node:fs/promises';
 
-/** A little more than most tables have. */
-const roomBytesMin = 2.25 * 1024 * 1024;
+/** Files of one kind differ in size by little: with this much to spare, a buffer mostly fits the next one. */
+const spareShare = 1 / 4;
 
 export class FileReader {
   readonly #paths: readonly string[];
@@ -38,7 +38,7 @@ export class FileReader {
       const { size } = await file.stat();
       const room = this.#rooms.pop();
       const fits = room !== undefined && room.byteLength >= size;
-      const bytes = fits ? Buffer.from(room) : Buffer.allocUnsafeSlow(Math.max(size, roomBytesMin));
+      const bytes = fits ? Buffer.from(room) : Buffer.allocUnsafeSlow(size + Math.ceil(size * spareShare));
       let length = 0;
       while (length < size) {
         const { bytesRead } = await file.read(bytes, length, size - length, length);

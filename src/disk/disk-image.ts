@@ -1,0 +1,138 @@
+/**
+ * The image on disk: a store of LevelDB, and beside it the files that hold the versions of keys (decision 0041). Readers see one list of
+ * records, wherever these stand. Owns the order of writes and merges. Invariants: S1, S4 (the first error is final), D3.
+ */
+import { assert } from '../base/assert.ts';
+import type { Image, ImageBatch, ImageRecord } from '../store/image.ts';
+import type { DiskDone } from '../store/wal.ts';
+import { type ImageSnapshot, LevelImage } from './level-image.ts';
+import { withVersions } from './version-files/read.ts';
+import { RetiredFiles } from './version-files/retired.ts';
+import { VersionFiles } from './version-files/version-files.ts';
+
+export class DiskImage implements Image {
+  readonly level: LevelImage;
+  /** New versions go to files: set it if IDENTITY names their data format. An image that has files goes on with them anyway. */
+  mayUseFiles = false;
+  readonly #fileBytes: number | undefined;
+  readonly #retired: RetiredFiles;
+  /** From the first change on. */
+  #files: VersionFiles | undefined;
+  /** The last change so far; never rejects. */
+  #changed: Promise<unknown> = Promise.resolve();
+  #failure: Error | undefined;
+  #isWriting = false;
+  #isMergeQueued = false;
+  #isClosing = false;
+
+  /** `fileBytes`: lets tests have small files, of 16 KiB or more. */
+  constructor(level: LevelImage, fileBytes?: number) {
+    this.level = level;
+    this.#fileBytes = fileBytes;
+    this.#retired = new RetiredFiles(level.directory);
+  }
+
+  /** As `LevelImage.create`. */
+  static async create(directory: string): Promise<DiskImage> {
+    return new DiskImage(await LevelImage.create(directory));
+  }
+
+  /** As `LevelImage.open`. No version file changes before the first write. */
+  static async open(directory: string): Promise<DiskImage> {
+    return new DiskImage(await LevelImage.open(directory));
+  }
+
+  get directory(): string {
+    return this.level.directory;
+  }
+
+  get isOpen(): boolean {
+    return this.level.isOpen;
+  }
+
+  write(batch: ImageBatch, done: DiskDone): void {
+    assert(!this.#isWriting, 'image: at most one write outstanding');
+    this.#isWriting = true;
+    const finish = (): void => {
+      this.#isWriting = false;
+      this.#queueMerge();
+      done(this.#failure);
+    };
+    this.#change((files) =>
+      this.mayUseFiles || !files.isEmpty ? files.write(batch.ops) : this.level.commit(batch),
+    ).then(finish, finish);
+  }
+
+  /** Reads all current records in key order, in chunks of limited size. `mayUseTables`: as `wholeSnapshot` does. */
+  async *scan(mayUseTables = false): AsyncIterable<ImageRecord[]> {
+    const snapshot = await this.#withFiles(() => (mayUseTables ? this.level.wholeSnapshot() : this.level.snapshot()));
+    try {
+      yield* snapshot.chunks();
+    } finally {
+      await snapshot.close();
+    }
+  }
+
+  /** As `LevelImage.wholeSnapshot`. */
+  wholeSnapshot(tableBytesMin?: number): Promise<ImageSnapshot> {
+    return this.#withFiles(() => this.level.wholeSnapshot(tableBytesMin));
+  }
+
+  /** Frees the space of all deleted and replaced records. Reads and writes continue. */
+  async compact(): Promise<void> {
+    if (this.#isClosing) return;
+    await this.#change((files) => files.wantClean());
+    for (let goesOn = true; goesOn && !this.#isClosing; ) goesOn = await this.#change((files) => files.merge());
+    await this.#retired.settled();
+    await this.level.compact();
+  }
+
+  /** Waits for the changes under way and closes. The store's lock is free afterwards. */
+  async close(): Promise<void> {
+    this.#isClosing = true;
+    await this.#changed;
+    await this.#files?.endFile();
+    await this.#retired.close();
+    await this.level.close();
+  }
+
+  async #withFiles(take: () => ImageSnapshot | Promise<ImageSnapshot>): Promise<ImageSnapshot> {
+    const release = this.#retired.hold();
+    try {
+      const moment = await take();
+      return {
+        chunks: () => withVersions(this.directory, moment.chunks()),
+        doubt: () => moment.doubt(),
+        close: () => moment.close().finally(release),
+      };
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+
+  /** Merges and writes take turns. The next write reports a failure. */
+  #queueMerge(): void {
+    if (this.#isMergeQueued || this.#isClosing) return;
+    this.#isMergeQueued = true;
+    this.#change(async (files) => {
+      this.#isMergeQueued = false;
+      if (!this.#isClosing && (await files.merge())) this.#queueMerge();
+    }).catch(() => undefined);
+  }
+
+  #change<T>(work: (files: VersionFiles) => Promise<T>): Promise<T> {
+    const change = this.#changed.then(async () => {
+      if (this.#failure !== undefined) throw this.#failure;
+      try {
+        this.#files ??= await VersionFiles.open(this.level, this.#retired, this.#fileBytes);
+        return await work(this.#files);
+      } catch (error) {
+        this.#failure = error instanceof Error ? error : new Error(String(error));
+        throw error;
+      }
+    });
+    this.#changed = change.catch(() => undefined);
+    return change;
+  }
+}

@@ -1,0 +1,130 @@
+/** Reads the versions of listed files, without the swept ones. A file that is missing, short or unreadable is damage. Keeps S2. */
+import { join } from 'node:path';
+import { asBuffer } from '../../base/bytes.ts';
+import { imageScanRecordsMax } from '../../base/limits.ts';
+import { readUint64, readWord } from '../../state/image-fields.ts';
+import type { ImageRecord } from '../../store/image.ts';
+import type { JoinedRecord } from '../../store/joined-record.ts';
+import { FileReader } from '../file-reader.ts';
+import type { TakeRecord } from '../level-files/table-merge.ts';
+import { TimeSlice } from '../time-slice.ts';
+import { CatalogReader, fileName, isOfCatalog, type ListedFile, POSITION_BYTES } from './catalog.ts';
+import { VersionFileDamage } from './damage.ts';
+import { RunReader } from './runs.ts';
+
+/** Some files of an image, in the order of their keys. */
+export interface ListedFiles {
+  readonly directory: string;
+  readonly files: readonly ListedFile[];
+}
+
+/** A chunk ends with the record that brings it to this size. */
+const chunkBytes = 128 * 1024;
+
+/** For a start, which needs no pauses: passes the records, and returns whether all were taken. */
+export async function passVersions({ directory, files }: ListedFiles, take: TakeRecord): Promise<boolean> {
+  const reader = readerOf({ directory, files });
+  for (const listed of files) {
+    const versions = await LiveVersions.of(listed, reader);
+    if (!versions.pass(take)) return false;
+    reader.giveBack(versions.bytes);
+  }
+  return true;
+}
+
+/** The records in chunks of limited size, none empty. The reader may keep them. */
+export async function* versionChunks(all: ListedFiles): AsyncGenerator<JoinedRecord[]> {
+  const reader = readerOf(all);
+  for (const listed of all.files) {
+    const versions = await LiveVersions.of(listed, reader);
+    for (let chunk = versions.chunk(); chunk !== undefined; chunk = versions.chunk()) {
+      if (chunk.length > 0) yield chunk;
+      // Nothing else here waits.
+      await new Promise(setImmediate);
+    }
+  }
+}
+
+/** LevelDB's records, with the versions of the files in the place of the catalog. */
+export async function* withVersions(
+  directory: string,
+  chunks: AsyncIterable<ImageRecord[]>,
+): AsyncGenerator<ImageRecord[]> {
+  const catalog = new CatalogReader();
+  for await (const chunk of chunks) {
+    const from = chunk.findIndex(isOfCatalog);
+    if (from !== 0) yield from < 0 ? chunk : chunk.slice(0, from);
+    if (from < 0) continue;
+    const to = chunk.findLastIndex(isOfCatalog) + 1;
+    yield* versionChunks({ directory, files: chunk.slice(from, to).flatMap((record) => catalog.add(record) ?? []) });
+    if (to < chunk.length) yield chunk.slice(to);
+  }
+}
+
+function readerOf({ directory, files }: ListedFiles): FileReader {
+  return new FileReader(files.map(({ file }) => join(directory, fileName(file.number))));
+}
+
+/** Of one file. */
+class LiveVersions {
+  readonly bytes: Buffer;
+  readonly #runs: RunReader;
+  readonly #swept = new Set<number | string>();
+
+  private constructor(name: string, bytes: Buffer) {
+    this.bytes = bytes;
+    this.#runs = new RunReader(name, bytes);
+  }
+
+  /** The file is the reader's next one. */
+  static async of({ file, swept }: ListedFile, reader: FileReader): Promise<LiveVersions> {
+    const name = fileName(file.number);
+    const bytes = await reader.next().catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') throw new VersionFileDamage(`${name}: it is missing`);
+      const isDamage = error.code === 'EIO' || error.code === 'EISDIR';
+      throw isDamage ? new VersionFileDamage(`${name}: it cannot be read (${error.message})`) : error;
+    });
+    if (bytes.length < file.length)
+      throw new VersionFileDamage(`${name}: it has ${bytes.length} bytes instead of ${file.length}`);
+    const versions = new LiveVersions(name, bytes.subarray(0, file.length));
+    const slice = new TimeSlice();
+    for (const list of swept) {
+      const positions = asBuffer(list);
+      for (let at = 0; at < positions.length; at += POSITION_BYTES) {
+        versions.#swept.add(positionAt(positions, at));
+        if (slice.isOver()) await slice.next();
+      }
+    }
+    return versions;
+  }
+
+  /** Returns whether all were taken. */
+  pass(take: TakeRecord): boolean {
+    for (let record = this.#runs.next(); record !== undefined; record = this.#runs.next())
+      if (this.#isLive(record) && !take(record)) return false;
+    return true;
+  }
+
+  /** Those among the next records; undefined behind the last one. */
+  chunk(): JoinedRecord[] | undefined {
+    const chunk: JoinedRecord[] = [];
+    for (let count = 0, bytes = 0; count < imageScanRecordsMax && bytes < chunkBytes; count++) {
+      const record = this.#runs.next();
+      if (record === undefined) return count === 0 ? undefined : chunk;
+      if (this.#isLive(record)) chunk.push(record);
+      bytes += record.end - record.start;
+    }
+    return chunk;
+  }
+
+  #isLive({ start }: JoinedRecord): boolean {
+    return this.#swept.size === 0 || !this.#swept.has(positionAt(this.bytes, start + 1));
+  }
+}
+
+/** Revision and sub as a member of a set. Most revisions have one change. */
+function positionAt(bytes: Buffer, at: number): number | string {
+  const revision = readUint64(bytes, at);
+  const sub = readWord(bytes, at + 8);
+  return sub === 0 ? revision : `${revision}.${sub}`;
+}
