@@ -8,6 +8,7 @@ import { createRequire } from 'node:module';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { assignedFields, withPlainFields } from './plain-fields.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
@@ -34,6 +35,21 @@ const common = {
   logLevel: 'warning',
 };
 
+const ofPrograms = {
+  ...common,
+  outdir: 'dist/programs',
+  outExtension: { '.js': '.cjs' },
+  sourcemap: 'external',
+  sourcesContent: false,
+  define: { 'import.meta.url': 'programUrl' },
+  // Before esbuild's own `use strict`, which then does not count.
+  banner: { js: `'use strict'; ${ownUrl} ${ownGlobals}` },
+  external: apart,
+  // Programs run as scripts, which can require modules but not import them.
+  supported: { 'dynamic-import': false },
+  plugins: [protoTexts(), lazily(lazyPackages), modulesApart(), levelBinding()],
+};
+
 // V8's compiled code of older programs is invalid.
 for (const file of readdirSync(join(dist, 'programs')))
   if (file.endsWith('.code')) rmSync(join(dist, 'programs', file));
@@ -44,6 +60,7 @@ const ofPackage = readdirSync(join(root, 'src', 'programs')).map((file) => [
 /** Source files by program name. */
 const programs = { ...Object.fromEntries(ofPackage), cluster: 'cluster/program.ts' };
 const names = Object.keys(programs);
+const { leasehold, ...tools } = programs;
 await Promise.all([
   build({
     absWorkingDir: root,
@@ -60,26 +77,18 @@ await Promise.all([
     entryPoints: [...names, 'compiled', 'v8-flags'].map((name) => `src/bin/${name}.ts`),
     outdir: 'dist/bin',
   }),
+  build({ ...ofPrograms, entryPoints: tools }),
   build({
-    ...common,
-    entryPoints: programs,
-    outdir: 'dist/programs',
-    outExtension: { '.js': '.cjs' },
-    sourcemap: 'external',
-    sourcesContent: false,
-    define: { 'import.meta.url': 'programUrl' },
-    // Before esbuild's own `use strict`, which then does not count.
-    banner: { js: `'use strict'; ${ownUrl} ${ownGlobals}` },
-    external: apart,
-    // Programs run as scripts, which can require modules but not import them.
-    supported: { 'dynamic-import': false },
-    plugins: [protoTexts(), lazily(lazyPackages), modulesApart(), levelBinding()],
+    ...ofPrograms,
+    entryPoints: { leasehold },
+    tsconfigRaw: { compilerOptions: { ...require('../tsconfig.json').compilerOptions, ...assignedFields } },
+    plugins: [...ofPrograms.plugins, plainFields()],
   }),
 ]);
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
 const { compileAhead } = require('../dist/bin/compiled.js');
 // The member comes last, as its flags stay.
-for (const name of [...names.filter((each) => each !== 'leasehold'), 'leasehold']) {
+for (const name of [...Object.keys(tools), 'leasehold']) {
   if (name === 'leasehold') require('../dist/bin/v8-flags.js').setMemberFlags();
   const file = join(dist, 'programs', `${name}.cjs`);
   // Not named .map: the published package has no .map files, as those of its modules would name missing sources.
@@ -97,6 +106,18 @@ function withConstants(text) {
   return modules
     .map((each) => (each.startsWith('// src/') ? each.replace(/^var (?=\S+ = )/gm, 'let ') : each))
     .join('');
+}
+
+function plainFields() {
+  return {
+    name: 'plain fields',
+    setup({ onLoad }) {
+      onLoad({ filter: /\.ts$/ }, ({ path }) => ({
+        contents: withPlainFields(readFileSync(path, 'utf8')),
+        loader: 'ts',
+      }));
+    },
+  };
 }
 
 /** Replaces the module that reads `proto/` by its three texts, each parsed on first use. */

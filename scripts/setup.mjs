@@ -107,7 +107,13 @@ async function build(force) {
 
 /** All inputs of the build, sorted, relative to the root. */
 function sourceFiles() {
-  const found = ['package-lock.json', 'tsconfig.json', 'tsconfig.build.json', join('scripts', 'programs.mjs')];
+  const found = [
+    'package-lock.json',
+    'tsconfig.json',
+    'tsconfig.build.json',
+    join('scripts', 'programs.mjs'),
+    join('scripts', 'plain-fields.mjs'),
+  ];
   for (const folder of ['src', 'cluster', 'proto']) {
     for (const entry of readdirSync(join(root, folder), { recursive: true, withFileTypes: true })) {
       if (entry.isFile()) found.push(relative(root, join(entry.parentPath, entry.name)));
