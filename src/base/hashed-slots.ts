@@ -4,7 +4,7 @@
  * and split one by one (extendible hashing), as growing them all would take long.
  */
 import { assert } from './assert.ts';
-import { type ByteString, stateMemory } from './bytes.ts';
+import { stateMemory, wordAt } from './bytes.ts';
 import { Int32Column } from './columns.ts';
 import { IntPieces } from './int-pieces.ts';
 
@@ -24,8 +24,7 @@ const SLOT_MASK = 0x0fff_ffff;
 export const slotsMax = SLOT_MASK;
 
 export interface ComparedKeys {
-  /** 0 if the slot's key is `key`. */
-  compare(slot: number, key: ByteString, same: 0): number;
+  hasKey(slot: number, key: Uint8Array): boolean;
 }
 
 interface Part {
@@ -45,9 +44,6 @@ export class HashedSlots {
   /** Takes cells that are only read to have them in the processor's cache. */
   readonly #ahead = new Int32Array(1);
   readonly #seed: number;
-  /** The key that was hashed last: one command looks at the same key several times. */
-  #hashed: ByteString | undefined;
-  #hash = 0;
 
   /** `seed`: a uint32 unknown to clients; with it they could choose keys that all begin their search at one cell. */
   constructor(keys: ComparedKeys, seed: number) {
@@ -56,7 +52,7 @@ export class HashedSlots {
   }
 
   /** The slot of a key; -1 if it is missing. */
-  find(key: ByteString): number {
+  find(key: Uint8Array): number {
     const hash = this.#hashOf(key);
     const { cells } = this.#partOf(hash);
     const mask = cells.length - 1;
@@ -65,19 +61,19 @@ export class HashedSlots {
       const cell = cells[at] as number;
       if (cell === 0) return -1;
       const slot = (cell & SLOT_MASK) - 1;
-      if ((cell & ~SLOT_MASK) === tag && this.#keys.compare(slot, key, 0) === 0) return slot;
+      if ((cell & ~SLOT_MASK) === tag && this.#keys.hasKey(slot, key)) return slot;
     }
   }
 
   /** Adds a slot whose key is missing. */
-  add(key: ByteString, slot: number): void {
+  add(key: Uint8Array, slot: number): void {
     const hash = this.#hashOf(key);
     this.#hashes.set(slot, hash);
     this.#add(hash, slot);
   }
 
   /** Notes that `bytes[start, +length)` is the key of a slot, for `addingNoted`. */
-  note(bytes: DataView, start: number, length: number, slot: number): void {
+  note(bytes: Uint8Array, start: number, length: number, slot: number): void {
     this.#hashes.set(slot, hashKey(bytes, start, length, this.#seed));
   }
 
@@ -115,7 +111,7 @@ export class HashedSlots {
   }
 
   /** Removes a key that is there. Moves later cells back instead of leaving a mark, so that churn never slows a search down. */
-  delete(key: ByteString): void {
+  delete(key: Uint8Array): void {
     const slot = this.find(key);
     const hash = this.#hashOf(key);
     const part = this.#partOf(hash);
@@ -168,10 +164,8 @@ export class HashedSlots {
     return this.#hashes.get((cell & SLOT_MASK) - 1);
   }
 
-  #hashOf(key: ByteString): number {
-    if (key !== this.#hashed) this.#hash = hashKey(key, 0, key.length, this.#seed);
-    this.#hashed = key;
-    return this.#hash;
+  #hashOf(key: Uint8Array): number {
+    return hashKey(key, 0, key.length, this.#seed);
   }
 }
 
@@ -193,9 +187,9 @@ function put(part: Part, hash: number, slot: number): void {
 }
 
 /** HalfSipHash-1-3: short keys are fast, and whoever does not know the seed finds no keys of equal hash. */
-function hashKey(key: ByteString | DataView, start: number, length: number, seed: number): number {
+function hashKey(key: Uint8Array, start: number, length: number, seed: number): number {
   const words = length >>> 2;
-  let a = seed;
+  let a = seed | 0;
   let b = ~seed;
   let c = 0x6c796765 ^ a;
   let d = 0x74656462 ^ b;
@@ -218,17 +212,9 @@ function hashKey(key: ByteString | DataView, start: number, length: number, seed
   return b ^ d;
 }
 
-function wordAt(key: ByteString | DataView, at: number): number {
-  if (typeof key !== 'string') return key.getInt32(at, true);
-  return (
-    key.charCodeAt(at) | (key.charCodeAt(at + 1) << 8) | (key.charCodeAt(at + 2) << 16) | (key.charCodeAt(at + 3) << 24)
-  );
-}
-
 /** What is left of a key behind its whole words, and its length. */
-function lastWord(key: ByteString | DataView, at: number, length: number): number {
+function lastWord(key: Uint8Array, at: number, length: number): number {
   let word = length << 24;
-  for (let i = 0; i < (length & 3); i++)
-    word |= (typeof key === 'string' ? key.charCodeAt(at + i) : key.getUint8(at + i)) << (i * 8);
+  for (let i = 0; i < (length & 3); i++) word |= (key[at + i] as number) << (i * 8);
   return word;
 }

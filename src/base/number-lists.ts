@@ -77,18 +77,21 @@ export class NumberLists {
 
   length(list: number): number {
     if (list === 0) return 0;
-    const [from, at] = [this.#classOf(list), list >>> CLASS_BITS];
+    const from = this.#classOf(list);
+    const at = list >>> CLASS_BITS;
     return from.piece(at)[from.start(at)] as number;
   }
 
   /** The number at an index below the length. */
   at(list: number, index: number): number {
-    const [from, at] = [this.#classOf(list), list >>> CLASS_BITS];
+    const from = this.#classOf(list);
+    const at = list >>> CLASS_BITS;
     return from.piece(at)[from.start(at) + 1 + index] as number;
   }
 
   set(list: number, index: number, number: number): void {
-    const [from, at] = [this.#classOf(list), list >>> CLASS_BITS];
+    const from = this.#classOf(list);
+    const at = list >>> CLASS_BITS;
     from.piece(at)[from.start(at) + 1 + index] = number;
   }
 
@@ -96,8 +99,10 @@ export class NumberLists {
   push(list: number, number: number): number {
     const length = this.length(list);
     const longer = list === 0 || length === this.#classOf(list).room ? this.#moved(list, 0, length + 1) : list;
-    const [to, at] = [this.#classOf(longer), longer >>> CLASS_BITS];
-    const [piece, start] = [to.piece(at), to.start(at)];
+    const to = this.#classOf(longer);
+    const at = longer >>> CLASS_BITS;
+    const piece = to.piece(at);
+    const start = to.start(at);
     piece[start] = length + 1;
     piece[start + 1 + length] = number;
     return longer;
@@ -111,7 +116,8 @@ export class NumberLists {
     const from = this.#classOf(list);
     if (left <= from.room >>> 2) return this.#moved(list, count, left);
     const at = list >>> CLASS_BITS;
-    const [piece, start] = [from.piece(at), from.start(at)];
+    const piece = from.piece(at);
+    const start = from.start(at);
     piece.copyWithin(start + 1, start + 1 + count, start + 1 + count + left);
     piece[start] = left;
     return list;
@@ -122,10 +128,13 @@ export class NumberLists {
     const length = this.length(list) - first;
     const to = room === 0 ? 0 : this.#make(room);
     if (list === 0) return to;
-    const [from, at] = [this.#classOf(list), list >>> CLASS_BITS];
+    const from = this.#classOf(list);
+    const at = list >>> CLASS_BITS;
     if (to !== 0) {
-      const [target, targetAt] = [this.#classOf(to), to >>> CLASS_BITS];
-      const [piece, start] = [target.piece(targetAt), target.start(targetAt)];
+      const target = this.#classOf(to);
+      const targetAt = to >>> CLASS_BITS;
+      const piece = target.piece(targetAt);
+      const start = target.start(targetAt);
       const source = from.start(at) + 1 + first;
       piece.set(from.piece(at).subarray(source, source + length), start + 1);
       piece[start] = length;

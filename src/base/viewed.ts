@@ -29,6 +29,11 @@ export class Viewed {
   }
 }
 
+/** `room` if it has so many bytes, else a larger one without its content. */
+export function atLeast(room: Viewed, byteCount: number): Viewed {
+  return byteCount <= room.bytes.length ? room : new Viewed(Buffer.alloc(2 * byteCount));
+}
+
 /** Above this length a loop over words is slower than a call into native code. */
 export const wordsBytesMax = 768;
 

@@ -2,7 +2,7 @@
  * Which change in a file is the newest of each key that has a value. The keys lie outside V8's heap: a `Map` ends at 2^24 keys, which fit
  * into the default quota.
  */
-import { type ByteString, byteString, stateMemory } from '../base/bytes.ts';
+import { stateMemory } from '../base/bytes.ts';
 import { Float64Column, Int32Column } from '../base/columns.ts';
 import { type ComparedKeys, HashedSlots } from '../base/hashed-slots.ts';
 
@@ -32,9 +32,9 @@ class KeyRow implements ComparedKeys {
     return this.count++;
   }
 
-  compare(slot: number, key: ByteString): number {
+  hasKey(slot: number, key: Uint8Array): boolean {
     const [piece, start] = [this.#pieces[this.#piece.get(slot)] as Buffer, this.#start.get(slot)];
-    return piece.toString('latin1', start, start + this.#length.get(slot)) === key ? 0 : 1;
+    return piece.compare(key, 0, key.length, start, start + this.#length.get(slot)) === 0;
   }
 }
 
@@ -57,11 +57,10 @@ export class NewestChanges {
 
   /** Notes the next change of the file: the one with this index, or a deletion. */
   note(key: Uint8Array, change: number | 'deletion'): void {
-    const name = byteString(key);
-    let slot = this.#slots.find(name);
+    let slot = this.#slots.find(key);
     if (slot < 0) {
       slot = this.#keys.add(key);
-      this.#slots.add(name, slot);
+      this.#slots.add(key, slot);
     }
     const newest = change === 'deletion' ? 0 : change + 1;
     this.#keyCount += Math.sign(newest) - Math.sign(this.#changes.get(slot));

@@ -17,6 +17,9 @@ import { Outbox } from './outbox.ts';
 import type { Place } from './place.ts';
 import { readRefusal } from './refusal.ts';
 
+/** A microtask costs less than `process.nextTick`. */
+const now = Promise.resolve();
+
 /** Totals since the link was created. */
 export interface LinkCounters {
   readonly up: boolean;
@@ -117,11 +120,13 @@ export class Link {
     this.#takenMessages++;
     if (this.#flushing || this.#channel === undefined) return;
     this.#flushing = true;
-    process.nextTick(() => {
-      this.#flushing = false;
-      this.#flush();
-    });
+    void now.then(this.#flushQueued);
   }
+
+  readonly #flushQueued = (): void => {
+    this.#flushing = false;
+    this.#flush();
+  };
 
   /** Retries at once, as the peer has just connected to us and reported its URL. */
   hurry(): void {

@@ -13,11 +13,10 @@ import { RecordSum } from '../state/digest.ts';
 import { quotaBytesOf } from '../state/growth.ts';
 import { type ImageMeta, metaRecord } from '../state/image-meta.ts';
 import { ImageQueue } from '../state/image-queue.ts';
-import { sealed, versionRecordBytes, writeVersionRecord } from '../state/image-records.ts';
+import { sealed, versionMaker } from '../state/image-records.ts';
 import type { KeyVersion } from '../state/key-version.ts';
 import { Lessor } from '../state/lessor.ts';
 import { stateDigest } from '../state/state-digest.ts';
-import { VERSION_KEY_BYTES } from '../state/version-record.ts';
 import { loneVersion } from '../state/version-writer.ts';
 import type { ImageOps } from '../store/image.ts';
 import type { Contents } from './contents.ts';
@@ -57,8 +56,7 @@ export async function makeRestoredImage(
   const marks = new Set<string>();
   let [keys, quotaBytes] = [0, 0];
   const put = (version: KeyVersion): void => {
-    const write = (bytes: Buffer, at: number): void => writeVersionRecord(bytes, at, version);
-    records.put(versionRecordBytes(version), VERSION_KEY_BYTES, write);
+    records.putItem(versionMaker, version);
     quotaBytes += quotaBytesOf(version);
   };
   for (const { id, grantedMs, remainingMs, withKeys } of contents.leases()) {

@@ -14,7 +14,7 @@
  *     key · value
  */
 
-import { type ByteString, stateMemory, statePages } from '../base/bytes.ts';
+import { type ByteString, stateMemory, statePages, wordAt } from '../base/bytes.ts';
 
 /** Flags of a version. `lease` and `counted` are also the number of words that they add. */
 export const FLAG = { wide: 1, lease: 2, counted: 4, apart: 8, deletion: 16, freed: 128 } as const;
@@ -140,6 +140,16 @@ export function compareKeyAt(block: Block, at: number, key: ByteString, same: nu
   }
   if (length === key.length) return 0;
   return length > shared ? shared + 1 : -shared - 1;
+}
+
+export function hasKeyAt(block: Block, at: number, key: Uint8Array): boolean {
+  const { length } = key;
+  if (length !== keyLengthAt(block.words, at)) return false;
+  const start = keyStartAt(block, at);
+  let i = 0;
+  while (i + 4 <= length && block.view.getInt32(start + i, true) === wordAt(key, i)) i += 4;
+  while (i < length && block.bytes[start + i] === key[i]) i++;
+  return i === length;
 }
 
 /** Whether the versions at two words have one key. Neighbours in the order of keys differ near their ends. */

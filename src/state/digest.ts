@@ -16,14 +16,14 @@ export class RecordSum {
   }
 
   /** Subtracts a record that was added with exactly these bytes. */
-  subtract(bytes: Uint8Array, start: number, end: number): void {
-    hashBytes(bytes, start, end, this.#hash);
+  subtract(bytes: Uint8Array, start: number, end: number, view?: DataView): void {
+    hashBytes(bytes, start, end, this.#hash, view);
     for (let lane = 0; lane < 4; lane++) this.lanes[lane] = (this.lanes[lane] as number) - (this.#hash[lane] as number);
   }
 
   /** Moves a record from this sum to `other`. */
-  moveTo(other: RecordSum, bytes: Uint8Array, start: number, end: number): void {
-    this.subtract(bytes, start, end);
+  moveTo(other: RecordSum, bytes: Uint8Array, start: number, end: number, view?: DataView): void {
+    this.subtract(bytes, start, end, view);
     for (let lane = 0; lane < 4; lane++)
       other.lanes[lane] = (other.lanes[lane] as number) + (this.#hash[lane] as number);
   }

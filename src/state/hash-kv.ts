@@ -3,7 +3,9 @@
  * included. So it depends on the revision alone, not on a member's progress with sweeps. The current revision's hash is always available;
  * an older one's is computed by subtracting later changes.
  */
+
 import { Pauses, type Steps } from '../base/steps.ts';
+import { atLeast, Viewed } from '../base/viewed.ts';
 import { CRC_BYTES } from './image-fields.ts';
 import { versionRecordBytes, writeVersionRecord } from './image-records.ts';
 import { type Kv, type Refused, refused } from './kv.ts';
@@ -31,14 +33,14 @@ export function* hashingKv(kv: Kv, revision: number): Steps<KvHash | Refused> {
   const sum = kv.records.sum.copy();
   sum.addSum(kv.swept);
   const pauses = new Pauses(kv.keysPerStep);
-  let room = Buffer.alloc(1024);
+  let room = new Viewed(Buffer.alloc(1024));
   for (let later = current; later > at; later--) {
     for (let change = kv.history.countOf(later) - 1; change >= 0; change--) {
       const version = kv.history.changeAt(later, change);
       const end = versionRecordBytes(version) - CRC_BYTES;
-      if (end > room.length) room = Buffer.alloc(end * 2);
+      room = atLeast(room, end);
       writeVersionRecord(room, 0, version);
-      sum.subtract(room, 0, end);
+      sum.subtract(room.bytes, 0, end, room.view);
       if (!pauses.due(1 + end / bytesPerChange)) continue;
       yield true;
       // A sweep may have taken what is left to subtract.

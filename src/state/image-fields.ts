@@ -1,6 +1,7 @@
 /** The common form of all image records: key and body, then a checksum; whole numbers have 64 bits. */
 
 import type { GrowingList } from '../base/pages.ts';
+import type { Viewed } from '../base/viewed.ts';
 
 /** Size of the checksum at the end of every record. */
 export const CRC_BYTES = 4;
@@ -18,7 +19,7 @@ export interface Maker<T> {
   newList(): GrowingList<T>;
   lengthOf(item: T): number;
   /** Fills the record at the given offset, except the checksum; always with the same bytes. */
-  write(item: T, bytes: Buffer, at: number): void;
+  write(to: Viewed, at: number, item: T): void;
 }
 
 /** 32 bits, with or without a sign. Several times faster than `Buffer`'s methods, which check their arguments. */
@@ -33,6 +34,12 @@ export function writeWord(bytes: Buffer, value: number, at: number): void {
 export function writeUint64(bytes: Buffer, value: number, at: number): void {
   writeWord(bytes, Math.floor(value / 0x1_0000_0000), at);
   writeWord(bytes, value >>> 0, at + 4);
+}
+
+/** The same through a view. */
+export function setUint64(view: DataView, at: number, value: number): void {
+  view.setUint32(at, value < 0x1_0000_0000 ? 0 : Math.floor(value / 0x1_0000_0000));
+  view.setUint32(at + 4, value);
 }
 
 /** The reverse of `writeUint64`. */

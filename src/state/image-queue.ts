@@ -5,11 +5,11 @@
  */
 
 import type { GrowingList } from '../base/pages.ts';
-import { Viewed } from '../base/viewed.ts';
+import { atLeast, copyWords, Viewed } from '../base/viewed.ts';
 import type { ImageOp, ImageOps } from '../store/image.ts';
 import { RecordSum } from './digest.ts';
 import { CRC_BYTES, type Maker, type Unsealed } from './image-fields.ts';
-import { hashedLength, writeChecksum } from './image-records.ts';
+import { hashedLength } from './image-records.ts';
 import { UnsealedRecord } from './unsealed-record.ts';
 
 /** A larger record gets a buffer of its own. */
@@ -60,11 +60,15 @@ class Later<T> implements Part {
 
   *ops(): Generator<ImageOp> {
     const { maker } = this;
+    let room = new Viewed(Buffer.alloc(0));
+    let at = 0;
     for (const item of this.items) {
-      const bytes = Buffer.allocUnsafe(maker.lengthOf(item));
-      maker.write(item, bytes, 0);
-      writeChecksum(bytes, 0, bytes.length);
-      yield { key: bytes.subarray(0, maker.keyLength), value: bytes.subarray(maker.keyLength) };
+      const length = maker.lengthOf(item);
+      if (at + length > room.bytes.length)
+        [room, at] = [new Viewed(Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, length))), 0];
+      maker.write(room, at, item);
+      yield new UnsealedRecord(room, at, maker.keyLength, at + length);
+      at += length;
     }
   }
 }
@@ -92,63 +96,45 @@ export class ImageQueue {
   /** Offset of the free part of the last chunk. */
   #at = 0;
   #bytes = 0;
-  /** Room to rebuild a removed record, for the sums. */
-  #room = Buffer.alloc(1024);
+  /** Room for a record that is not kept, for the sums. */
+  #room = new Viewed(Buffer.alloc(1024));
 
   /** Bytes queued. */
   get pendingBytes(): number {
     return this.#bytes;
   }
 
-  /** Queues a new record and adds it to the sum. `write` fills `length` bytes at the given offset, except the checksum. */
-  put(length: number, keyLength: number, write: (bytes: Buffer, at: number) => void): void {
-    const chunk = this.#chunkFor(length);
-    const { bytes, marks } = chunk;
-    const start = this.#at;
-    const end = start + length;
-    write(bytes, start);
-    this.sum.add(bytes, start, end - CRC_BYTES, chunk.view);
-    marks.push(start, keyLength, length);
-    this.#at = end;
-    this.#bytes += length;
-  }
-
   /** Queues a new record and adds it to the sum. Of many, only the items are kept, and their records made again when they are read. */
   putItem<T>(maker: Maker<T>, item: T): void {
     const length = maker.lengthOf(item);
     if (this.#bytes + length <= KEPT_BYTES_MAX) {
-      this.put(length, maker.keyLength, (bytes, at) => maker.write(item, bytes, at));
+      const chunk = this.#chunkFor(length);
+      maker.write(chunk, this.#at, item);
+      this.#put(chunk, maker.keyLength, length);
       return;
     }
-    if (length > this.#room.length) this.#room = Buffer.alloc(length * 2);
-    maker.write(item, this.#room, 0);
-    this.sum.add(this.#room, 0, length - CRC_BYTES);
+    const { bytes, view } = this.#made(maker, item, length);
+    this.sum.add(bytes, 0, length - CRC_BYTES, view);
     this.#laterFor(maker).items.push(item);
     this.#bytes += length;
   }
 
-  /** Queues the deletion of a record and moves it from the sum to `gone`. `write` must write the same bytes as for `put`. */
-  remove(length: number, keyLength: number, write: (bytes: Buffer, at: number) => void, gone: RecordSum): void {
-    if (length > this.#room.length) this.#room = Buffer.alloc(length * 2);
-    write(this.#room, 0);
-    this.sum.moveTo(gone, this.#room, 0, length - CRC_BYTES);
-    const { bytes, marks } = this.#chunkFor(keyLength);
-    const start = this.#at;
-    const end = start + keyLength;
-    this.#room.copy(bytes, start, 0, keyLength);
-    marks.push(start, keyLength, -length);
-    this.#at = end;
-    this.#bytes += keyLength;
+  /** Queues the deletion of an item's record and moves it from the sum to `gone`. */
+  removeItem<T>(maker: Maker<T>, item: T, gone: RecordSum): void {
+    const length = maker.lengthOf(item);
+    this.#remove(this.#made(maker, item, length), maker.keyLength, length, gone);
   }
 
   /** Queues a complete record and adds it to the sum. */
-  putRecord(record: Unsealed): void {
-    this.put(record.bytes.length, record.keyLength, (bytes, at) => record.bytes.copy(bytes, at));
+  putRecord({ bytes, keyLength }: Unsealed): void {
+    const chunk = this.#chunkFor(bytes.length);
+    bytes.copy(chunk.bytes, this.#at);
+    this.#put(chunk, keyLength, bytes.length);
   }
 
   /** Queues the deletion of a complete record and subtracts it from the sum. */
-  removeRecord(record: Unsealed): void {
-    this.remove(record.bytes.length, record.keyLength, (bytes, at) => record.bytes.copy(bytes, at), new RecordSum());
+  removeRecord({ bytes, keyLength }: Unsealed): void {
+    this.#remove(new Viewed(bytes), keyLength, bytes.length, new RecordSum());
   }
 
   /** Adds a record to the sum that is in the image already. */
@@ -173,8 +159,30 @@ export class ImageQueue {
     return drained;
   }
 
+  /** The record stands in the chunk's free part. */
+  #put({ bytes, view, marks }: Chunk, keyLength: number, length: number): void {
+    this.sum.add(bytes, this.#at, this.#at + length - CRC_BYTES, view);
+    marks.push(this.#at, keyLength, length);
+    this.#at += length;
+    this.#bytes += length;
+  }
+
+  #remove(record: Viewed, keyLength: number, length: number, gone: RecordSum): void {
+    this.sum.moveTo(gone, record.bytes, 0, length - CRC_BYTES, record.view);
+    const { view, marks } = this.#chunkFor(keyLength);
+    marks.push(this.#at, keyLength, -length);
+    this.#at = copyWords(record.view, 0, keyLength, view, this.#at);
+    this.#bytes += keyLength;
+  }
+
+  #made<T>(maker: Maker<T>, item: T, length: number): Viewed {
+    this.#room = atLeast(this.#room, length);
+    maker.write(this.#room, 0, item);
+    return this.#room;
+  }
+
   #chunkFor(length: number): Chunk {
-    const last = this.#parts[this.#parts.length - 1];
+    const last = this.#parts.at(-1);
     if (last instanceof Chunk && this.#at + length <= last.bytes.length) return last;
     const chunk = new Chunk(
       (length <= CHUNK_BYTES ? this.#spare.pop() : undefined) ?? Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, length)),
@@ -185,7 +193,7 @@ export class ImageQueue {
   }
 
   #laterFor<T>(maker: Maker<T>): Later<T> {
-    const last = this.#parts[this.#parts.length - 1];
+    const last = this.#parts.at(-1);
     if (last instanceof Later && last.maker === maker) return last;
     const later = new Later(maker);
     this.#parts.push(later);

@@ -16,15 +16,18 @@
  *
  * All numbers without a type are 64-bit integers.
  */
+
 import { crc32Between } from '../base/crc.ts';
 import { unknownFormatText } from '../base/data-format.ts';
 import { leasesMax } from '../base/limits.ts';
+import { copyWords, type Viewed, wordsBytesMax } from '../base/viewed.ts';
 import type { MemberId } from '../store/entry.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { decodeAlarms, encodeAlarms, type RaisedAlarm } from './alarm-record.ts';
 import { AUTH_FAMILY, type AuthRecord, decodeAuthRecord } from './auth/codec.ts';
+import { keyStartAt } from './block.ts';
 import { decodeAttributes, encodeAttributes } from './codec.ts';
-import { CRC_BYTES, type Maker, readUint64, type Unsealed, writeUint64, writeWord } from './image-fields.ts';
+import { CRC_BYTES, type Maker, readUint64, setUint64, type Unsealed, writeUint64, writeWord } from './image-fields.ts';
 import { decodeMeta, type MetaRecord, type UnknownRecord } from './image-meta.ts';
 import type { KeyVersion } from './key-version.ts';
 import type { Opened } from './opener.ts';
@@ -160,16 +163,20 @@ export function versionRecordBytes({ keyLength, valueLength }: KeyVersion): numb
 }
 
 /** Writes a version's record at `at`. */
-export function writeVersionRecord(bytes: Buffer, at: number, version: KeyVersion): void {
-  bytes[at] = FAMILY.version;
-  writeUint64(bytes, version.modRevision, at + 1);
-  writeWord(bytes, version.sub, at + 9);
-  writeUint64(bytes, version.createRevision || version.cause, at + 13);
-  writeUint64(bytes, version.version, at + 21);
-  writeWord(bytes, version.leaseHigh, at + 29);
-  writeWord(bytes, version.leaseLow, at + 33);
-  writeWord(bytes, version.keyLength, at + 37);
-  version.copyValue(bytes, version.copyKey(bytes, at + VERSION_HEAD_BYTES));
+export function writeVersionRecord({ bytes, view }: Viewed, at: number, version: KeyVersion): void {
+  const { block, keyLength, valueLength } = version;
+  view.setUint8(at, FAMILY.version);
+  setUint64(view, at + 1, version.modRevision);
+  view.setUint32(at + 9, version.sub);
+  setUint64(view, at + 13, version.createRevision || version.cause);
+  setUint64(view, at + 21, version.version);
+  view.setInt32(at + 29, version.leaseHigh);
+  view.setInt32(at + 33, version.leaseLow);
+  view.setUint32(at + 37, keyLength);
+  const to = at + VERSION_HEAD_BYTES;
+  // A short value follows its key in the block.
+  if (keyLength + valueLength > wordsBytesMax) version.copyValue(bytes, version.copyKey(bytes, to));
+  else copyWords(block.view, keyStartAt(block, version.at), keyLength + valueLength, view, to);
 }
 
 /** The same two for the image's queue. */
@@ -177,7 +184,7 @@ export const versionMaker: Maker<KeyVersion> = {
   keyLength: VERSION_KEY_BYTES,
   newList,
   lengthOf: versionRecordBytes,
-  write: (version, bytes, at) => writeVersionRecord(bytes, at, version),
+  write: writeVersionRecord,
 };
 
 /** A member's record. */

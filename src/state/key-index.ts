@@ -3,7 +3,7 @@
  * newest version is a value) or dead (a tombstone, kept for history), so that reads of the present never walk over the past.
  */
 import { assert } from '../base/assert.ts';
-import type { ByteString } from '../base/bytes.ts';
+import { type ByteString, byteString } from '../base/bytes.ts';
 import { HashedSlots } from '../base/hashed-slots.ts';
 import { SortedSlots } from '../base/sorted-slots.ts';
 import { workOfValue } from '../base/steps.ts';
@@ -64,19 +64,19 @@ export class KeyIndex {
   }
 
   /** The newest version of a key, unless that is a tombstone. */
-  live(key: ByteString): KeyVersion | undefined {
+  live(key: Uint8Array): KeyVersion | undefined {
     const newest = this.newest(key);
     return newest === undefined || newest.version === 0 ? undefined : newest;
   }
 
   /** The newest version of a key, if it has any. */
-  newest(key: ByteString): KeyVersion | undefined {
+  newest(key: Uint8Array): KeyVersion | undefined {
     const slot = this.#all.find(key);
     return slot < 0 ? undefined : this.keys.newest(slot);
   }
 
   /** Adds the newest version of a key, after `before` if it has any. */
-  append(key: ByteString, before: KeyVersion | undefined, content: VersionContent, compacted: number): Place {
+  append(before: KeyVersion | undefined, content: VersionContent, compacted: number): Place {
     this.work += workOfValue(content.value.length);
     assert(
       fits(before, content, compacted),
@@ -87,7 +87,8 @@ export class KeyIndex {
     const slot = before === undefined ? this.keys.newSlot() : before.slot;
     const place = this.keys.add(slot, content);
     if (before !== undefined && wasLive === isLive) return place;
-    if (before === undefined) this.#all.add(key, slot);
+    const key = byteString(content.key);
+    if (before === undefined) this.#all.add(content.key, slot);
     else (wasLive ? this.#live : this.#dead).delete(key, slot);
     (isLive ? this.#live : this.#dead).add(key, slot);
     if (isLive) this.queues.born(key, slot, content.createRevision);
@@ -98,7 +99,7 @@ export class KeyIndex {
   /** Enters a key of an image, whose versions `keys` has. Keys ascend, and so do their slots, from 0. None is found before `restored`. */
   restore(newest: KeyVersion): void {
     const { block, at, slot } = newest;
-    this.#all.note(block.view, keyStartAt(block, at), newest.keyLength, slot);
+    this.#all.note(block.bytes, keyStartAt(block, at), newest.keyLength, slot);
     (newest.version > 0 ? this.#live : this.#dead).add(undefined, slot);
   }
 
@@ -113,9 +114,8 @@ export class KeyIndex {
     const isGone = count === this.keys.count(slot);
     assert(!isGone || newest.version === 0, 'K6: a live key keeps its newest version');
     if (isGone) {
-      const { key } = newest;
-      this.#dead.delete(key, slot);
-      this.#all.delete(key);
+      this.#dead.delete(newest.key, slot);
+      this.#all.delete(newest.keyBytes);
     }
     this.keys.forget(slot, count);
   }
@@ -178,7 +178,7 @@ export class KeyIndex {
   }
 
   /** The value that a key had at the end of `revision`, if any. */
-  valueAt(key: ByteString, revision: number): KeyVersion | undefined {
+  valueAt(key: Uint8Array, revision: number): KeyVersion | undefined {
     const newest = this.newest(key);
     return newest === undefined ? undefined : this.keys.valueAt(newest.slot, revision);
   }

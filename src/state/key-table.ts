@@ -5,17 +5,17 @@
 import { assert } from '../base/assert.ts';
 import type { ByteString } from '../base/bytes.ts';
 import { Int32Column } from '../base/columns.ts';
-import { slotsMax } from '../base/hashed-slots.ts';
+import { type ComparedKeys, slotsMax } from '../base/hashed-slots.ts';
 import { NumberLists } from '../base/number-lists.ts';
 import type { KeysOfSlots } from '../base/slot-leaf.ts';
-import { compareKeyAt, keyLengthAt } from './block.ts';
+import { compareKeyAt, hasKeyAt, keyLengthAt } from './block.ts';
 import { Blocks, deletionBytes, type Place, wordOf } from './blocks.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
 
 /** What a free slot counts in `roomBytes`: about what a small key takes. */
 const slotBytes = 128;
 
-export class KeyTable implements KeysOfSlots {
+export class KeyTable implements KeysOfSlots, ComparedKeys {
   readonly blocks = new Blocks();
   /** Place of each key's newest version; in a free slot, 0. */
   readonly #newest = new Int32Column();
@@ -137,6 +137,11 @@ export class KeyTable implements KeysOfSlots {
   compare(slot: KeySlot, key: ByteString, same: number): number {
     const place = this.#newestPlace(slot);
     return compareKeyAt(this.blocks.blockAt(place), wordOf(place), key, same);
+  }
+
+  hasKey(slot: KeySlot, key: Uint8Array): boolean {
+    const place = this.#newestPlace(slot);
+    return hasKeyAt(this.blocks.blockAt(place), wordOf(place), key);
   }
 
   /** A column holds numbers with a sign, places have none. */

@@ -4,7 +4,7 @@
  * meets an assert, never a half-done command. Invariants: K2, K6, L5, L9.
  */
 import { assert } from '../base/assert.ts';
-import { type ByteString, byteString, emptyBytes } from '../base/bytes.ts';
+import { byteString, emptyBytes } from '../base/bytes.ts';
 import { extrasDataFormat } from '../base/data-format.ts';
 import { NO_SLOT } from '../base/id-table.ts';
 import { appended, type GrowingList } from '../base/pages.ts';
@@ -18,7 +18,7 @@ import { copiesOf, isSmall, keyValueOf, madeOf } from './found.ts';
 import { chargedVersionBytes, versionQuotaBytes } from './growth.ts';
 import { History } from './history.ts';
 import { ImageQueue } from './image-queue.ts';
-import { versionMaker, versionRecordBytes, writeVersionRecord } from './image-records.ts';
+import { versionMaker } from './image-records.ts';
 import { type Interval, intervalOf, KeyIndex, type Page } from './key-index.ts';
 import { KeyLoader } from './key-loader.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
@@ -29,7 +29,6 @@ import type { DeleteRangeResult, DoneResult, Found, PutResult, Refusal } from '.
 import type { Recount } from './recount.ts';
 import type { Revisions } from './revision.ts';
 import { newList } from './version-list.ts';
-import { VERSION_KEY_BYTES } from './version-record.ts';
 
 /** A deterministic refusal from inside the machine; it becomes the refusal of an `Outcome`. */
 export interface Refused {
@@ -86,7 +85,7 @@ export class Kv {
 
   /** Length of a key's value; 0 without one. */
   valueBytes(key: Uint8Array): number {
-    return this.index.live(byteString(key))?.valueLength ?? 0;
+    return this.index.live(key)?.valueLength ?? 0;
   }
 
   // ── checks ───────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -103,22 +102,21 @@ export class Kv {
 
   /** Whether a put requires an existing key, and the key is missing. */
   lacksKey(put: Put): boolean {
-    return this.needsKey(put) && this.index.live(byteString(put.key)) === undefined;
+    return this.needsKey(put) && this.index.live(put.key) === undefined;
   }
 
   // ── effects ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Executes a checked put: its lease is known, and its key exists if required. */
   put(put: Put): PutResult {
-    const key = byteString(put.key);
-    const newest = this.index.newest(key);
+    const newest = this.index.newest(put.key);
     const before = newest !== undefined && newest.version > 0 ? newest : undefined;
     assert(before !== undefined || !this.needsKey(put), 'K6: a put that keeps value or lease was checked');
     const lease = put.ignoreLease && before !== undefined ? before.lease : put.lease;
     const slot = lease === NO_LEASE ? NO_SLOT : this.#lessor.slotOf(lease);
     assert(lease === NO_LEASE || slot !== NO_SLOT, 'L9: a key is attached only to a lease that lives');
     const modRevision = this.revisions.writing;
-    const version = this.#add(key, newest, {
+    const version = this.#add(newest, {
       key: put.key,
       modRevision,
       sub: this.revisions.nextSub(),
@@ -167,7 +165,7 @@ export class Kv {
       lease: isNoted ? lease : NO_LEASE,
     };
     this.#lessor.move(newest.slot, NO_SLOT);
-    this.#record(this.#add(newest.key, newest, content));
+    this.#record(this.#add(newest, content));
   }
 
   /** Removes the oldest `count` versions of a key from memory and image. */
@@ -175,8 +173,7 @@ export class Kv {
     for (let i = 0; i < count; i++) {
       const version = this.index.keys.versionAt(slot, i);
       this.recount?.swept(version);
-      const write = (bytes: Buffer, at: number): void => writeVersionRecord(bytes, at, version);
-      this.records.remove(versionRecordBytes(version), VERSION_KEY_BYTES, write, this.swept);
+      this.records.removeItem(versionMaker, version, this.swept);
       this.#contentBytes -= version.keyLength + version.valueLength;
     }
     this.#versionCount -= count;
@@ -211,11 +208,11 @@ export class Kv {
   }
 
   /** Adds the newest version of a key, after `before` if it has any. */
-  #add(key: ByteString, before: KeyVersion | undefined, content: VersionContent): KeyVersion {
-    const place = this.index.append(key, before, content, this.revisions.compacted);
+  #add(before: KeyVersion | undefined, content: VersionContent): KeyVersion {
+    const place = this.index.append(before, content, this.revisions.compacted);
     this.history.append(content, place);
     const version = this.index.keys.blocks.at(place);
-    this.#contentBytes += version.keyLength + version.valueLength;
+    this.#contentBytes += content.key.length + content.value.length;
     this.#versionCount += 1;
     return version;
   }

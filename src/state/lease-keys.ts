@@ -50,7 +50,8 @@ export class LeaseKeys {
 
   detach(key: KeySlot): void {
     const leaseSlot = this.leaseOf(key);
-    const [previous, next] = [this.#previous.get(key), this.#next.get(key)];
+    const previous = this.#previous.get(key);
+    const next = this.#next.get(key);
     if (previous === 0) this.#first.set(leaseSlot, next);
     else this.#next.set(previous - 1, next);
     if (next !== 0) this.#previous.set(next - 1, previous);

@@ -1,7 +1,7 @@
 /** Joins the keys and values of an image's records, one at a time, in a reused buffer, and checks their checksums. */
 
 import { crc32Viewed } from '../base/crc.ts';
-import { Viewed } from '../base/viewed.ts';
+import { atLeast, Viewed } from '../base/viewed.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { JoinedRecord } from '../store/joined-record.ts';
 import { CRC_BYTES } from './image-fields.ts';
@@ -25,7 +25,7 @@ export class Opener {
 
   #joined({ key, value }: ImageRecord): JoinedRecord {
     const length = key.length + value.length;
-    if (length > this.#room.bytes.length) this.#room = new Viewed(Buffer.alloc(length * 2));
+    this.#room = atLeast(this.#room, length);
     const { bytes } = this.#room;
     // Keys are short.
     for (let at = 0; at < key.length; at++) bytes[at] = key[at] as number;

@@ -118,7 +118,7 @@ function* queueing(keys: Keys, range: Range, interval: Interval, revision: numbe
 
 /** Selects a single key at `revision`, as above. It needs no step, no sorting and no limit. */
 export function selectKey({ index, revisions }: Keys, range: Range, revision: number): Selected {
-  const key = byteString(range.key);
+  const { key } = range;
   const isPresent = revision <= 0 || (revision === revisions.current && !revisions.open);
   const version = isPresent ? index.live(key) : index.valueAt(key, revision);
   if (version === undefined) return { versions: [], more: false, count: 0 };

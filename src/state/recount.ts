@@ -3,8 +3,10 @@
  * flipped bit in an unused value changes no digest, so a comparison with other members would not reveal it. Leases need no walk: a changed
  * or ended lease is subtracted from the sum, which reveals damage. Owns the walk.
  */
+
 import type { ByteString } from '../base/bytes.ts';
 import { workOfValue } from '../base/steps.ts';
+import { atLeast, Viewed } from '../base/viewed.ts';
 import { RecordSum } from './digest.ts';
 import { CRC_BYTES, type Unsealed } from './image-fields.ts';
 import { hashedLength, versionRecordBytes, writeVersionRecord } from './image-records.ts';
@@ -24,7 +26,7 @@ export class Recount {
   #key: ByteString = '';
   #revision = 0;
   #sub = 0;
-  #room = Buffer.alloc(1024);
+  #room = new Viewed(Buffer.alloc(1024));
 
   /** `sum` covers the records of all existing versions, up to the revision `upTo`. */
   constructor(index: KeyIndex, upTo: number, sum: RecordSum) {
@@ -73,9 +75,9 @@ export class Recount {
 
   #count(version: KeyVersion): void {
     const length = versionRecordBytes(version);
-    if (length > this.#room.length) this.#room = Buffer.alloc(length * 2);
+    this.#room = atLeast(this.#room, length);
     writeVersionRecord(this.#room, 0, version);
-    this.#counted.add(this.#room, 0, length - CRC_BYTES);
+    this.#counted.add(this.#room.bytes, 0, length - CRC_BYTES, this.#room.view);
   }
 }
 

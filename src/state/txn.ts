@@ -132,7 +132,7 @@ class Execution {
   /** The same for a single key. */
   #holds(compare: Compare): boolean {
     const { index } = this.#kv;
-    const key = byteString(compare.key);
+    const { key } = compare;
     return satisfies(compare, this.#present === 0 ? index.live(key) : index.valueAt(key, this.#present));
   }
 

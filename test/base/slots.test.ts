@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it, test, vi } from 'vitest';
+import { byteString, bytesOf } from '../../src/base/bytes.ts';
 import { HashedSlots, slotsMax } from '../../src/base/hashed-slots.ts';
 import { IntPieces } from '../../src/base/int-pieces.ts';
 import { Prng } from '../../src/base/prng.ts';
@@ -22,7 +23,7 @@ class Slots {
     },
   };
   readonly sorted = new SortedSlots(this.#owner);
-  readonly hashed = new HashedSlots(this.#owner, 7);
+  readonly hashed = new HashedSlots({ hasKey: (slot, key) => this.keys[slot] === byteString(key) }, 7);
 
   add(key: string): void {
     this.#slots.set(key, this.keys.length);
@@ -131,24 +132,24 @@ test('HashedSlots finds each key that is there, while others come and go', () =>
   for (let step = 0; step < 60_000; step++) {
     const each = prng.below(20_000).toString(36);
     const known = model.get(each);
-    if (slots.hashed.find(each) !== (known ?? -1))
-      throw new Error(`${each} is at ${slots.hashed.find(each)}, not ${known}`);
+    if (slots.hashed.find(bytesOf(each)) !== (known ?? -1))
+      throw new Error(`${each} is at ${slots.hashed.find(bytesOf(each))}, not ${known}`);
     if (known === undefined) {
       const slot = slots.keys.push(each) - 1;
-      slots.hashed.add(each, slot);
+      slots.hashed.add(bytesOf(each), slot);
       model.set(each, slot);
     } else if (prng.chance(0.7)) {
-      slots.hashed.delete(each);
+      slots.hashed.delete(bytesOf(each));
       model.delete(each);
     }
   }
   expect(model.size).toBeGreaterThan(5_000);
-  for (const [each, slot] of model) expect(slots.hashed.find(each)).toBe(slot);
+  for (const [each, slot] of model) expect(slots.hashed.find(bytesOf(each))).toBe(slot);
 });
 
 test('S5: the last slot that a cell can name is found, and the next one is refused', () => {
-  const slots = new HashedSlots({ compare: () => 0 }, 1);
-  slots.add('last', slotsMax - 1);
-  expect(slots.find('last')).toBe(slotsMax - 1);
-  expect(() => slots.add('beyond', slotsMax)).toThrow('S5');
+  const slots = new HashedSlots({ hasKey: () => true }, 1);
+  slots.add(bytesOf('last'), slotsMax - 1);
+  expect(slots.find(bytesOf('last'))).toBe(slotsMax - 1);
+  expect(() => slots.add(bytesOf('beyond'), slotsMax)).toThrow('S5');
 });

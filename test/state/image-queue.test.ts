@@ -3,7 +3,7 @@ import { ImageQueue } from '../../src/state/image-queue.ts';
 import type { ImageOps } from '../../src/store/image.ts';
 
 function queued(queue: ImageQueue, mark: number, lengths: readonly number[]): void {
-  for (const length of lengths) queue.put(length, 1, (bytes, at) => bytes.fill(mark, at, at + length));
+  for (const length of lengths) queue.putRecord({ bytes: Buffer.alloc(length, mark), keyLength: 1 });
 }
 
 /** Of each record, without its checksum. */

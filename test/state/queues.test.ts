@@ -13,7 +13,7 @@ test('the oldest queue is forgotten when all have too many keys, as one is remem
   let modRevision = 1;
   const change = (key: string, version: 0 | 1): void => {
     const numbers = { modRevision: ++modRevision, sub: 0, createRevision: version * modRevision, version };
-    index.append(key, index.newest(key), { key: bytesOf(key), value: emptyBytes, lease: NO_LEASE, ...numbers }, -1);
+    index.append(index.newest(bytesOf(key)), { key: bytesOf(key), value: emptyBytes, lease: NO_LEASE, ...numbers }, -1);
   };
   const intervalOf = (name: string) => ({ from: `${name}/`, to: `${name}0` });
   const remember = (name: string): void => {

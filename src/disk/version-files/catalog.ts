@@ -1,5 +1,5 @@
 /**
- * The catalog: records in LevelDB that say which version files belong to the image, and which of their versions are swept. They stand behind
+ * The catalog: records in LevelDB that say which version files belong to the image, and which of their versions are swept. They follow
  * the versions that LevelDB holds itself, and never leave the member. Layouts are frozen (a golden in the tests); each ends in a CRC-32 as
  * those of `state/image-records.ts` do. Invariants: S2, D3.
  *
