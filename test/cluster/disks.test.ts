@@ -277,7 +277,7 @@ test('V4: a leader whose image is damaged while it runs hands over and ends; the
   for (let i = 0; i < 100; i += 4)
     await Promise.all([0, 1, 2, 3].map((j) => insist(() => caller.put(`large/${i + j}`, value))));
   await pause(1_500);
-  expect(damageTables(disksOf(leader).image)).toBeGreaterThan(0);
+  expect(damageImage(disksOf(leader).image)).toBeGreaterThan(0);
 
   late.start();
   await see(() => !leader.running, 'the leader ends', 60_000);
@@ -297,14 +297,14 @@ test('V4: a leader whose image is damaged while it runs hands over and ends; the
   expect(await insist(() => back.count('large/', 'large/~'))).toBe(100);
 });
 
-/** Changes a few bytes in the middle of every table. Returns how many tables. */
-function damageTables(directory: string): number {
-  const tables = readdirSync(directory).filter((name) => name.endsWith('.ldb'));
-  for (const name of tables) {
+/** Changes a few bytes in the middle of every table and version file. Returns their number. */
+function damageImage(directory: string): number {
+  const names = readdirSync(directory).filter((name) => /\.(ldb|versions)$/.test(name));
+  for (const name of names) {
     const path = join(directory, name);
     const file = openSync(path, 'r+');
     writeSync(file, Buffer.from('damage'), 0, 6, Math.floor(statSync(path).size / 2));
     closeSync(file);
   }
-  return tables.length;
+  return names.length;
 }

@@ -114,13 +114,13 @@ function saidSince(member: MemberProcess, from: number): string {
 }
 const logLength = (member: MemberProcess): number => member.logTail(100_000).length;
 
-/** Flips bits in every file of an image: tables, log, manifest. Returns how many files. */
+/** Flips bits in the tables, the log and the version files of an image. Returns how many files. */
 function damage(directory: string, random: Prng): number {
   let files = 0;
   for (const name of readdirSync(directory)) {
     const path = join(directory, name);
     const { size } = statSync(path);
-    if (!/\.(ldb|log)$/.test(name) || size < 64) continue;
+    if (!/\.(ldb|log|versions)$/.test(name) || size < 64) continue;
     const file = openSync(path, 'r+');
     for (let flips = 0; flips < 8; flips++) {
       const at = random.below(size);

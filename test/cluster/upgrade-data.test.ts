@@ -11,7 +11,7 @@ import { ProcessCluster } from '../../cluster/cluster.ts';
 import { ourProgram } from '../../cluster/member-process.ts';
 import { tool } from '../cli/run-tool.ts';
 import { chosenReleases, historyMissing, programOf, thorough } from '../support/old-release.ts';
-import { oldReleases } from '../support/old-releases.ts';
+import { formatCommits, oldReleases } from '../support/old-releases.ts';
 import { bytesOf, contentsOf, fill, refusal } from './kept-data.ts';
 import { newerFormat, newerFormats, raiseMembers, writeNewerSnapshot } from './newer-formats.ts';
 import { disksOf } from './wire.ts';
@@ -43,9 +43,10 @@ async function restart(cluster: ProcessCluster, program: string): Promise<void> 
 }
 
 describe.skipIf(historyMissing !== undefined)('old releases', () => {
-  const theirs = thorough ? oldReleases : chosenReleases(({ besideOurs }) => !besideOurs);
+  const known = thorough ? [...oldReleases, ...formatCommits] : oldReleases;
+  const theirs = thorough ? known : chosenReleases(({ besideOurs }) => !besideOurs);
   test.each(theirs)(
-    'data of $release with a cut log: whole in ours, again at the next start',
+    'data of $release, format $data, with a cut log: whole in ours, again at the next start',
     { timeout },
     async (old) => {
       const cluster = await started(programOf(old), thorough ? 3 : 1);
@@ -80,7 +81,7 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
       const home = join(member.dataDir, 'member');
       const format = Number(/format (\d+)/.exec(readFileSync(join(home, 'IDENTITY'), 'latin1'))?.[1]);
       const stored = bytesOf(home);
-      for (const older of oldReleases.filter(({ data }) => data < format)) {
+      for (const older of known.filter(({ data }) => data < format)) {
         const said = await refusal(member, programOf(older));
         expect(said, older.release).toMatch(new RegExp(`^exit [1-9].*written in data format ${format}`));
         expect(bytesOf(home), older.release).toEqual(stored);

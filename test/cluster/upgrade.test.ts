@@ -10,7 +10,7 @@ import { freePorts, peerUrl } from '../../cluster/layout.ts';
 import { type MemberProcess, ourProgram } from '../../cluster/member-process.ts';
 import { release as ourRelease } from '../../src/base/data-format.ts';
 import { chosenReleases, historyMissing, programOf, thorough } from '../support/old-release.ts';
-import { oldReleases } from '../support/old-releases.ts';
+import { formatCommits, oldReleases } from '../support/old-releases.ts';
 import { bytesOf, refusal } from './kept-data.ts';
 import { changeProgram, changePrograms } from './upgrade.ts';
 
@@ -36,6 +36,21 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
       pauseMsMax,
     );
   });
+
+  test.each(thorough ? formatCommits : [])(
+    'data format $data, one by one up to ours, under load',
+    { timeout: 300_000 },
+    async (old) => {
+      const report = await changePrograms({
+        programs: [programOf(old), ourProgram],
+        keptLeases: load,
+        silentLeases: load,
+      });
+      expect(report.violations).toEqual([]);
+      expect(report.putsAcknowledged).toBeGreaterThan(100);
+      expect(Math.max(...report.pausesMs)).toBeLessThan(pauseMsMax);
+    },
+  );
 
   test.each(beside)(
     'while one runs $release, members are not changed; after a change it refuses the data',
@@ -68,7 +83,7 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
 
 test('the manual has a row for every release that is listed, and for this one', () => {
   const manual = readFileSync(new URL('../../docs/UPGRADING.md', import.meta.url), 'utf8');
-  for (const { release, commit, image, data } of oldReleases)
+  for (const { release, commit, image, data } of [...oldReleases, ...formatCommits])
     expect(manual).toMatch(
       new RegExp(`^\\| ${release} \\| ${commit.slice(0, 7)} \\| \\d+ \\| ${image} \\| ${data} \\|`, 'm'),
     );

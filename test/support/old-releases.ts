@@ -24,3 +24,9 @@ export const oldReleases: readonly OldRelease[] = [
   },
   { release: '0.1.0', commit: 'de38a68810e5dddf26defcd1470e72ad8e509548', image: 3, data: 1, besideOurs: true },
 ];
+
+/** Data formats that began between two releases, and a commit that writes each. `npm run upgrades` opens their data. */
+export const formatCommits: readonly OldRelease[] = [
+  { release: 'before 0.2.0', commit: '2e6029a148ab2544556d4eba90ca0fca90bc8676', image: 3, data: 4, besideOurs: true },
+  { release: 'before 0.2.0', commit: '5853c0dccf43e055498232ae0ac4de39b722649f', image: 3, data: 5, besideOurs: true },
+];
