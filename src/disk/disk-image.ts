@@ -8,12 +8,13 @@ import type { DiskDone } from '../store/wal.ts';
 import { type ImageSnapshot, LevelImage } from './level-image.ts';
 import { withVersions } from './version-files/read.ts';
 import { RetiredFiles } from './version-files/retired.ts';
-import { VersionFiles } from './version-files/version-files.ts';
+import { type FilesOwner, VersionFiles } from './version-files/version-files.ts';
 
 export class DiskImage implements Image {
   readonly level: LevelImage;
   /** New versions go to files: set it if IDENTITY names their data format. An image that has files goes on with them anyway. */
   mayUseFiles = false;
+  owner: FilesOwner = { guard: () => Promise.resolve(), damaged: () => undefined };
   readonly #fileBytes: number | undefined;
   readonly #retired: RetiredFiles;
   /** From the first change on. */
@@ -29,7 +30,7 @@ export class DiskImage implements Image {
   constructor(level: LevelImage, fileBytes?: number) {
     this.level = level;
     this.#fileBytes = fileBytes;
-    this.#retired = new RetiredFiles(level.directory);
+    this.#retired = new RetiredFiles(level.directory, () => this.owner.guard());
   }
 
   /** As `LevelImage.create`. */
@@ -53,14 +54,14 @@ export class DiskImage implements Image {
   write(batch: ImageBatch, done: DiskDone): void {
     assert(!this.#isWriting, 'image: at most one write outstanding');
     this.#isWriting = true;
-    const finish = (): void => {
+    const finish = (error?: Error): void => {
       this.#isWriting = false;
       this.#queueMerge();
-      done(this.#failure);
+      done(this.#failure ?? error);
     };
     this.#change((files) =>
       this.mayUseFiles || !files.isEmpty ? files.write(batch.ops) : this.level.commit(batch),
-    ).then(finish, finish);
+    ).then(() => finish(), finish);
   }
 
   /** Reads all current records in key order, in chunks of limited size. `mayUseTables`: as `wholeSnapshot` does. */
@@ -78,13 +79,16 @@ export class DiskImage implements Image {
     return this.#withFiles(() => this.level.wholeSnapshot(tableBytesMin));
   }
 
-  /** Frees the space of all deleted and replaced records. Reads and writes continue. */
-  async compact(): Promise<void> {
-    if (this.#isClosing) return;
+  /** Frees the space of all deleted and replaced records, beside reads and writes. Returns false if damage or a full disk keeps some. */
+  async compact(): Promise<boolean> {
+    if (this.#isClosing) return true;
     await this.#change((files) => files.wantClean());
-    for (let goesOn = true; goesOn && !this.#isClosing; ) goesOn = await this.#change((files) => files.merge());
+    for (let goesOn = true; goesOn && !this.#isClosing; )
+      goesOn = await this.#change((files) => files.merge(this.owner));
     await this.#retired.settled();
+    const isClean = this.#isClosing || this.#files?.isClean === true;
     await this.level.compact();
+    return isClean;
   }
 
   /** Waits for the changes under way and closes. The store's lock is free afterwards. */
@@ -97,9 +101,11 @@ export class DiskImage implements Image {
   }
 
   async #withFiles(take: () => ImageSnapshot | Promise<ImageSnapshot>): Promise<ImageSnapshot> {
-    const release = this.#retired.hold();
+    const hold = this.#retired.hold();
+    const release = (): void => this.#retired.release(hold);
     try {
       const moment = await take();
+      hold.upTo = this.#files?.lastNumber ?? hold.upTo;
       return {
         chunks: () => withVersions(this.directory, moment.chunks()),
         doubt: () => moment.doubt(),
@@ -117,11 +123,12 @@ export class DiskImage implements Image {
     this.#isMergeQueued = true;
     this.#change(async (files) => {
       this.#isMergeQueued = false;
-      if (!this.#isClosing && (await files.merge())) this.#queueMerge();
+      if (!this.#isClosing && (await files.merge(this.owner))) this.#queueMerge();
     }).catch(() => undefined);
   }
 
   #change<T>(work: (files: VersionFiles) => Promise<T>): Promise<T> {
+    if (this.#isClosing) return Promise.reject(new Error(`${this.directory}: the image is closed`));
     const change = this.#changed.then(async () => {
       if (this.#failure !== undefined) throw this.#failure;
       try {

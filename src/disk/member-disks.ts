@@ -38,7 +38,7 @@ export interface MemberDisksParts {
   readonly imageFormat: number;
   readonly aside: ImagesAside;
   readonly logs: LogDisk;
-  readonly notice: (line: string) => void;
+  readonly notice: (line: string, urgent?: boolean) => void;
   /** Called before each step of an install. */
   readonly seam: StepSeam;
 }
@@ -69,7 +69,7 @@ export class MemberDisks {
     this.#clusterId = parts.identity.clusterId;
     this.#ownership = new Ownership(memberPaths(parts.paths.member).identity, parts.identity, parts.paths.root);
     this.#wal = this.#guarded(parts.wal);
-    this.#image = parts.image;
+    this.#image = this.#owned(parts.image);
     this.#imageFormat = parts.imageFormat;
     this.#aside = parts.aside;
     this.stage = new SnapshotStage(
@@ -161,7 +161,7 @@ export class MemberDisks {
   }
 
   /** As `DiskImage.compact`. */
-  compactImage(): Promise<void> {
+  compactImage(): Promise<boolean> {
     return this.#image.compact();
   }
 
@@ -206,7 +206,7 @@ export class MemberDisks {
     seam('switch');
     this.#identity = identity;
     this.#wal = this.#guarded(wal);
-    this.#image = image;
+    this.#image = this.#owned(image);
     this.#imageFormat = format;
     this.#installing = false;
     await old.wal.close();
@@ -229,6 +229,7 @@ export class MemberDisks {
   async close(): Promise<void> {
     await this.#installed;
     await this.#noted;
+    await this.#sealing.catch(() => undefined);
     await this.#ownership.settled();
     await this.stage.discard();
     await this.#aside?.settled();
@@ -239,6 +240,16 @@ export class MemberDisks {
   #guarded(wal: ClosableWal): ClosableWal {
     wal.guardBy(() => this.#ownership.assertOurs());
     return wal;
+  }
+
+  #owned(image: DiskImage): DiskImage {
+    const remedy =
+      'check the disk; a start rebuilds it from another member. Copy the keys of a lone member before it stops';
+    image.owner = {
+      guard: () => this.#ownership.assertOurs(),
+      damaged: (what) => this.#parts.notice(`${image.directory}: the image is damaged (${what}); ${remedy}`, true),
+    };
+    return image;
   }
 
   /** Runs `write` if the directory is still ours, once IDENTITY names `dataFormat`, as it nearly always does. */

@@ -18,7 +18,7 @@ export class Upkeep {
   readonly #node: Node;
   readonly #disks: MemberDisks;
   readonly #log: Log;
-  readonly #timed: (work: Promise<void>) => Promise<void>;
+  readonly #timed: (work: Promise<boolean>) => Promise<boolean>;
   /** Last and commit index of the log at the start. Only a leader knows which entries beyond the commit index count. */
   readonly #lastAtStart: Index;
   readonly #committedAtStart: Index;
@@ -26,7 +26,7 @@ export class Upkeep {
   #tidying: Promise<void> | undefined;
 
   /** Call before the first turn of `node`. `timed` measures the defragmenting. */
-  constructor(node: Node, disks: MemberDisks, log: Log, timed: (work: Promise<void>) => Promise<void>) {
+  constructor(node: Node, disks: MemberDisks, log: Log, timed: (work: Promise<boolean>) => Promise<boolean>) {
     this.#node = node;
     this.#disks = disks;
     this.#log = log;
@@ -78,8 +78,11 @@ export class Upkeep {
   async #tidied(): Promise<void> {
     const startMs = performance.now();
     try {
-      await this.#timed(this.#disks.compactImage());
-      this.#log.info('defragmented the image', { tookMs: Math.round(performance.now() - startMs) });
+      const isClean = await this.#timed(this.#disks.compactImage());
+      const fields = { tookMs: Math.round(performance.now() - startMs) };
+      const why = 'the disk lacks room, or a file is damaged; free some space, let backups end, and try again';
+      if (isClean) this.#log.info('defragmented the image', fields);
+      else this.#log.warn(`defragmented only a part of the image: ${why}`, fields);
     } catch (error) {
       throw this.#unreadable(error);
     } finally {

@@ -153,7 +153,7 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
           member.leaseCallers.granted(id, leaseCallerOf(ctx, true), member.clock.nowMs());
       return answer;
     }),
-    // `physical`: answered once the compacted data is gone from this member's memory and its image on disk.
+    // `physical`: answered once this member's memory and image no longer have the compacted versions. Only a defrag frees all their bytes.
     '/etcdserverpb.KV/Compact': unary(
       wire.CompactionRequest,
       wire.CompactionResponse,

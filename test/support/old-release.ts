@@ -39,6 +39,9 @@ function build({ release, commit }: OldRelease, home: string): void {
   try {
     const archive = join(making, 'sources.tar');
     const parts = ['src', 'proto', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
+    // Later commits make their programs with scripts.
+    const bundles = spawnSync('git', ['cat-file', '-e', `${commit}:scripts/programs.mjs`], { cwd: root }).status === 0;
+    if (bundles) parts.push('scripts', 'cluster');
     run(`${release}: its sources`, 'git', ['archive', `--output=${archive}`, commit, ...parts], root);
     run(`${release}: unpacking`, 'tar', ['-xf', archive], making);
     const ours = lockedPackages(join(root, 'node_modules', '.package-lock.json'));
@@ -53,6 +56,7 @@ function build({ release, commit }: OldRelease, home: string): void {
     // Its types were checked when it was made.
     const flags = ['-p', 'tsconfig.build.json', '--noCheck', '--declaration', 'false', '--sourceMap', 'false'];
     run(`${release}: compiling`, process.execPath, [compiler, ...flags], making);
+    if (bundles) run(`${release}: its programs`, process.execPath, ['scripts/programs.mjs'], making);
     for (const done of [archive, join(making, 'src')]) rmSync(done, { recursive: true });
     if (!existsSync(home)) renameSync(making, home);
   } finally {

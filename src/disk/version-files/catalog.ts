@@ -25,7 +25,8 @@ const FILE_N = 0xffff_ffff;
 const FILE_BYTES = 28;
 
 export interface VersionFile {
-  readonly number: number;
+  /** 0 until the file is made. */
+  number: number;
   /** A key of the image: none of its versions has a lower one. */
   readonly firstKey: Uint8Array;
   /** Bytes that belong to the image; a crash may leave more. */

@@ -1,33 +1,46 @@
-/** Removes the files that the catalog no longer names, once their readers have ended. The next start finds any that are left. */
+/** Removes the files that the catalog no longer names, once their readers have ended. The first write after a start finds any left. */
 import { unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileName } from './catalog.ts';
 
+/** A reader's claim on the files up to a number. */
+export interface Hold {
+  upTo: number;
+}
+
 export class RetiredFiles {
   readonly #directory: string;
-  readonly #readers = new Set<symbol>();
-  #waiting: { readonly number: number; readonly readers: readonly symbol[] }[] = [];
+  readonly #guard: () => Promise<void>;
+  readonly #holds = new Set<Hold>();
+  #waiting: { readonly number: number; readonly holds: readonly Hold[] }[] = [];
   /** Never rejects. */
   #removed: Promise<void> = Promise.resolve();
 
-  constructor(directory: string) {
+  /** `guard` as in `FilesOwner`. */
+  constructor(directory: string, guard: () => Promise<void>) {
     this.#directory = directory;
+    this.#guard = guard;
   }
 
-  /** Keeps the files of the present catalog and of all later ones, until the result is called. */
-  hold(): () => void {
-    const reader = Symbol();
-    this.#readers.add(reader);
-    return () => {
-      this.#readers.delete(reader);
-      this.#remove();
-    };
+  get isHeld(): boolean {
+    return this.#holds.size > 0;
   }
 
-  /** The catalog on disk lacks these files. */
-  add(numbers: readonly number[]): void {
-    const readers = [...this.#readers];
-    for (const number of numbers) this.#waiting.push({ number, readers });
+  /** Keeps all files that are retired from now on. Lower `upTo` once the reader has its moment. */
+  hold(): Hold {
+    const hold = { upTo: Number.POSITIVE_INFINITY };
+    this.#holds.add(hold);
+    return hold;
+  }
+
+  release(hold: Hold): void {
+    this.#holds.delete(hold);
+    this.#remove();
+  }
+
+  /** The catalog on disk lacks these files. `holds`: of those who may read them. */
+  add(numbers: readonly number[], holds = [...this.#holds]): void {
+    for (const number of numbers) this.#waiting.push({ number, holds });
     this.#remove();
   }
 
@@ -44,9 +57,13 @@ export class RetiredFiles {
 
   #remove(): void {
     for (const each of this.#waiting.splice(0)) {
-      const path = join(this.#directory, fileName(each.number));
-      if (each.readers.some((reader) => this.#readers.has(reader))) this.#waiting.push(each);
-      else this.#removed = this.#removed.then(() => unlink(path)).catch(() => undefined);
+      if (each.holds.some((hold) => this.#holds.has(hold) && each.number <= hold.upTo)) this.#waiting.push(each);
+      else this.#removed = this.#removed.then(() => this.#unlink(each.number)).catch(() => undefined);
     }
+  }
+
+  async #unlink(number: number): Promise<void> {
+    await this.#guard();
+    await unlink(join(this.#directory, fileName(number)));
   }
 }

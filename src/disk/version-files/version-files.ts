@@ -2,20 +2,24 @@
  * Changes an image's version files, one change at a time. Owns their order: bytes are on disk before the catalog names them, in the same
  * batch of LevelDB as the rest of the image, and a file goes only after that batch. Useless after a change has failed. Invariants: S1, D3.
  */
+
 import { readdir } from 'node:fs/promises';
 import { assert } from '../../base/assert.ts';
 import { compareBytes } from '../../base/bytes.ts';
+import { diskReserveBytes } from '../../base/limits.ts';
 import { VERSION_FAMILY, VERSION_KEY_BYTES } from '../../state/version-record.ts';
 import type { ImageOp, ImageOps, ImageRecord } from '../../store/image.ts';
 import { JoinedRecord } from '../../store/joined-record.ts';
 import { lacksDescriptor, withDescriptor } from '../descriptors.ts';
 import type { LevelImage } from '../level-image.ts';
 import { isNoSpace } from '../segment-files.ts';
+import { measureSpace } from '../space.ts';
 import { TimeSlice } from '../time-slice.ts';
 import { Appender } from './appender.ts';
 import {
   CatalogReader,
   catalogRange,
+  fileName,
   fileNumberOf,
   fileRecord,
   type ListedFile,
@@ -32,6 +36,18 @@ import { RunWriter } from './runs.ts';
 
 /** A file ends with the run that brings it to this size. Readers take a whole one into memory. */
 const usualFileBytes = 4 * 1024 * 1024;
+/** Space that a merge leaves free for LevelDB and the next write. While readers keep its inputs it frees nothing, and leaves more. */
+const leftBytes = { alone: diskReserveBytes / 8, besideReaders: 2 * diskReserveBytes };
+/** Pause after the machine has refused a merge. */
+export const mergeRetryMs = 10_000;
+
+/** The member whose image this is. */
+export interface FilesOwner {
+  /** Rejects if another process has the directory by now. */
+  guard(): Promise<void>;
+  /** A merge cannot read a file; once for each. */
+  damaged(what: string): void;
+}
 
 export class VersionFiles {
   readonly #level: LevelImage;
@@ -44,8 +60,9 @@ export class VersionFiles {
   #appender: Appender | undefined;
   #lastNumber = 0;
   #cleanBelow = 0;
-  /** Files that a merge could not read. A start or a snapshot reports them; until then the member serves from memory. */
-  readonly #damaged = new WeakSet<VersionFile>();
+  #mergesFromMs = 0;
+  /** Files that a merge could not read. The member serves from memory all the same. */
+  #damaged = new WeakSet<VersionFile>();
 
   private constructor(level: LevelImage, retired: RetiredFiles, fileBytes: number) {
     this.#level = level;
@@ -60,8 +77,16 @@ export class VersionFiles {
     const listed = new Set(opened.#files.map(({ number }) => number));
     const found = (await withDescriptor(() => readdir(level.directory))).flatMap((name) => fileNumberOf(name) ?? []);
     opened.#lastNumber = [...listed, ...found].reduce((most, number) => Math.max(most, number), 0);
-    retired.add(found.filter((number) => !listed.has(number)));
+    retired.add(
+      found.filter((number) => !listed.has(number)),
+      [],
+    );
     return opened;
+  }
+
+  /** No file so far has a higher one. */
+  get lastNumber(): number {
+    return this.#lastNumber;
   }
 
   get isEmpty(): boolean {
@@ -101,25 +126,36 @@ export class VersionFiles {
   async wantClean(): Promise<void> {
     await this.endFile();
     this.#cleanBelow = this.#lastNumber + 1;
+    this.#mergesFromMs = 0;
+    this.#damaged = new WeakSet();
+  }
+
+  /** Whether they have. */
+  get isClean(): boolean {
+    return this.#files.every(({ number, listCount }) => listCount === 0 || number >= this.#cleanBelow);
   }
 
   /** Writes some files again as one, without swept versions and padding. Returns false if none needs it, or the machine has no room now. */
-  async merge(): Promise<boolean> {
+  async merge(owner: FilesOwner): Promise<boolean> {
     const mayTake = (file: VersionFile): boolean => file !== this.#appender?.file && !this.#damaged.has(file);
     const group = chooseMerge(this.#files, { fileBytes: this.#fileBytes, cleanBelow: this.#cleanBelow, mayTake });
     const [first] = group;
-    if (first === undefined) return false;
-    const merged = new Appender(this.#level, ++this.#lastNumber, first.firstKey);
+    if (first === undefined || !(await this.#hasRoomFor(group))) return false;
+    const merged = new Appender(this.#level, () => ++this.#lastNumber, first.firstKey);
     try {
       await this.#copy(group, merged);
     } catch (error) {
-      this.#retired.add([merged.file.number]);
-      if (isNoSpace(error) || lacksDescriptor(error)) return false;
-      if (error instanceof VersionFileDamage) return true;
-      throw error;
-    } finally {
       await merged.close();
+      // No reader knows it, and the next write may need its space.
+      if (merged.file.number > 0) this.#retired.add([merged.file.number], []);
+      await this.#retired.settled();
+      if (error instanceof VersionFileDamage) owner.damaged(error.message);
+      else if (isNoSpace(error) || lacksDescriptor(error)) this.#mergesFromMs = performance.now() + mergeRetryMs;
+      else throw error;
+      return error instanceof VersionFileDamage;
     }
+    await merged.close();
+    await owner.guard();
     this.#files.splice(this.#files.indexOf(first), group.length, merged.file);
     await this.#commit(group, [fileRecord(merged.file)]);
     return true;
@@ -135,16 +171,17 @@ export class VersionFiles {
     const last = this.#files.at(-1);
     assert(last === undefined || compareBytes(last.firstKey, key) < 0, 'K2: new versions ascend');
     if (this.#appender === undefined) {
-      this.#appender = new Appender(this.#level, ++this.#lastNumber, key);
+      this.#appender = new Appender(this.#level, () => ++this.#lastNumber, key);
       this.#files.push(this.#appender.file);
     }
     return this.#appender.file;
   }
 
   async #endRun(): Promise<void> {
-    if (this.#appender === undefined) return;
-    await this.#appender.write(this.#run);
-    if (this.#appender.file.length >= this.#fileBytes) await this.endFile();
+    const appender = this.#appender;
+    if (appender === undefined) return;
+    await withDescriptor(() => appender.write(this.#run));
+    if (appender.file.length >= this.#fileBytes) await this.endFile();
   }
 
   /** Returns false for a version from before the first file: LevelDB has it. */
@@ -155,6 +192,14 @@ export class VersionFiles {
     file.liveBytes -= freedBytes;
     changeOf(changes, file).push(key);
     return true;
+  }
+
+  async #hasRoomFor(group: readonly VersionFile[]): Promise<boolean> {
+    if (performance.now() < this.#mergesFromMs) return false;
+    // Where space cannot be measured, the write tells.
+    const space = await measureSpace(this.#level.directory).catch(() => undefined);
+    const left = this.#retired.isHeld ? leftBytes.besideReaders : leftBytes.alone;
+    return space === undefined || space.freeBytes >= group.reduce((sum, { liveBytes }) => sum + liveBytes, left);
   }
 
   async #copy(group: readonly VersionFile[], to: Appender): Promise<void> {
@@ -168,7 +213,8 @@ export class VersionFiles {
           if (run.isFull) await to.write(run);
         }
         liveBytes += file.liveBytes;
-        if (to.file.liveBytes + run.recordBytes !== liveBytes) throw new VersionFileDamage('not as in the catalog');
+        if (to.file.liveBytes + run.recordBytes !== liveBytes)
+          throw new VersionFileDamage(`${fileName(file.number)}: it is not as the catalog says`);
       } catch (error) {
         if (error instanceof VersionFileDamage) this.#damaged.add(file);
         throw error;

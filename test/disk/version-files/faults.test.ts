@@ -1,14 +1,17 @@
 /** Version files under crashes, damage and a disk that refuses (S1, S2, S4, D3). */
+
 import { appendFileSync, cpSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
 import { openSnapshotFile } from '../../../src/disk/snapshot-file.ts';
 import { ImageUnreadable, openSnapshot } from '../../../src/disk/snapshot-read.ts';
+import * as space from '../../../src/disk/space.ts';
 import { Appender } from '../../../src/disk/version-files/appender.ts';
 import { catalogRange } from '../../../src/disk/version-files/catalog.ts';
 import { VersionFileDamage } from '../../../src/disk/version-files/damage.ts';
 import { RunReader } from '../../../src/disk/version-files/runs.ts';
+import { mergeRetryMs } from '../../../src/disk/version-files/version-files.ts';
 import { put } from '../../state/commands.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { foundIn, Subject, textsOf } from './subject.ts';
@@ -98,10 +101,12 @@ test.each<[string, (path: string) => void, RegExp]>([
   ['has a flipped bit', flip, /000001.versions: the run at byte 0 does not match its checksum/],
   ['is cut off', (path) => truncateSync(path, 4_096), /000001.versions: it has 4096 bytes instead of/],
   ['is missing', (path) => rmSync(path), /000001.versions: it is missing/],
-])('a file that %s is named by snapshots, backups and the start; writes go on', async (_, harm, text) => {
+])('a file that %s is named by merges, snapshots, backups and the start; writes go on', async (_, harm, text) => {
   const subject = await filled();
   harm(subject.paths[0] as string);
-  await subject.image.compact();
+  const damaged = vi.spyOn(subject.image.owner, 'damaged');
+  expect(await subject.image.compact()).toBe(false);
+  expect(damaged.mock.calls).toEqual([[expect.stringMatching(text)]]);
   subject.fill(1, 'c');
   await subject.write();
   const source = await openSnapshot(subject.image);
@@ -132,18 +137,73 @@ test('a write that fails is final, and the image stays as it was', async () => {
   expect(await subject.reopen()).toBe(digest);
 });
 
-test('a merge that finds no space changes nothing, and is done after a later write', async () => {
+test('a merge that finds no space leaves nothing, beside a reader too, and is tried again only after a pause', async () => {
   const subject = await filled();
-  const { paths } = subject;
+  const { paths, image } = subject;
+  const reader = await image.wholeSnapshot();
   const { write } = Appender.prototype;
   vi.spyOn(Appender.prototype, 'write').mockImplementationOnce(async function (this: Appender, run) {
     await write.call(this, run);
     throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
   });
-  await subject.image.compact();
+  expect(await image.compact()).toBe(false);
   expect(subject.paths).toEqual(paths);
-  subject.fill(1, 'c');
+  await reader.close();
+  const commits = vi.spyOn(image.level, 'commit');
+  for (const text of ['c', 'd']) {
+    subject.fill(1, text);
+    await subject.write();
+  }
+  expect(commits).toHaveBeenCalledTimes(2);
+  vi.spyOn(performance, 'now').mockReturnValue(performance.now() + mergeRetryMs);
+  subject.fill(1, 'e');
   await subject.write();
   await vi.waitFor(() => expect(subject.paths).not.toContain(paths[0]), 20_000);
   expect(await subject.reopen()).toBe(subject.machine.digest());
+});
+
+test.each([
+  [1, 0, false],
+  [30, 0, true],
+  [30, 1, false],
+  [300, 1, true],
+])('with %i MiB free and %i readers, a merge begins: %s', async (mebibytes, readers, begins) => {
+  const { image } = await filled();
+  const reader = readers > 0 ? await image.wholeSnapshot() : undefined;
+  vi.spyOn(space, 'measureSpace').mockResolvedValue({ freeBytes: mebibytes * 2 ** 20, reserveBytes: 0 });
+  expect(await image.compact()).toBe(begins);
+  await reader?.close();
+});
+
+test('a write waits for a descriptor, and passes over the file of another process', async () => {
+  const subject = await filled();
+  const foreign = join(subject.image.directory, '000003.versions');
+  writeFileSync(foreign, 'not ours');
+  vi.spyOn(Appender.prototype, 'write').mockRejectedValueOnce(new Error('EMFILE: too many open files'));
+  subject.fill(1, 'c');
+  await subject.write();
+  expect(await subject.reopen()).toBe(subject.machine.digest());
+  expect(readFileSync(foreign, 'latin1')).toBe('not ours');
+});
+
+test('a process that has lost the directory removes no file, and commits no merge', async () => {
+  const subject = await filled();
+  const { paths, image } = subject;
+  image.owner.guard = () => Promise.reject(new Error('taken over'));
+  // Nothing is left of the second file.
+  subject.fill(120, 'c', 3);
+  subject.compact();
+  await subject.write();
+  await expect(image.compact()).rejects.toThrow('taken over');
+  await image.close();
+  expect(subject.paths).toEqual(expect.arrayContaining(paths));
+});
+
+test('a closed image makes no file', async () => {
+  const subject = await filled();
+  const { paths } = subject;
+  await subject.image.close();
+  subject.fill(1, 'c');
+  await expect(subject.write()).rejects.toThrow('the image is closed');
+  expect(subject.paths).toEqual(paths);
 });

@@ -85,6 +85,21 @@ test('after a defragmentation no file has a swept value, once its last reader ha
   await later.close();
 });
 
+test('a reader keeps the files of its moment, and no later ones', async () => {
+  const subject = await Subject.create();
+  subject.fill(40, 'a');
+  await subject.write();
+  const [reader, wanted] = [await subject.image.wholeSnapshot(), subject.wanted];
+  for (let round = 0; round < 10; round++) {
+    subject.fill(40, 'b');
+    subject.compact();
+    await subject.write();
+  }
+  await vi.waitFor(() => expect(subject.paths).toHaveLength(2), 20_000);
+  expect(await textsOf(reader.chunks())).toEqual(wanted);
+  await reader.close();
+});
+
 test('the bytes of a file and of the catalog are frozen', async () => {
   const subject = await Subject.create();
   subject.feeder.entry(put('k', 'old'), put('k', 'new'));
