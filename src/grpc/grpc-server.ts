@@ -2,6 +2,7 @@
  * Serves a `ServiceTable` as gRPC over our own HTTP/2 (src/h2), on sockets of the accept layer. Owns connections: their sockets, writes,
  * pings, idle time and end. Calls are in grpc-call.ts. Knows no service. Decision 0022.
  */
+
 import {
   clientSocketBytesMax,
   grpcIdleMsMax,
@@ -15,6 +16,7 @@ import { FrameWriter } from '../h2/frame-writer.ts';
 import type { RequestHead } from '../h2/request-head.ts';
 import type { Stream } from '../h2/stream.ts';
 import { StreamRoom } from '../h2/stream-room.ts';
+import { largeChunkBytesMin, readBytesPerTurnMax } from '../socket/direct-socket.ts';
 import { RpcError } from '../wire/errors.ts';
 import { type CallContext, type Method, type ServiceTable, splitMethodName } from '../wire/transport.ts';
 import { acceptedEncodings, encodingError } from './compression.ts';
@@ -38,9 +40,6 @@ export interface GrpcServerOptions extends CallOptions {
 /** Checks for pings and idleness within the shortest of their periods. */
 const sweepsPerPeriod = 10;
 const sweepMsMin = 5;
-/** Once a turn has read so much, connections that bring large chunks wait for the next one. Node reads up to 2 MiB of each in a row. */
-export const readBytesPerTurnMax = 512 * 1024;
-const largeChunkBytesMin = 16 * 1024;
 
 /** Serves the table on every connection it is given. */
 export class GrpcServer implements ProtocolServer, GrpcHost {

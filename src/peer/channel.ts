@@ -6,7 +6,7 @@
 import type { Socket } from 'node:net';
 import { assert } from '../base/assert.ts';
 import { peerFirstFrameBytesMax, peerFrameBytesMax } from '../base/limits.ts';
-import { DirectSocket } from '../socket/direct-socket.ts';
+import { DirectSocket, largeChunkBytesMin, readBytesPerTurnMax } from '../socket/direct-socket.ts';
 import { type Frame, type FrameBytes, FrameParser, type FrameType, FrameWriter } from './frame.ts';
 import { Headway } from './headway.ts';
 import { PartsJoiner } from './parts.ts';
@@ -47,6 +47,8 @@ export class Channel {
   #drainWaiters: (() => void)[] = [];
   #onDrain: (() => void) | undefined;
   #keepalive: NodeJS.Timeout | undefined;
+  /** Of large chunks in this turn of the event loop. */
+  #turnBytes = 0;
   #lastSignMs = performance.now();
 
   /** Takes over a connected socket. */
@@ -210,6 +212,19 @@ export class Channel {
     this.#lastSignMs = performance.now();
     this.#parser.push(chunk);
     this.#pump();
+    if (this.#consume !== undefined && chunk.length >= largeChunkBytesMin) this.#pace(chunk.length);
+  }
+
+  /** Leaves the rest of a flood in the socket until the next turn of the event loop. */
+  #pace(bytes: number): void {
+    if (this.#turnBytes === 0) {
+      setImmediate(() => {
+        this.#turnBytes = 0;
+        this.#socket.resume();
+      });
+    }
+    this.#turnBytes += bytes;
+    if (this.#turnBytes >= readBytesPerTurnMax) this.#socket.pause();
   }
 
   #pump(): void {

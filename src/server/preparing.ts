@@ -6,11 +6,23 @@ import { loadsTypes, preparing } from '../wire/codec.ts';
 const afterMs = 1_000;
 /** Leaves nearly all the time to calls. */
 const everyMs = 10;
+/** Such as that of a member that waits for a snapshot. */
+const longStartMs = 5_000;
+
+/** Call it as the start begins. One that takes long anyway loads the types meanwhile: the first call would do it in one step. */
+export async function prepareDuringLongStart(stop: AbortSignal): Promise<void> {
+  await pause(longStartMs, undefined, { ref: false });
+  await loadTypes(stop);
+}
 
 export async function prepareMessages(stop: AbortSignal): Promise<void> {
-  do await pause(everyMs, undefined, { ref: false });
-  while (!stop.aborted && loadsTypes());
+  await loadTypes(stop);
   await pause(afterMs, undefined, { ref: false });
   for (const steps = preparing(); steps.next().done !== true && !stop.aborted; )
     await pause(everyMs, undefined, { ref: false });
+}
+
+async function loadTypes(stop: AbortSignal): Promise<void> {
+  do await pause(everyMs, undefined, { ref: false });
+  while (!stop.aborted && loadsTypes());
 }

@@ -22,7 +22,7 @@ import { joiningOf } from './joining.ts';
 import { type Beginning, beginningOf, checkBeginning, checkStanding, disagreements, knownOf } from './membership.ts';
 import { openPeers } from './peer-port.ts';
 import { checkClientPorts, checkPeerPorts } from './port-check.ts';
-import { prepareMessages } from './preparing.ts';
+import { prepareDuringLongStart, prepareMessages } from './preparing.ts';
 import { RunningMember, type RunningMemberParts } from './running-member.ts';
 import { StartFailure } from './start-failure.ts';
 
@@ -93,7 +93,8 @@ async function runBehind(doors: Doors, given: Given, stop: AbortSignal): Promise
       // 5. Identity, boot counter, image, log.
       let member: RunningMember | undefined;
       const logs = fsLogDisk({ onSpaceLow: () => void member?.space.measure() });
-      const notice = (line: string): void => log.warn(line);
+      const notice = (line: string, urgent = false): void => log[urgent ? 'error' : 'warn'](line);
+      void prepareDuringLongStart(stop);
       const booted = await bootMember(paths, {
         initial: known.membership,
         logs,

@@ -19,6 +19,10 @@ interface Insides {
   [field: symbol]: unknown;
 }
 
+/** Once a turn has read so much, connections that bring large chunks wait for the next one. Node reads up to 2 MiB of each in a row. */
+export const readBytesPerTurnMax = 512 * 1024;
+export const largeChunkBytesMin = 16 * 1024;
+
 /** All sockets read into it. Node's own reads have this size too. */
 const room = Buffer.allocUnsafeSlow(64 * 1024);
 

@@ -2,6 +2,7 @@
  * Our HTTP/2 on real sockets with services of the test's own, and Node's HTTP/2 as the stranger that calls: whatever windows, tables, header
  * values and cuts it chooses, it gets back what it sent. And the limits that need a socket.
  */
+
 import { once } from 'node:events';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2';
 import { connect as connectSocket, type Socket } from 'node:net';
@@ -17,7 +18,8 @@ import {
 } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { type AcceptOptions, ClientListener } from '../../src/grpc/accept.ts';
-import { GrpcServer, type GrpcServerOptions, readBytesPerTurnMax } from '../../src/grpc/grpc-server.ts';
+import { GrpcServer, type GrpcServerOptions } from '../../src/grpc/grpc-server.ts';
+import { readBytesPerTurnMax } from '../../src/socket/direct-socket.ts';
 import { RpcError } from '../../src/wire/errors.ts';
 import type { Line, ServiceTable } from '../../src/wire/transport.ts';
 import { http2Opening } from '../cluster/wire.ts';
