@@ -12,7 +12,10 @@ export function setMemberFlags(): void {
   // After a burst V8 may take the objects of calls for long-lived, and make them in its old space from then on. There they keep all that
   // they point to until the next full collection. What does live long is outside the heap.
   setFlagsFromString('--no-allocation-site-pretenuring');
-  // Code that runs once a turn stays slow for the first ten seconds of a load. This has it optimized after a third of the runs. The flag is
-  // that of Node 20.
-  if (process.versions.v8.startsWith('11.')) setFlagsFromString('--interrupt-budget=20000');
+  // The others are for Node 20.
+  if (!process.versions.v8.startsWith('11.')) return;
+  // Code that runs once a turn stays slow for the first ten seconds of a load. This has it optimized after a third of the runs.
+  setFlagsFromString('--interrupt-budget=20000');
+  // A call passes many small functions. This has twice as much of them compiled into their callers.
+  setFlagsFromString('--max-inlined-bytecode-size-cumulative=1800');
 }
