@@ -41,11 +41,6 @@ export class Pauses {
     this.#left = every;
   }
 
-  /** Counts work where no pause can be made. */
-  add(units: number): void {
-    this.#left -= units;
-  }
-
   /** Counts work that was done. Returns whether to pause. */
   due(units = 1): boolean {
     this.#left -= units;

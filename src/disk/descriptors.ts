@@ -7,7 +7,8 @@ const pauseMs = 100;
 
 /** The process or the system has reached its limit of open files, as Node or LevelDB says it. */
 export function lacksDescriptor(error: unknown): boolean {
-  return /too many open files|ENFILE/i.test(levelTrouble(error).text);
+  const code = error instanceof Error && 'code' in error ? error.code : undefined;
+  return code === 'EMFILE' || code === 'ENFILE' || /too many open files/i.test(levelTrouble(error).text);
 }
 
 /** Repeats `work` for a while as long as it fails for that reason. Such a failure must have no effect. */

@@ -83,12 +83,15 @@ export class DiskImage implements Image {
   async compact(): Promise<boolean> {
     if (this.#isClosing) return true;
     await this.#change((files) => files.wantClean());
-    for (let goesOn = true; goesOn && !this.#isClosing; )
-      goesOn = await this.#change((files) => files.merge(this.owner));
+    let isClean = false;
+    // Not until nothing is left to merge: under steady sweeps, there may always be something.
+    for (let hasMerged = true; hasMerged && !isClean && !this.#isClosing; )
+      [hasMerged, isClean] = await this.#change(
+        async (files) => [await files.merge(this.owner), files.isClean] as const,
+      );
     await this.#retired.settled();
-    const isClean = this.#isClosing || this.#files?.isClean === true;
     await this.level.compact();
-    return isClean;
+    return isClean || this.#isClosing;
   }
 
   /** Waits for the changes under way and closes. The store's lock is free afterwards. */

@@ -10,6 +10,7 @@
  *
  * A spare that fails for lack of a descriptor does not mean low space: it is retried, and a rollover waits for it for a while.
  */
+
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { assert, unreachable } from '../base/assert.ts';
@@ -18,6 +19,7 @@ import type { Index, LogBase, WriteGroup } from '../store/entry.ts';
 import type { DiskDone, LoadedLog, Wal } from '../store/wal.ts';
 import { PAGE_BYTES, SECTOR_BYTES, type WalIdentity, type WalStep } from '../store/wal-format.ts';
 import { freshTail, WalTail } from '../store/wal-tail.ts';
+import { lacksDescriptor } from './descriptors.ts';
 import { makeLogDirectory } from './fs-wal-directory.ts';
 import { openSegments } from './fs-wal-open.ts';
 import { isNoSpace, realWalCalls, SegmentFiles, type WalCalls } from './segment-files.ts';
@@ -228,7 +230,7 @@ export class FsWal implements Wal {
       if (old !== undefined) await this.#files.close(old.fd);
       for (let triesLeft = DESCRIPTOR_TRIES_MAX; this.#spare === undefined; triesLeft--) {
         await this.#make(creation).catch((error: Error) => {
-          if (!isNoDescriptor(error) || triesLeft <= 1) throw error;
+          if (!lacksDescriptor(error) || triesLeft <= 1) throw error;
           return sleep(DESCRIPTOR_RETRY_MS);
         });
       }
@@ -264,7 +266,7 @@ export class FsWal implements Wal {
       if (isNoSpace(error)) {
         this.#spaceLow = true;
         this.#onSpaceLow();
-      } else if (!isNoDescriptor(error)) {
+      } else if (!lacksDescriptor(error)) {
         this.#failed ??= error;
         return;
       }
@@ -285,9 +287,4 @@ export class FsWal implements Wal {
     if (error === undefined) done();
     else done(error);
   }
-}
-
-/** The process or the system has reached its limit of open files. */
-function isNoDescriptor(error: Error): boolean {
-  return 'code' in error && (error.code === 'EMFILE' || error.code === 'ENFILE');
 }

@@ -13,10 +13,10 @@ import type { WalIdentity } from '../store/wal-format.ts';
 import { DataDirError } from './data-dir-error.ts';
 import { DiskImage } from './disk-image.ts';
 import { isThere, makeDirectory } from './durable.ts';
+import { damagedTable, loadFiles } from './image-load.ts';
 import { whyNotOurs, writeOwner } from './image-owner.ts';
 import { ImageThreads } from './image-threads.ts';
 import { levelTrouble } from './level-trouble.ts';
-import { damagedTable, loadTables } from './table-load.ts';
 
 export interface GoodImage {
   readonly type: 'good';
@@ -74,10 +74,10 @@ async function openImage(directory: string, weigh: WeighImage | undefined, threa
   try {
     image = await DiskImage.open(directory);
     await weigh?.(image);
-    const fromTables = await image.level.readTables((all) => loadTables(all, threads));
+    const fromFiles = await image.level.readTables((all) => loadFiles(all, threads));
     // Memory may not hold two states. Only what LevelDB itself reads is ever called damaged.
-    if (fromTables === undefined) await threads.close().then(collectSoon);
-    const loaded = fromTables ?? (await load(image.scan()));
+    if (fromFiles === undefined) await threads.close().then(collectSoon);
+    const loaded = fromFiles ?? (await load(image.scan()));
     if (!(loaded instanceof ImageDamage)) return { type: 'good', image, ...loaded };
     await image.close();
     if (loaded instanceof UnknownImage) throw new DataDirError('format', directory, loaded.what);

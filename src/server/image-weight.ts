@@ -6,7 +6,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import type { DiskImage } from '../disk/disk-image.ts';
-import { passRecords } from '../disk/table-load.ts';
+import { passRecords } from '../disk/image-load.ts';
 import { availableMemory, holdsMore } from '../ops/memory.ts';
 import { versionQuotaBytes } from '../state/growth.ts';
 import { Opener } from '../state/opener.ts';

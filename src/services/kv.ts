@@ -15,14 +15,14 @@ import { resultOf } from '../state/reads.ts';
 import { isReadOnly } from '../state/txn.ts';
 import { deleteRangeAnswer, putAnswer, rangeAnswer, txnAnswer } from '../wire/answer-encode.ts';
 import { wireType } from '../wire/codec.ts';
-import { convertingTxn, deleteRangeOf, flatTxnOf, putOf, rangeOf, txnResponse } from '../wire/convert.ts';
+import { convertingTxn, deleteRangeOf, putOf, rangeOf, txnResponse } from '../wire/convert.ts';
 import { refusalError, rpcError } from '../wire/errors.ts';
 import { bigintOf, type Int, numberOf } from '../wire/int64.ts';
 import { longAnswer } from '../wire/long-kv-answers.ts';
 import { type TxnRequest, wire } from '../wire/messages.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { Answer, CallContext } from '../wire/transport.ts';
-import { type FlatTxnRequest, flatTxnRequest, isSimple, isUnfolded, unfolding } from '../wire/txn-steps.ts';
+import { type FlatTxnRequest, flatTxnRequest, isUnfolded, unfolding } from '../wire/txn-steps.ts';
 import { keyAnswer } from '../wire/version-encode.ts';
 import { promised, type Soon, settle } from '../wire/waiter.ts';
 import { mustPass } from './callers.ts';
@@ -34,7 +34,7 @@ import { encodingUnary, hotUnary, unary, weighed } from './method.ts';
 import type { Served } from './needs.ts';
 import { rangeStreamMethod } from './range-stream.ts';
 import { openFor, steppedRead } from './stepped-reads.ts';
-import { checkingTxn, checkSimpleTxn } from './txn-check.ts';
+import { checkingTxn } from './txn-check.ts';
 import { checkDeleteRange, checkPut, checkRange } from './validate.ts';
 import { type Written, write, writeFor } from './write.ts';
 
@@ -89,11 +89,8 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
       wire.TxnResponse.encode(txnResponse(result, headers.at(revision), revision));
     return weighed(answer, ctx);
   };
-  const readTxn = (flat: FlatTxnRequest, ctx: CallContext): Soon<ReadTxn> => {
-    if (!isSimple(flat)) return readTurns.workSoon(readingTxn(flat, member.options.maxTxnOps), ctx.peer);
-    checkSimpleTxn(flat, member.options.maxTxnOps);
-    return readOf(flat, flatTxnOf(flat));
-  };
+  const readTxn = (flat: FlatTxnRequest, ctx: CallContext): Soon<ReadTxn> =>
+    readTurns.workSoon(readingTxn(flat, member.options.maxTxnOps), ctx.peer);
   const runTxn = async (
     read: Soon<ReadTxn>,
     leases: readonly NewLease[],
@@ -177,10 +174,7 @@ function isLikeGrant({ state, options }: Member, leases: readonly NewLease[]): b
 function* readingTxn(flat: FlatTxnRequest, opsMax: number): Steps<ReadTxn> {
   const message = isUnfolded(flat) ? flat : yield* unfolding(flat);
   yield* checkingTxn(message, opsMax);
-  return readOf(message, yield* convertingTxn(message));
-}
-
-function readOf(message: TxnRequest, txn: Txn): ReadTxn {
+  const txn = yield* convertingTxn(message);
   const reads = isReadOnly(txn);
   return { txn, reads, serializable: reads && isSerializable(message) };
 }

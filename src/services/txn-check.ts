@@ -24,15 +24,7 @@ export function* checkingTxn(message: TxnRequest, opsMax: number): Steps<void> {
   }
 }
 
-/** The same at once, for a txn of which `isSimple` holds. */
-export function checkSimpleTxn(message: TxnRequest, opsMax: number): void {
-  checkLists(message, opsMax, 1);
-  message.success.forEach(checkLeaf);
-  message.failure.forEach(checkLeaf);
-}
-
-/** Checks all but the operations themselves. Returns the length of the longest list. */
-function checkLists(message: TxnRequest, opsMax: number, depth: number): number {
+function* checkingOps(message: TxnRequest, opsMax: number, depth: number, pauses: Pauses): Steps<void> {
   const ops = Math.max(message.compare.length, message.success.length, message.failure.length);
   if (ops > opsMax || depth > txnDepthMax) throw rpcError('tooManyOps');
   for (const compare of message.compare) {
@@ -41,11 +33,6 @@ function checkLists(message: TxnRequest, opsMax: number, depth: number): number 
       throw rpcError('invalidCompare');
     }
   }
-  return ops;
-}
-
-function* checkingOps(message: TxnRequest, opsMax: number, depth: number, pauses: Pauses): Steps<void> {
-  const ops = checkLists(message, opsMax, depth);
   for (const branch of [message.success, message.failure]) {
     for (const op of branch) {
       if (op.request === 'requestTxn' && op.requestTxn)

@@ -155,18 +155,12 @@ export class Fields {
 
   /** A tuple of tuples. */
   list<T>(read: (fields: Fields) => T): T[] {
-    const list = this.inner();
-    // Mostly there is one, and an array that grows reserves room for 17.
-    const items = list.done ? [] : [list.#item(read)];
-    while (!list.done) items.push(list.#item(read));
-    return items;
-  }
-
-  #item<T>(read: (fields: Fields) => T): T {
-    const fields = this.inner();
-    const item = read(fields);
-    fields.end();
-    return item;
+    return this.inner().rest((fields) => {
+      const inner = fields.inner();
+      const item = read(inner);
+      inner.end();
+      return item;
+    });
   }
 
   #bigint(): bigint {

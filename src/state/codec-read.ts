@@ -24,10 +24,7 @@ import type {
 } from './command.ts';
 import { withLeases } from './command.ts';
 
-/** A txn of up to this size has fewer operations than a step reads. */
-const shortTxnBytes = 2_048;
-
-/** Reads the command whose tuple fills the cursor's bytes; a long txn in steps. Raises `MalformedCommand`. */
+/** Reads the command whose tuple fills the cursor's bytes; a txn in steps. Raises `MalformedCommand`. */
 export function readCommand(cursor: Cursor, pauses: Pauses): OriginatedCommand | Steps<OriginatedCommand> {
   const fields = new Fields(cursor);
   const origin = { member: fields.uint64(), boot: fields.count(), seq: fields.count() };
@@ -37,9 +34,9 @@ export function readCommand(cursor: Cursor, pauses: Pauses): OriginatedCommand |
     caller = { user: fields.text(), since: fields.count() };
     kind = fields.count();
   }
-  if ((kind === KIND.txn && cursor.end - cursor.at > shortTxnBytes) || kind === KIND.txnWithLeases)
+  if (kind === KIND.txn || kind === KIND.txnWithLeases)
     return readingOutermost(cursor, fields, { origin, caller }, kind === KIND.txnWithLeases, pauses);
-  return ended(cursor, fields, { origin, command: readFields(fields, kind, pauses), caller });
+  return ended(cursor, fields, { origin, command: readFields(fields, kind), caller });
 }
 
 function* readingOutermost(
@@ -61,7 +58,7 @@ function ended(cursor: Cursor, fields: Fields, read: OriginatedCommand): Origina
   return read;
 }
 
-function readFields(fields: Fields, kind: number, pauses: Pauses): Command {
+function readFields(fields: Fields, kind: number): Command {
   switch (kind) {
     case KIND.grant:
       return { type: 'grant', id: fields.int64(), ttlMs: fields.whole() };
@@ -71,8 +68,6 @@ function readFields(fields: Fields, kind: number, pauses: Pauses): Command {
       return readPut(fields);
     case KIND.deleteRange:
       return readDeleteRange(fields);
-    case KIND.txn:
-      return readTxn(fields, 1, pauses);
     case KIND.expire:
       return { type: 'expire', term: fields.count(), leases: fields.inner().rest(readStamped) };
     case KIND.checkpoint: {
@@ -107,23 +102,7 @@ function readFields(fields: Fields, kind: number, pauses: Pauses): Command {
   }
 }
 
-/** `depth`: 1 for an outermost txn. Its work counts towards the caller's next pause. */
-function readTxn(fields: Fields, depth: number, pauses: Pauses): Txn {
-  if (depth > txnDepthMax) throw new MalformedCommand('a txn too deep');
-  const readAny = (op: Fields): TxnOp => {
-    const kind = op.count();
-    pauses.add(1);
-    return kind === KIND.txn ? readTxn(op, depth + 1, pauses) : readOp(op, kind);
-  };
-  return {
-    type: 'txn',
-    compares: fields.list(readCompare),
-    success: fields.list(readAny),
-    failure: fields.list(readAny),
-  };
-}
-
-/** The same in steps. */
+/** `depth`: 1 for an outermost txn. */
 function* readingTxn(fields: Fields, depth: number, pauses: Pauses): Steps<Txn> {
   if (depth > txnDepthMax) throw new MalformedCommand('a txn too deep');
   const compares = fields.list(readCompare);
@@ -167,13 +146,8 @@ function readDeleteRange(fields: Fields): DeleteRange {
 }
 
 function readRange(fields: Fields): Range {
-  const key = fields.bytes();
-  const rangeEnd = fields.bytes();
-  const limit = fields.whole();
-  const revision = fields.whole();
-  const sortOrder = fields.choice(sortOrders);
-  const sortTarget = fields.choice(sortTargets);
-  const flags = fields.flags(2);
+  const [key, rangeEnd, limit, revision] = [fields.bytes(), fields.bytes(), fields.whole(), fields.whole()];
+  const [sortOrder, sortTarget, flags] = [fields.choice(sortOrders), fields.choice(sortTargets), fields.flags(2)];
   return {
     type: 'range',
     key,
@@ -192,10 +166,8 @@ function readRange(fields: Fields): Range {
 }
 
 function readCompare(fields: Fields): Compare {
-  const target = fields.choice(targets);
-  const result = fields.choice(results);
-  const key = fields.bytes();
-  const rangeEnd = fields.bytes();
+  const [target, result] = [fields.choice(targets), fields.choice(results)];
+  const [key, rangeEnd] = [fields.bytes(), fields.bytes()];
   return { target, result, key, rangeEnd, operand: fields.scalar() };
 }
 

@@ -3,7 +3,7 @@
  * them bytes.
  */
 import { unreachable } from '../base/assert.ts';
-import type { Pauses, Steps } from '../base/steps.ts';
+import { finish, Pauses, type Steps } from '../base/steps.ts';
 import { writeAuthChange } from './auth/change.ts';
 import { BY, BY_ABOVE, fieldCount, KIND, kindOf } from './codec-kinds.ts';
 import { writeMemberFields } from './codec-members.ts';
@@ -103,19 +103,6 @@ function* writingTxn(writer: TupleWriter, txn: Txn, pauses: Pauses): Steps<void>
   }
 }
 
-/** The same at once. */
-function writeTxn(writer: TupleWriter, { compares, success, failure }: Txn): void {
-  writer.tuple(compares.length);
-  for (const compare of compares) writeCompare(writer, compare);
-  writeOps(writer, success);
-  writeOps(writer, failure);
-}
-
-function writeOps(writer: TupleWriter, ops: readonly TxnOp[]): void {
-  writer.tuple(ops.length);
-  for (const op of ops) writeOpFields(writer.tuple(fieldCount[op.type]).whole(KIND[op.type]), op);
-}
-
 function writeOpFields(writer: TupleWriter, op: TxnOp): void {
   switch (op.type) {
     case 'put':
@@ -133,7 +120,7 @@ function writeOpFields(writer: TupleWriter, op: TxnOp): void {
       break;
     case 'txn':
       if (op.encoded !== undefined) writer.written(op.encoded);
-      else writeTxn(writer, op);
+      else finish(writingTxn(writer, op, new Pauses(Number.POSITIVE_INFINITY)));
       break;
     default:
       unreachable(op);

@@ -27,11 +27,6 @@ export function isUnfolded(flat: FlatTxnRequest): flat is FlatTxnRequest & TxnRe
   return flat.success.every(isWhole) && flat.failure.every(isWhole);
 }
 
-/** Whether it has one compare and one operation in each branch at most, and no txn: those of locks and of Kubernetes. It needs no steps. */
-export function isSimple(flat: FlatTxnRequest): flat is FlatTxnRequest & TxnRequest {
-  return flat.compare.length <= 1 && flat.success.length <= 1 && flat.failure.length <= 1 && isUnfolded(flat);
-}
-
 export function unfolding(flat: FlatTxnRequest): Steps<TxnRequest> {
   return unfoldingAt(flat, 1, new Pauses(txnOpsPerStep));
 }

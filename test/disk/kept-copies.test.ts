@@ -6,7 +6,7 @@ import { createMember } from '../../src/disk/data-dir.ts';
 import { DataDirError } from '../../src/disk/data-dir-error.ts';
 import { type DataPaths, dataPaths, memberPaths } from '../../src/disk/data-paths.ts';
 import { isThere } from '../../src/disk/durable.ts';
-import * as tables from '../../src/disk/table-load.ts';
+import * as tables from '../../src/disk/image-load.ts';
 import { initialLog, initialMembership } from '../../src/raft/membership.ts';
 import type { SnapshotHead } from '../../src/raft/message.ts';
 import { bytesBelow } from './bytes-below.ts';

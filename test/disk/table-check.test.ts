@@ -4,9 +4,9 @@ import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { crc32c } from '../../src/disk/crc32c.ts';
 import { DiskImage } from '../../src/disk/disk-image.ts';
+import { damagedTable } from '../../src/disk/image-load.ts';
 import { ImageThreads } from '../../src/disk/image-threads.ts';
 import { tableDamage, tableDamageSteps } from '../../src/disk/table-check.ts';
-import { damagedTable } from '../../src/disk/table-load.ts';
 import { scratchDirectory } from './scratch.ts';
 
 test('CRC-32C gives the published values (RFC 3720 B.4)', () => {

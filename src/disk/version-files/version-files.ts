@@ -45,7 +45,7 @@ export const mergeRetryMs = 10_000;
 export interface FilesOwner {
   /** Rejects if another process has the directory by now. */
   guard(): Promise<void>;
-  /** A merge cannot read a file; once for each. */
+  /** A merge cannot read a file. Said once for each, and again at a defragmentation. */
   damaged(what: string): void;
 }
 
@@ -130,7 +130,7 @@ export class VersionFiles {
     this.#damaged = new WeakSet();
   }
 
-  /** Whether they have. */
+  /** Whether the merges since `wantClean` have freed them. */
   get isClean(): boolean {
     return this.#files.every(({ number, listCount }) => listCount === 0 || number >= this.#cleanBelow);
   }

@@ -1,8 +1,10 @@
 /** An image with version files has the records that were written, and gives back the space of those that were swept. */
+
 import { readFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
 import type { ImageSnapshot } from '../../../src/disk/level-image.ts';
+import { VersionFiles } from '../../../src/disk/version-files/version-files.ts';
 import { del, put } from '../../state/commands.ts';
 import { fileBytes, Subject, textsOf } from './subject.ts';
 
@@ -83,6 +85,15 @@ test('after a defragmentation no file has a swept value, once its last reader ha
   await vi.waitFor(() => expect(hasSecret()).toBe(false), 20_000);
   expect(await textsOf(later.chunks())).toEqual(subject.wanted);
   await later.close();
+});
+
+test('a defragmentation ends with its own work, though later writes leave more to merge', async () => {
+  const subject = await Subject.create();
+  let mergesLeft = 100;
+  const merge = vi.spyOn(VersionFiles.prototype, 'merge').mockImplementation(async () => --mergesLeft > 0);
+  const isClean = await subject.image.compact();
+  merge.mockRestore();
+  expect([isClean, mergesLeft]).toEqual([true, 99]);
 });
 
 test('a reader keeps the files of its moment, and no later ones', async () => {

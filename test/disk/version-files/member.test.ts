@@ -1,9 +1,12 @@
-/** A member has version files only where they close no way back, and IDENTITY says so first (D5). */
-import { readdirSync } from 'node:fs';
-import { expect, test } from 'vitest';
+/** A member has version files only where they close no way back, and IDENTITY says so first (D5). It guards their merges. */
+
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test, vi } from 'vitest';
 import { sharedDataFormat } from '../../../src/base/data-format.ts';
 import { createMember } from '../../../src/disk/data-dir.ts';
-import { type DataPaths, dataPaths } from '../../../src/disk/data-paths.ts';
+import { type DataPaths, dataPaths, memberPaths } from '../../../src/disk/data-paths.ts';
+import { nextBoot, writeIdentity } from '../../../src/disk/identity.ts';
 import type { ImageBatch } from '../../../src/store/image.ts';
 import { scratchDirectory } from '../scratch.ts';
 import {
@@ -70,4 +73,29 @@ test.each([
   await disks.install(head, { hardState: { term: 1, vote: 0n, commit: 30 }, entries: [] });
   await disks.close();
   expect(await found(paths)).toEqual({ format, hasFiles: format === 5, digest: machineAt(30).digest() });
+});
+
+/** Each start has left a small file, so a merge is due. */
+async function withTwoFiles(): Promise<DataPaths> {
+  const paths = await memberIn(4);
+  for (const upTo of [10, 20]) await run(paths, { upTo, imageEvery: 10 });
+  return paths;
+}
+
+test('a member merges nothing once IDENTITY names a later start', async () => {
+  const paths = await withTwoFiles();
+  const { disks, identity } = await boot(paths);
+  await writeIdentity(memberPaths(paths.member).identity, nextBoot(identity));
+  await expect(disks.compactImage()).rejects.toThrow('another process has taken');
+  await disks.close();
+});
+
+test('the operator hears urgently of a file that a merge cannot read', async () => {
+  const paths = await withTwoFiles();
+  const notice = vi.fn();
+  const { disks } = await boot(paths, { notice });
+  rmSync(join(generationOf(paths).image, '000001.versions'));
+  await disks.compactImage();
+  await disks.close();
+  expect(notice).toHaveBeenCalledWith(expect.stringContaining('000001.versions: it is missing'), true);
 });

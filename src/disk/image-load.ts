@@ -37,7 +37,7 @@ export async function passRecords(all: TableRange, take: TakeRecord): Promise<bo
 }
 
 /** The state and the image's format, if the files give a whole one. Closes the threads. */
-export async function loadTables(
+export async function loadFiles(
   all: TableRange,
   threads: ImageThreads,
 ): Promise<{ readonly machine: Machine; readonly format: number } | undefined> {
