@@ -14,7 +14,7 @@ import { DataDirError, fileSystemError, isFileSystemAnswer, rejoinRemedy } from 
 import { type DataPaths, generationPaths, memberPaths } from './data-paths.ts';
 import { isThere, noSeam, type StepSeam } from './durable.ts';
 import { fsLogDisk } from './fs-log-disk.ts';
-import { type Identity, nextBoot, writeIdentity } from './identity.ts';
+import { type Identity, identityText, nextBoot, readIdentity, writeIdentity } from './identity.ts';
 import { chooseImage, placeImage } from './image-choice.ts';
 import { readImage, type WeighImage } from './image-directory.ts';
 import { ImageThreads, type ThreadsFor } from './image-threads.ts';
@@ -26,6 +26,7 @@ import { lastRanHere, noteRunsHere } from './lock-holder.ts';
 import type { LogDisk } from './log-disk.ts';
 import { MemberDisks } from './member-disks.ts';
 import { refreshMembers } from './members-file.ts';
+import { Ownership } from './ownership.ts';
 import { residentOf } from './resident.ts';
 
 export interface BootOptions {
@@ -129,13 +130,15 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
 
   // 5. The start. Its boot is on disk before anything else changes, and before any message is sent.
   const identity = nextBoot(before);
-  await writeIdentity(files.identity, identity);
+  await writeIdentity(files.identity, identity, { guard: () => assertUnchanged(paths, before) });
+  const ownership = new Ownership(files.identity, identity, paths.root);
+  knownBoots.guard = ownership.assertOurs;
+  marks.guard = ownership.assertOurs;
   // An earlier process that may still live is fenced off only now that IDENTITY tells it so: else it would acknowledge lost writes.
   if (before.boot > 0 && !(await lastRanHere(paths))) {
     await log.wal.close();
     log = await logs.open(generation.log, before, atLeast, true);
-    if (log.loaded.base.index !== base.index)
-      throw new DataDirError('locked', paths.root, 'a process on another machine has just written to it; start again');
+    if (log.loaded.base.index !== base.index) throw writtenElsewhere(paths);
   }
   await noteRunsHere(paths);
   await marks.save();
@@ -152,8 +155,29 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
     }
   }
   const imageFormat = 'format' in choice ? choice.format : IMAGE_FORMAT;
-  const disks = new MemberDisks({ paths, identity, wal: log.wal, image, imageFormat, aside, logs, notice, seam });
+  const disks = new MemberDisks({
+    paths,
+    identity,
+    ownership,
+    wal: log.wal,
+    image,
+    imageFormat,
+    aside,
+    logs,
+    notice,
+    seam,
+  });
   return { identity, ...log.loaded, machine, membership, needsSnapshot, knownBoots, marks, disks };
+}
+
+/** An earlier process that still lives may have installed a snapshot or raised the format since this one read IDENTITY. */
+async function assertUnchanged(paths: DataPaths, before: Identity): Promise<void> {
+  const found = await readIdentity(memberPaths(paths.member).identity);
+  if (identityText(found) !== identityText(before)) throw writtenElsewhere(paths);
+}
+
+function writtenElsewhere(paths: DataPaths): DataDirError {
+  return new DataDirError('locked', paths.root, 'a process on another machine has just written to it; start again');
 }
 
 function diskFails(path: string): string {

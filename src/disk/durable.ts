@@ -1,8 +1,8 @@
 /**
- * Durable operations on files: create a directory, replace a small file atomically, remove a tree. Owns the order of write, sync, rename
- * and directory sync (S1). Knows no file names. Directories are 0700 and files 0600, as they hold clients' secrets.
+ * Durable operations on directories: create one, remove a tree. Owns their syncs (S1). Knows no file names. Directories are 0700 and files
+ * 0600, as they hold clients' secrets.
  */
-import { mkdir, open, readFile, rename, rm, stat } from 'node:fs/promises';
+import { mkdir, open, readFile, rm, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 
 /** Called with a step's name just before the step. Tests throw here to simulate a crash. */
@@ -52,27 +52,6 @@ export async function removeTree(path: string): Promise<void> {
   await syncDirectory(dirname(path));
 }
 
-/**
- * Replaces a file's text atomically: after a crash the file holds the old text or the new one, never a part. Resolves when the new text
- * would survive power loss.
- */
-export async function replaceFile(path: string, text: string, seam: StepSeam = noSeam): Promise<void> {
-  const fresh = `${path}.new`;
-  seam('write new file');
-  const handle = await open(fresh, 'w', 0o600);
-  try {
-    await handle.writeFile(text);
-    seam('sync new file');
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
-  seam('rename');
-  await rename(fresh, path);
-  seam('sync directory of renamed file');
-  await syncDirectory(dirname(path));
-}
-
 /** The bytes of a file, or undefined if it is missing. Other errors are thrown unchanged. */
 export async function readIfThere(path: string): Promise<Buffer | undefined> {
   try {
@@ -102,6 +81,7 @@ async function isDirectory(path: string): Promise<boolean> {
   }
 }
 
-function isNotThere(error: unknown): boolean {
+/** Whether a call failed for a name that is missing. */
+export function isNotThere(error: unknown): boolean {
   return error instanceof Error && 'code' in error && error.code === 'ENOENT';
 }

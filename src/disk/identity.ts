@@ -11,7 +11,8 @@ import { randomBytes } from 'node:crypto';
 import { newestDataFormat, release, unknownFormatText } from '../base/data-format.ts';
 import type { MemberId } from '../store/entry.ts';
 import { DataDirError, rejoinRemedy } from './data-dir-error.ts';
-import { readIfThere, replaceFile, type StepSeam } from './durable.ts';
+import { readIfThere } from './durable.ts';
+import { type Replacing, replaceFile } from './replace-file.ts';
 import { countOfText, idOfText, idText, openSealed, seal } from './sealed-text.ts';
 
 /** The owner of a directory. */
@@ -99,8 +100,8 @@ export async function readIdentity(path: string): Promise<Identity> {
 }
 
 /** Replaces the file atomically; resolves when it would survive power loss. */
-export async function writeIdentity(path: string, identity: Identity, seam?: StepSeam): Promise<void> {
-  await replaceFile(path, identityText(identity), seam);
+export async function writeIdentity(path: string, identity: Identity, replacing?: Replacing): Promise<void> {
+  await replaceFile(path, identityText(identity), replacing);
 }
 
 /** The identity for the next start. It takes effect once written. */

@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { unknownFormatText } from '../base/data-format.ts';
 import type { WalIdentity } from '../store/wal-format.ts';
 import { DataDirError } from './data-dir-error.ts';
-import { readIfThere, replaceFile } from './durable.ts';
+import { readIfThere } from './durable.ts';
+import { replaceFile } from './replace-file.ts';
 import { idText, openSealed, seal } from './sealed-text.ts';
 
 const OWNER_FORMAT = 1;

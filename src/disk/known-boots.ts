@@ -8,7 +8,8 @@
  */
 import type { MemberId } from '../store/entry.ts';
 import { DataDirError, fileSystemError, rejoinRemedy } from './data-dir-error.ts';
-import { readIfThere, replaceFile, type StepSeam } from './durable.ts';
+import { readIfThere, type StepSeam } from './durable.ts';
+import { type Guard, replaceFile } from './replace-file.ts';
 import { countOfText, idOfText, idText, openSealed, type SealedLine, seal } from './sealed-text.ts';
 
 const PEERS_FORMAT = 1;
@@ -31,6 +32,7 @@ export class KnownBoots {
   #written = 0;
   /** Serializes writes. */
   #writing: Promise<void> = Promise.resolve();
+  guard: Guard | undefined;
   /** Called when the file is in doubt: the process must end. By default the error is thrown. */
   onUnknown: (error: Error) => void = (error) => {
     queueMicrotask(() => {
@@ -56,7 +58,7 @@ export class KnownBoots {
 
   /** Creates the file for a new member, without entries. */
   static async create(path: string, seam?: StepSeam): Promise<void> {
-    await replaceFile(path, knownBootsText(new Map()), seam);
+    await replaceFile(path, knownBootsText(new Map()), { seam });
   }
 
   /** The highest boot seen of `member`; 0 if none. */
@@ -90,11 +92,12 @@ export class KnownBoots {
   async #write(): Promise<void> {
     const noted = this.#noted;
     let renamed = false;
+    const seam: StepSeam = (step) => {
+      renamed = step === 'sync directory of renamed file';
+      this.#seam?.(step);
+    };
     try {
-      await replaceFile(this.#path, knownBootsText(this.#boots), (step) => {
-        renamed = step === 'sync directory of renamed file';
-        this.#seam?.(step);
-      });
+      await replaceFile(this.#path, knownBootsText(this.#boots), { guard: this.guard, seam });
       this.#written = noted;
     } catch (cause) {
       const error = fileSystemError(this.#path, "write down other members' starts", cause);

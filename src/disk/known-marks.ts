@@ -5,7 +5,8 @@
 import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../store/entry.ts';
 import { DataDirError, fileSystemError, rejoinRemedy } from './data-dir-error.ts';
-import { readIfThere, replaceFile } from './durable.ts';
+import { readIfThere } from './durable.ts';
+import { type Guard, replaceFile } from './replace-file.ts';
 import { idOfText, idText, openSealed, type SealedLine, seal } from './sealed-text.ts';
 
 const MARKS_FORMAT = 1;
@@ -14,6 +15,7 @@ const MARKS_FORMAT = 1;
 type MarkBook = ReadonlyMap<MemberId, string>;
 
 export class KnownMarks {
+  guard: Guard | undefined;
   readonly #path: string;
   #known: MarkBook;
   readonly #isNew: boolean;
@@ -58,7 +60,7 @@ export class KnownMarks {
   async #write(known: MarkBook): Promise<void> {
     const lines = [...known].map(([member, mark]): SealedLine => ['mark', `${idText(member)} ${mark}`]);
     try {
-      await replaceFile(this.#path, seal('marks', MARKS_FORMAT, lines));
+      await replaceFile(this.#path, seal('marks', MARKS_FORMAT, lines), { guard: this.guard });
     } catch (cause) {
       throw fileSystemError(this.#path, 'write down the marks of the members', cause);
     }

@@ -23,7 +23,7 @@ import { type Identity, writeIdentity } from './identity.ts';
 import type { ImagesAside } from './images-aside.ts';
 import type { ClosableWal, LogDisk } from './log-disk.ts';
 import { refreshMembers } from './members-file.ts';
-import { Ownership } from './ownership.ts';
+import type { Ownership } from './ownership.ts';
 import { openSnapshotFile, type SnapshotFile } from './snapshot-file.ts';
 import { openSnapshot, type SnapshotSource } from './snapshot-read.ts';
 import { SnapshotStage } from './snapshot-stage.ts';
@@ -32,6 +32,7 @@ import { type DiskSpace, measureSpace } from './space.ts';
 export interface MemberDisksParts {
   readonly paths: DataPaths;
   readonly identity: Identity;
+  readonly ownership: Ownership;
   readonly wal: ClosableWal;
   readonly image: DiskImage;
   /** The image's format as found at start. */
@@ -67,7 +68,7 @@ export class MemberDisks {
     this.#parts = parts;
     this.#identity = parts.identity;
     this.#clusterId = parts.identity.clusterId;
-    this.#ownership = new Ownership(memberPaths(parts.paths.member).identity, parts.identity, parts.paths.root);
+    this.#ownership = parts.ownership;
     this.#wal = this.#guarded(parts.wal);
     this.#image = this.#owned(parts.image);
     this.#imageFormat = parts.imageFormat;
@@ -171,7 +172,7 @@ export class MemberDisks {
    * and the next start finds one of the two.
    */
   install(head: SnapshotHead, log: WriteGroup): Promise<void> {
-    const installing = this.#install(head, log);
+    const installing = this.#install(head, log).catch((error: Error) => Promise.reject(this.#ownership.causeOf(error)));
     this.#installed = installing.catch(() => undefined);
     return installing;
   }
@@ -199,9 +200,8 @@ export class MemberDisks {
     const wal = await logs.create(next.log, identity, { index: head.meta.index, term: head.meta.term }, log);
     seam('sync generation');
     for (const directory of [next.log, next.image, next.directory, paths.member]) await syncDirectory(directory);
-    await this.#ownership.assertOurs();
     // 2. The only commit point.
-    await writeIdentity(files.identity, identity, seam);
+    await this.#writeIdentity(identity);
     // 3. Clean-up, which the next start would also do.
     seam('switch');
     this.#identity = identity;
@@ -238,7 +238,7 @@ export class MemberDisks {
   }
 
   #guarded(wal: ClosableWal): ClosableWal {
-    wal.guardBy(() => this.#ownership.assertOurs());
+    wal.guardBy(this.#ownership.assertOurs);
     return wal;
   }
 
@@ -246,7 +246,7 @@ export class MemberDisks {
     const remedy =
       'check the disk; a start rebuilds it from another member. Copy the keys of a lone member before it stops';
     image.owner = {
-      guard: () => this.#ownership.assertOurs(),
+      guard: this.#ownership.assertOurs,
       damaged: (what) => this.#parts.notice(`${image.directory}: the image is damaged (${what}); ${remedy}`, true),
     };
     return image;
@@ -258,21 +258,24 @@ export class MemberDisks {
       this.#ownership.ifOurs(write, failed);
       return;
     }
-    const { paths, seam } = this.#parts;
     this.#sealing = this.#sealing.then(async () => {
       if (dataFormat <= this.#identity.dataFormat) return;
-      await this.#ownership.assertOurs();
       const identity = { ...this.#identity, dataFormat };
-      await writeIdentity(memberPaths(paths.member).identity, identity, seam);
+      await this.#writeIdentity(identity);
       this.#identity = identity;
     });
     this.#sealing.then(write, (error: unknown) => failed(error instanceof Error ? error : new Error(String(error))));
   }
 
+  #writeIdentity(identity: Identity): Promise<void> {
+    const { paths, seam } = this.#parts;
+    return writeIdentity(memberPaths(paths.member).identity, identity, { guard: this.#ownership.assertOurs, seam });
+  }
+
   #written(done: DiskDone, error: Error | undefined): void {
     this.#writing--;
     if (error === undefined) done();
-    else done(error);
+    else done(this.#ownership.causeOf(error));
   }
 
   #assertNotInstalling(): void {

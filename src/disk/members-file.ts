@@ -6,7 +6,8 @@
 
 import { NO_MEMBER } from '../store/entry.ts';
 import { isConfiguration, listNumberOf, type Membership, type MembershipMember } from '../store/membership.ts';
-import { readIfThere, replaceFile } from './durable.ts';
+import { readIfThere } from './durable.ts';
+import { replaceFile } from './replace-file.ts';
 import { countOfText, idOfText, idText, openSealed, type SealedLine, seal } from './sealed-text.ts';
 
 const MEMBERS_FORMAT = 1;

@@ -21,7 +21,8 @@ import {
 import { type Booted, type BootOptions, bootMember } from './boot.ts';
 import { DataDirError, type DataDirTrouble } from './data-dir-error.ts';
 import { type DataPaths, memberPaths } from './data-paths.ts';
-import { isThere, replaceFile, syncDirectory } from './durable.ts';
+import { isThere, syncDirectory } from './durable.ts';
+import { replaceFile } from './replace-file.ts';
 
 export interface NewCluster {
   readonly formerId: bigint;

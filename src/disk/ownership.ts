@@ -1,13 +1,15 @@
 /**
  * Checks that this process still owns its data directory. Where locks do not hold (a network file system that lost contact with this
  * machine), a second process may take it over while this one is suspended; writes would then damage the log of both. So after a pause in
- * writing, IDENTITY is read first: it names the current start. It is also read beside steady writes, and before IDENTITY or a segment
- * gets its name.
+ * writing, IDENTITY is read first: it names the current start. It is also read beside steady writes, and before a small file or a
+ * segment gets its name.
  *
  * No check holds back a write that is under way when the process is suspended. The second process fences that one off (`SegmentFiles`),
  * and this one checks again before it reports the write as done.
  */
+import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
+import { isNotThere } from './durable.ts';
 import { type Identity, parseIdentity } from './identity.ts';
 
 /** A process suspended long enough for another one to start has not written for longer than this. */
@@ -47,16 +49,28 @@ export class Ownership {
   }
 
   /** Rejects if another process has taken over the directory. An unreadable IDENTITY counts as ours: the write itself will fail. */
-  async assertOurs(): Promise<void> {
+  readonly assertOurs = async (): Promise<void> => {
     this.#lookedMs = performance.now();
-    let found: Pick<Identity, 'boot' | 'bootToken'>;
+    const bytes = await readFile(this.#path).catch(() => undefined);
+    if (bytes !== undefined && this.#isTaken(() => bytes)) throw this.#taken();
+  };
+
+  /** The cause of a failed write: a process that takes the directory over removes the unfinished files of this one. */
+  causeOf(error: Error): Error {
+    return isNotThere(error) && this.#isTaken(() => readFileSync(this.#path)) ? this.#taken() : error;
+  }
+
+  #isTaken(read: () => Buffer): boolean {
     try {
-      found = parseIdentity(this.#path, await readFile(this.#path));
+      const found = parseIdentity(this.#path, read());
+      return found.boot !== this.#start.boot || found.bootToken !== this.#start.bootToken;
     } catch {
-      return;
+      return false;
     }
-    if (found.boot === this.#start.boot && found.bootToken === this.#start.bootToken) return;
-    throw new Error(`--data-dir: another process has taken ${this.#root} over; this one ends`);
+  }
+
+  #taken(): Error {
+    return new Error(`--data-dir: another process has taken ${this.#root} over; this one ends`);
   }
 
   #lookAnew(): void {

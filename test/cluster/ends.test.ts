@@ -104,7 +104,8 @@ test('told to stop while its disk hangs at the start: exit 0 in time, and the ne
   await member.stop('SIGKILL');
   const identity = readdirSync(join(member.dataDir, 'member')).filter((name) => name.startsWith('IDENTITY'));
   member.start({ STRANGE_BOOT: '1' });
-  await see(() => readdirSync(join(member.dataDir, 'member')).includes('IDENTITY.new'), 'it raises its boot');
+  const isDraft = (name: string): boolean => name.startsWith('IDENTITY.new');
+  await see(() => readdirSync(join(member.dataDir, 'member')).some(isDraft), 'it raises its boot');
   expect(identity).toEqual(['IDENTITY']);
   expect(await told(member)).toBe('0');
   member.start();

@@ -105,9 +105,10 @@ describe('IDENTITY', () => {
       const path = join(await scratchDirectory(), 'IDENTITY');
       await writeIdentity(path, identity);
       const next = nextBoot(identity);
-      const crash = writeIdentity(path, next, (step) => {
+      const seam = (step: string): void => {
         if (step === stop) throw new Error('crash');
-      });
+      };
+      const crash = writeIdentity(path, next, { seam });
       await expect(crash).rejects.toThrow('crash');
       expect(await readIdentity(path), stop).toEqual(stop === steps[3] ? next : identity);
       await writeIdentity(path, next);
@@ -316,10 +317,10 @@ describe('MARKS', () => {
   test('what cannot be written is not known, and is written later', async () => {
     const path = join(await scratchDirectory(), 'MARKS');
     const marks = await KnownMarks.open(path, 7n);
-    await mkdir(`${path}.new`);
+    await mkdir(path);
     await expect(marks.learn(new Map([[1n, other]]))).rejects.toThrow(/MARKS: cannot write down the marks.*EISDIR/);
     expect(marks.known.size).toBe(1);
-    await rm(`${path}.new`, { recursive: true });
+    await rm(path, { recursive: true });
     await marks.learn(new Map([[1n, other]]));
     expect((await KnownMarks.open(path, 7n)).known.get(1n)).toBe(other);
   });

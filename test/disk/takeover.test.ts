@@ -1,5 +1,5 @@
 /** A second process takes a directory over where locks do not hold, while the first one has a write under way. S1, S6. */
-import { open, readdir, readFile, stat, writeFile } from 'node:fs/promises';
+import { open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -126,5 +126,22 @@ test('a write that was suspended is not reported as done', async () => {
   await expect(writeLog(disks, { hardState: undefined, entries: [entryAt(2)] })).rejects.toThrow(
     'another process has taken',
   );
+  await disks.close();
+});
+
+test('a write that misses a file which the new owner has removed says who has the directory', async () => {
+  const paths = await stoppedMember();
+  let takeOver: (() => Promise<void>) | undefined;
+  const calls: WalCalls = {
+    ...realWalCalls,
+    rename: (from, to, done) =>
+      void (takeOver?.().then(() => rm(from)) ?? Promise.resolve()).then(() => realWalCalls.rename(from, to, done)),
+  };
+  const { disks, identity } = await boot(paths, { logs: fsLogDisk({ segmentBytes, calls }) });
+  takeOver = () => writeIdentity(memberPaths(paths.member).identity, nextBoot(identity));
+  const fill = async (): Promise<void> => {
+    for (let index = 2; index < 40; index++) await writeLog(disks, { hardState: undefined, entries: [entryAt(index)] });
+  };
+  await expect(fill()).rejects.toThrow('another process has taken');
   await disks.close();
 });
