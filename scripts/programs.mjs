@@ -50,6 +50,13 @@ const ofPrograms = {
   plugins: [protoTexts(), lazily(lazyPackages), modulesApart(), levelBinding()],
 };
 
+/** The member, and the threads that help it to read an image. */
+const ofMember = {
+  ...ofPrograms,
+  tsconfigRaw: { compilerOptions: { ...require('../tsconfig.json').compilerOptions, ...assignedFields } },
+  plugins: [...ofPrograms.plugins, plainFields()],
+};
+
 // V8's compiled code of older programs is invalid.
 for (const file of readdirSync(join(dist, 'programs')))
   if (file.endsWith('.code')) rmSync(join(dist, 'programs', file));
@@ -78,13 +85,10 @@ await Promise.all([
     outdir: 'dist/bin',
   }),
   build({ ...ofPrograms, entryPoints: tools }),
-  build({
-    ...ofPrograms,
-    entryPoints: { leasehold },
-    tsconfigRaw: { compilerOptions: { ...require('../tsconfig.json').compilerOptions, ...assignedFields } },
-    plugins: [...ofPrograms.plugins, plainFields()],
-  }),
+  build({ ...ofMember, entryPoints: { leasehold } }),
+  build({ ...ofMember, entryPoints: { 'image-thread': 'src/disk/image-thread.ts' }, sourcemap: false }),
 ]);
+giveConstants(join(dist, 'programs', 'image-thread.cjs'));
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
 const { compileAhead } = require('../dist/bin/compiled.js');
 // The member comes last, as its flags stay.
@@ -93,7 +97,7 @@ for (const name of [...Object.keys(tools), 'leasehold']) {
   const file = join(dist, 'programs', `${name}.cjs`);
   // Not named .map: the published package has no .map files, as those of its modules would name missing sources.
   renameSync(`${file}.map`, `${file}.sources`);
-  writeFileSync(file, withConstants(readFileSync(file, 'latin1')), 'latin1');
+  giveConstants(file);
   compileAhead(file);
 }
 
@@ -101,11 +105,12 @@ for (const name of [...Object.keys(tools), 'leasehold']) {
  * esbuild declares the constants and classes of all modules with `var`, which V8 reads and checks at each use. It compiles in those of `let`
  * that are never assigned. The word has the same length, so the source map holds.
  */
-function withConstants(text) {
-  const modules = text.split(/^(?=\/\/ \S+$)/m);
-  return modules
-    .map((each) => (each.startsWith('// src/') ? each.replace(/^var (?=\S+ = )/gm, 'let ') : each))
-    .join('');
+function giveConstants(file) {
+  const modules = readFileSync(file, 'latin1').split(/^(?=\/\/ \S+$)/m);
+  const changed = modules.map((each) =>
+    each.startsWith('// src/') ? each.replace(/^var (?=\S+ = )/gm, 'let ') : each,
+  );
+  writeFileSync(file, changed.join(''), 'latin1');
 }
 
 function plainFields() {

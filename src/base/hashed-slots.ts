@@ -4,9 +4,11 @@
  * and split one by one (extendible hashing), as growing them all would take long.
  */
 import { assert } from './assert.ts';
-import { stateMemory, wordAt } from './bytes.ts';
+import { stateMemory } from './bytes.ts';
 import { Int32Column } from './columns.ts';
+import { HashGroups } from './hash-groups.ts';
 import { IntPieces } from './int-pieces.ts';
+import { hashKey } from './key-hash.ts';
 
 /** The upper half of a hash chooses the part, its lowest bits the cell. */
 const PART_SHIFT = 16;
@@ -72,9 +74,9 @@ export class HashedSlots {
     this.#add(hash, slot);
   }
 
-  /** Notes that `bytes[start, +length)` is the key of a slot, for `addingNoted`. */
-  note(bytes: Uint8Array, start: number, length: number, slot: number): void {
-    this.#hashes.set(slot, hashKey(bytes, start, length, this.#seed));
+  /** Notes the `hashKey` of a slot's key, for `addingNoted`. */
+  note(hash: number, slot: number): void {
+    this.#hashes.set(slot, hash);
   }
 
   /** Adds the slots below `count`, all noted and of different keys, to an empty table. Each step yields its work, in searches of a key. */
@@ -87,20 +89,24 @@ export class HashedSlots {
       this.#directory.push({ cells: this.#pieces.take().fill(0), size: 0, stride: partCount });
       yield slotsPerStep / slotsPerSearch;
     }
-    for (let from = 0; from < count; from += slotsPerStep) {
-      this.#addNoted(from, Math.min(count, from + slotsPerStep));
-      yield slotsPerStep / slotsPerSearch;
+    const groups = new HashGroups(this.#hashes, count, PART_SHIFT + Math.log2(partCount));
+    for (let from = 0; from < count; from += groups.slotsMax) {
+      const pairs = yield* groups.grouping(from, Math.min(count, from + groups.slotsMax));
+      for (let at = 0; at < pairs.length; at += 2 * slotsPerStep) {
+        this.#addNoted(pairs, at, Math.min(pairs.length, at + 2 * slotsPerStep));
+        yield slotsPerStep / slotsPerSearch;
+      }
     }
   }
 
-  #addNoted(from: number, to: number): void {
+  #addNoted(pairs: Int32Array, from: number, to: number): void {
     // Nothing depends on these reads, so the processor waits for all their cells at once.
-    for (let slot = from; slot < to; slot++) {
-      const hash = this.#hashes.get(slot);
+    for (let at = from; at < to; at += 2) {
+      const hash = pairs[at] as number;
       const { cells } = this.#partOf(hash);
       this.#ahead[0] = cells[hash & (cells.length - 1)] as number;
     }
-    for (let slot = from; slot < to; slot++) this.#add(this.#hashes.get(slot), slot);
+    for (let at = from; at < to; at += 2) this.#add(pairs[at] as number, pairs[at + 1] as number);
   }
 
   #add(hash: number, slot: number): void {
@@ -184,37 +190,4 @@ function put(part: Part, hash: number, slot: number): void {
   let at = hash & mask;
   while (cells[at] !== 0) at = (at + 1) & mask;
   cells[at] = tagOf(hash) | (slot + 1);
-}
-
-/** HalfSipHash-1-3: short keys are fast, and whoever does not know the seed finds no keys of equal hash. */
-function hashKey(key: Uint8Array, start: number, length: number, seed: number): number {
-  const words = length >>> 2;
-  let a = seed | 0;
-  let b = ~seed;
-  let c = 0x6c796765 ^ a;
-  let d = 0x74656462 ^ b;
-  for (let n = 0; n <= words + 3; n++) {
-    const word = n < words ? wordAt(key, start + n * 4) : n === words ? lastWord(key, start + n * 4, length) : 0;
-    d ^= word;
-    if (n === words + 1) c ^= 0xff;
-    a = (a + b) | 0;
-    b = ((b << 5) | (b >>> 27)) ^ a;
-    a = (a << 16) | (a >>> 16);
-    c = (c + d) | 0;
-    d = ((d << 8) | (d >>> 24)) ^ c;
-    a = (a + d) | 0;
-    d = ((d << 7) | (d >>> 25)) ^ a;
-    c = (c + b) | 0;
-    b = ((b << 13) | (b >>> 19)) ^ c;
-    c = (c << 16) | (c >>> 16);
-    a ^= word;
-  }
-  return b ^ d;
-}
-
-/** What is left of a key behind its whole words, and its length. */
-function lastWord(key: Uint8Array, at: number, length: number): number {
-  let word = length << 24;
-  for (let i = 0; i < (length & 3); i++) word |= (key[at + i] as number) << (i * 8);
-  return word;
 }

@@ -1,16 +1,19 @@
 /** The byte order of keys that stand inside larger buffers. Makes no view of a key, as readers of an image compare millions. */
 import { copyWords, Viewed } from './viewed.ts';
 
+/** Number of equal bytes at the start of `a[aStart, +length)` and `b[bStart, +length)`. */
+export function sharedBytes(a: DataView, aStart: number, b: DataView, bStart: number, length: number): number {
+  let i = 0;
+  while (i + 4 <= length && a.getInt32(aStart + i, true) === b.getInt32(bStart + i, true)) i += 4;
+  while (i < length && a.getUint8(aStart + i) === b.getUint8(bStart + i)) i++;
+  return i;
+}
+
 /** Byte order of `a[aStart, +aLength)` and `b[0, bLength)`: negative, zero or positive. */
 export function compareViews(a: DataView, aStart: number, aLength: number, b: DataView, bLength: number): number {
-  const shared = Math.min(aLength, bLength);
-  let i = 0;
-  while (i + 4 <= shared && a.getInt32(aStart + i, true) === b.getInt32(i, true)) i += 4;
-  for (; i < shared; i++) {
-    const difference = a.getUint8(aStart + i) - b.getUint8(i);
-    if (difference !== 0) return difference;
-  }
-  return aLength - bLength;
+  const shortest = Math.min(aLength, bLength);
+  const shared = sharedBytes(a, aStart, b, 0, shortest);
+  return shared < shortest ? a.getUint8(aStart + shared) - b.getUint8(shared) : aLength - bLength;
 }
 
 /** A copy of the key before, for whoever reads keys in order. */

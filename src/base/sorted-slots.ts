@@ -51,6 +51,14 @@ export class SortedSlots {
     return this.#root.size;
   }
 
+  /** Adds slots whose keys ascend, above all others. Reads only the first key of each leaf. */
+  append(slots: readonly number[]): void {
+    for (let at = 0; at < slots.length; ) {
+      this.add(undefined, slots[at++] as number);
+      at += fillLast(this.#root, slots, at);
+    }
+  }
+
   /** Adds a slot whose key is missing. Without `key`, it is above all others. */
   add(key: ByteString | undefined, slot: number): void {
     const split = this.#insert(this.#root, key, slot);
@@ -194,6 +202,18 @@ function childIndex(separators: readonly ByteString[], key: ByteString): number 
     else high = middle;
   }
   return low;
+}
+
+/** Adds slots from index `from` on to the last leaf, as far as it has room. Returns their number. */
+function fillLast(node: Tree, slots: readonly number[], from: number): number {
+  if (node instanceof Leaf) {
+    const count = Math.min(slots.length - from, LEAF_MAX - node.size);
+    for (let at = from; at < from + count; at++) node.insert(node.size, slots[at] as number);
+    return count;
+  }
+  const count = fillLast(node.children.at(-1) as Tree, slots, from);
+  node.size += count;
+  return count;
 }
 
 function splitBranch(branch: Branch): Split {

@@ -23,7 +23,7 @@ export function workOfValue(bytes: number): number {
 export type Steps<T> = Generator<boolean, T, void>;
 
 /** Does all the work at once. */
-export function finish<T>(steps: Steps<T>): T {
+export function finish<T>(steps: Generator<unknown, T, void>): T {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

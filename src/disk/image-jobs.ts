@@ -5,16 +5,19 @@ import { mergeTables, type TableRange, type TakeRecord } from './level-files/tab
 import { firstDamage, type TableFiles } from './table-check.ts';
 import { type ListedFiles, passVersions } from './version-files/read.ts';
 
+/** `seed` as for `VersionPartLoader`. */
+type PartToRead = (TableRange | ListedFiles) & { readonly seed: number };
+
 export interface Jobs {
   readonly check: { readonly input: TableFiles; readonly output: string | undefined };
   /** No output unless all records are good versions. */
-  readonly read: { readonly input: TableRange | ListedFiles; readonly output: VersionPart | undefined };
+  readonly read: { readonly input: PartToRead; readonly output: VersionPart | undefined };
 }
 
 export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Promise<Jobs[K]['output']> } = {
   check: firstDamage,
   read: async (part) => {
-    const loader = new VersionPartLoader();
+    const loader = new VersionPartLoader(part.seed);
     const add: TakeRecord = (record) => loader.add(record);
     return (await ('tables' in part ? mergeTables(part, add) : passVersions(part, add))) ? loader.finish() : undefined;
   },

@@ -9,7 +9,7 @@ import { type Jobs, jobs } from './image-jobs.ts';
 export type ThreadsFor = (imageBytes: number) => number;
 
 /** The same from sources, modules and programs. */
-const threadProgram = new URL('../../dist/disk/image-thread.js', import.meta.url);
+const threadProgram = new URL('../../dist/programs/image-thread.cjs', import.meta.url);
 
 export class ImageThreads {
   /** Jobs that other threads have done. For tests: the state is the same without them. */

@@ -70,10 +70,10 @@ export class Blocks {
     return placeOf(number, writeVersion(this.#blocks[number] as Block, slot, content));
   }
 
-  /** The same for a record of an image. Its slot is written later. */
-  addRecord(record: VersionRecord): Place {
+  /** The same for a record of an image. `hash` stands for its slot until that is known. */
+  addRecord(hash: number, record: VersionRecord): Place {
     const number = this.#roomFor(wordsOfRecord(record));
-    return placeOf(number, writeRecord(this.#blocks[number] as Block, record));
+    return placeOf(number, writeRecord(this.#blocks[number] as Block, hash, record));
   }
 
   /** Takes a block in, written or not. Returns its number. */

@@ -12,6 +12,7 @@ import type { KeyTable } from './key-table.ts';
 import type { KeyVersion, VersionContent } from './key-version.ts';
 import { isBefore, type Position, type Revisions } from './revision.ts';
 import { PlacedVersions } from './version-list.ts';
+import type { VersionRun } from './version-run.ts';
 
 /** Bytes of values that the cache of recent events may keep besides the store's own. */
 const RECENT_BYTES_MAX = 4 * 1024 * 1024;
@@ -64,7 +65,6 @@ export class History {
 
   /** Whether this change comes next: in the newest revision held, or as the first of the one after it. */
   follows({ modRevision, sub }: Change): boolean {
-    if (isBefore({ revision: modRevision, sub }, this.#start())) return true;
     const newest = this.#newest();
     if (modRevision === newest + 1) return sub === (newest < this.#first ? this.#firstSub : 0);
     return modRevision === newest && sub === this.firstSubOf(newest) + this.countOf(newest);
@@ -84,13 +84,19 @@ export class History {
     return this.#newest() === Math.max(this.revision, this.#first - 1);
   }
 
-  /** Adds the next change, in order of (revision, sub). Ignores changes of an image from before the start of history. */
+  /** Adds the next change, in order of (revision, sub). */
   append(change: Change, place: Place): void {
     assert(this.follows(change), 'W1, W3: changes come in order, without a gap');
-    const { modRevision: revision, sub } = change;
-    if (isBefore({ revision, sub }, this.#start())) return;
-    if (revision > this.#newest()) this.#starts.push(this.#places.end);
+    if (change.modRevision > this.#newest()) this.#starts.push(this.#places.end);
     this.#places.push(place);
+  }
+
+  /** The same for the changes in [from, to) of an image's run, which follow the one before them without a gap. */
+  restore({ places, begins, base }: VersionRun, from: number, to: number): void {
+    for (let at = from; at < to; at++) {
+      if (begins[at] === 1) this.#starts.push(this.#places.end);
+      this.#places.push((places[at] as Place) + base);
+    }
   }
 
   /** A version has moved to another place. */

@@ -48,6 +48,12 @@ export function readUint64(bytes: Buffer, at: number): number {
   return high === 0 ? readWord(bytes, at + 4) : high * 0x1_0000_0000 + readWord(bytes, at + 4);
 }
 
+/** The same through a view. */
+export function getUint64(view: DataView, at: number): number {
+  const high = view.getUint32(at);
+  return high === 0 ? view.getUint32(at + 4) : high * 0x1_0000_0000 + view.getUint32(at + 4);
+}
+
 /** The reverse of `writeWord`, without a sign. The caller has checked the length. */
 export function readWord(bytes: Buffer, at: number): number {
   const high = ((bytes[at] as number) << 24) | ((bytes[at + 1] as number) << 16);

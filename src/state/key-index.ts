@@ -7,7 +7,6 @@ import { type ByteString, byteString } from '../base/bytes.ts';
 import { HashedSlots } from '../base/hashed-slots.ts';
 import { SortedSlots } from '../base/sorted-slots.ts';
 import { workOfValue } from '../base/steps.ts';
-import { keyStartAt } from './block.ts';
 import type { Place } from './blocks.ts';
 import type { KeyTable } from './key-table.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
@@ -96,11 +95,17 @@ export class KeyIndex {
     return place;
   }
 
-  /** Enters a key of an image, whose versions `keys` has. Keys ascend, and so do their slots, from 0. None is found before `restored`. */
-  restore(newest: KeyVersion): void {
-    const { block, at, slot } = newest;
-    this.#all.note(block.bytes, keyStartAt(block, at), newest.keyLength, slot);
-    (newest.version > 0 ? this.#live : this.#dead).add(undefined, slot);
+  /** A slot for a key of an image, with this `hashKey`. Slots ascend from 0. */
+  newSlot(hash: number): KeySlot {
+    const slot = this.keys.newSlot();
+    this.#all.note(hash, slot);
+    return slot;
+  }
+
+  /** Enters such keys, whose versions `keys` has. They ascend. None is found before `restored`. */
+  restore(live: readonly KeySlot[], dead: readonly KeySlot[]): void {
+    this.#live.append(live);
+    this.#dead.append(dead);
   }
 
   /** Steps as those of `KeyLoader`. */

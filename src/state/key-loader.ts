@@ -1,105 +1,148 @@
 /**
- * Makes history, keys and their leases of the versions of an image, and checks that they fit together (S2, K2, L9). Sorts them by key,
- * so that no key is searched, and every leaf of the index is full. Its steps yield their work, counted in small records.
+ * Makes history, keys and their leases of the versions of an image, and checks that they fit together (S2, K2, L9). Takes them in the order
+ * of their keys, so that no key is searched, and every leaf of the index is full. Its steps yield their work, counted in small records.
  */
 import { NO_SLOT } from '../base/id-table.ts';
-import { haveOneKey, roomFor, wordsAt } from './block.ts';
-import { numberOf, type Place, placeOf, wordOf } from './blocks.ts';
+import { FLAG, flagsAt, haveOneKey, keyLengthAt } from './block.ts';
+import { type Place, wordOf } from './blocks.ts';
 import type { History } from './history.ts';
 import { fits, type KeyIndex } from './key-index.ts';
-import { KeySort } from './key-sort.ts';
-import { KeyVersion } from './key-version.ts';
+import type { KeySlot } from './key-version.ts';
 import type { Lessor } from './lessor.ts';
-import type { LoadedVersions, Run } from './loaded-versions.ts';
+import type { LoadedVersions } from './loaded-versions.ts';
+import { isBefore, type Position } from './revision.ts';
+import { RunMerge } from './run-merge.ts';
+import { bytesOfRun, type VersionRun } from './version-run.ts';
 
 /** Work of one step, in small records. One is as much as so many bytes of a key, versions that get their key, or that join the history. */
 const workPerStep = 100;
 const keyBytesPerRecord = 512;
 const versionsPerRecord = 2;
-const changesPerRecord = 16;
+const changesPerRecord = 32;
 
 export class KeyLoader {
   readonly #loaded: LoadedVersions;
   readonly #history: History;
   readonly #index: KeyIndex;
   readonly #lessor: Lessor;
-  /** Of all versions: in their order, and later in that of their keys. */
-  readonly #places: Uint32Array;
-  /** The next of them. */
-  #at = 0;
-  /** The last version so far of the key that is being entered. */
-  #newest: KeyVersion | undefined;
+  /** Versions that have no key yet. */
+  #left: number;
+  /** Of the key that is being entered: its slot and hash, and its last version so far, with its flags. */
+  #slot: KeySlot = NO_SLOT;
+  #hash = 0;
+  #newest: Place = 0;
+  #flags = 0;
+  /** Keys that have all their versions, but are not in the index yet. */
+  #live: KeySlot[] = [];
+  #dead: KeySlot[] = [];
 
   constructor(loaded: LoadedVersions, history: History, index: KeyIndex, lessor: Lessor) {
     this.#loaded = loaded;
     this.#history = history;
     this.#index = index;
     this.#lessor = lessor;
-    this.#places = new Uint32Array(roomFor(4 * loaded.count), 0, loaded.count);
-    loaded.blocks.givenUpBytes += this.#places.byteLength;
+    this.#left = loaded.count;
   }
 
-  /** Returns false if the versions do not fit together, or a live key names a missing lease. `firstRevision`: the history's. */
-  *loading(firstRevision: number): Generator<number, boolean> {
-    const { blocks, runs, count } = this.#loaded;
-    if (count === 0) return true;
+  /** Returns false if the versions do not fit together, or a live key names a missing lease. `start`: the history's. */
+  *loading(start: Position): Generator<number, boolean> {
+    const { blocks } = this.#loaded;
+    if (this.#left === 0) return true;
+    const runs = yield* this.#loaded.sorting();
     for (const run of runs) {
-      if (!this.#addChanges(run)) return false;
-      yield run.count / changesPerRecord;
+      blocks.givenUpBytes += bytesOfRun(run);
+      if (!(yield* this.#addingChanges(run, start))) return false;
     }
-    yield* new KeySort(blocks, this.#places).sorting();
-    for (this.#at = 0; this.#at < count; ) {
-      const work = this.#addVersions(firstRevision);
-      if (work === undefined) return false;
+    const merge = new RunMerge(blocks, runs);
+    while (this.#left > 0) {
+      const work = this.#addVersions(merge, start.revision);
+      if (work === undefined || (this.#left === 0 && !this.#endKey())) return false;
+      this.#index.restore(this.#live, this.#dead);
+      this.#live = [];
+      this.#dead = [];
       yield work;
     }
-    if (!this.#endKey()) return false;
     yield* this.#index.restored();
     return true;
   }
 
-  #addChanges({ first, count }: Run): boolean {
-    const block = this.#loaded.blocks.blockAt(first);
-    for (let left = count, at = wordOf(first); left > 0; left--, at += wordsAt(block, at)) {
-      const { modRevision, sub } = new KeyVersion(block, at);
-      const [change, place] = [{ modRevision, sub }, placeOf(numberOf(first), at)];
-      if (!this.#history.follows(change)) return false;
-      this.#history.append(change, place);
-      this.#places[this.#at++] = place;
+  /** Versions from before the history's start have gaps, and are not part of it. */
+  *#addingChanges(run: VersionRun, start: Position): Generator<number, boolean> {
+    const { places, base } = run;
+    const first = this.#firstFrom(run, start);
+    if (first === places.length) return true;
+    const place = (places[first] as Place) + base;
+    const change = this.#loaded.blocks.at(place);
+    if (run.wholeFrom > first || !this.#history.follows(change)) return false;
+    this.#history.append(change, place);
+    for (let from = first + 1; from < places.length; from += workPerStep * changesPerRecord) {
+      const to = Math.min(places.length, from + workPerStep * changesPerRecord);
+      this.#history.restore(run, from, to);
+      yield (to - from) / changesPerRecord;
     }
     return true;
   }
 
-  /** Gives the next versions to their keys. Returns the work; undefined if one does not fit. */
-  #addVersions(firstRevision: number): number | undefined {
-    const { keys } = this.#index;
-    let work = 0;
-    while (work < workPerStep && this.#at < this.#places.length) {
-      const place = this.#places[this.#at++] as Place;
-      const version = keys.blocks.at(place);
-      const last = this.#newest;
-      const before =
-        last !== undefined && haveOneKey(last.block, last.at, version.block, version.at) ? last : undefined;
-      if (!fits(before, version, this.#history.compactRevision)) return undefined;
-      if (before === undefined) {
-        // A deletion of an otherwise unknown key is valid only where watchers can still see it, until the next sweep.
-        if ((version.version === 0 && version.modRevision < firstRevision) || !this.#endKey()) return undefined;
-      }
-      keys.restore(before === undefined ? keys.newSlot() : before.slot, place);
-      this.#newest = version;
-      work += 1 / versionsPerRecord + version.keyLength / keyBytesPerRecord;
+  /** Index of a run's first version that is not before `start`. */
+  #firstFrom({ places, base }: VersionRun, start: Position): number {
+    let [low, high] = [0, places.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const { modRevision: revision, sub } = this.#loaded.blocks.at((places[middle] as Place) + base);
+      if (isBefore({ revision, sub }, start)) low = middle + 1;
+      else high = middle;
     }
-    return work;
+    return low;
+  }
+
+  /** Gives the next versions to their keys. Returns the work; undefined if one does not fit. */
+  #addVersions(merge: RunMerge, firstRevision: number): number | undefined {
+    const { keys } = this.#index;
+    let bytes = 0;
+    for (; bytes < workPerStep * keyBytesPerRecord && this.#left > 0; this.#left--) {
+      const place = merge.take();
+      const { words } = keys.blocks.blockAt(place);
+      const hash = (words[wordOf(place)] as number) | 0;
+      const flags = flagsAt(words, wordOf(place));
+      const isNewKey = hash !== this.#hash || !this.#hasKeyOf(place);
+      // The first put of a key always fits.
+      const isPlain = isNewKey && (flags & (FLAG.counted | FLAG.deletion)) === 0;
+      if (!isPlain && !this.#fits(place, isNewKey, firstRevision)) return undefined;
+      if (isNewKey) {
+        if (!this.#endKey()) return undefined;
+        this.#slot = this.#index.newSlot(hash);
+        this.#hash = hash;
+      }
+      keys.restore(this.#slot, place);
+      this.#newest = place;
+      this.#flags = flags;
+      bytes += keyBytesPerRecord / versionsPerRecord + keyLengthAt(words, wordOf(place));
+    }
+    return bytes / keyBytesPerRecord;
+  }
+
+  #hasKeyOf(place: Place): boolean {
+    const { blocks } = this.#loaded;
+    const newest = this.#newest;
+    return newest !== 0 && haveOneKey(blocks.blockAt(newest), wordOf(newest), blocks.blockAt(place), wordOf(place));
+  }
+
+  #fits(place: Place, isNewKey: boolean, firstRevision: number): boolean {
+    const { blocks } = this.#loaded;
+    const version = blocks.at(place);
+    if (!fits(isNewKey ? undefined : blocks.at(this.#newest), version, this.#history.compactRevision)) return false;
+    // A deletion of an otherwise unknown key is valid only where watchers can still see it, until the next sweep.
+    return !isNewKey || version.version > 0 || version.modRevision >= firstRevision;
   }
 
   /** The key has all its versions. Returns false if its lease is missing. */
   #endKey(): boolean {
-    const newest = this.#newest;
-    if (newest === undefined) return true;
-    this.#index.restore(newest);
-    if (!newest.hasLease) return true;
-    const slot = this.#lessor.slotOf(newest.lease);
-    if (slot !== NO_SLOT) this.#lessor.move(newest.slot, slot);
+    if (this.#newest === 0) return true;
+    const isLive = (this.#flags & FLAG.deletion) === 0;
+    (isLive ? this.#live : this.#dead).push(this.#slot);
+    if (!isLive || (this.#flags & FLAG.lease) === 0) return true;
+    const slot = this.#lessor.slotOf(this.#loaded.blocks.at(this.#newest).lease);
+    if (slot !== NO_SLOT) this.#lessor.move(this.#slot, slot);
     return slot !== NO_SLOT;
   }
 }

@@ -1,7 +1,10 @@
 /**
- * Sorts the places of versions by their keys; those of one key keep their order. A radix sort from the first byte on: it reads millions of
- * keys in passes whose misses of the processor's cache overlap, where each comparison of a search waits for its own.
+ * Sorts the places of versions by their keys; those of one key keep their order. Each pass copies three bytes of each key beside its place,
+ * and a radix sort orders those. So keys are read seldom, and the misses of the processor's cache overlap, where each comparison of a
+ * search waits for its own.
  */
+import { sharedBytes } from '../base/key-order.ts';
+import { PairSort } from '../base/pair-sort.ts';
 import { keyLengthAt, keyStartAt, roomFor } from './block.ts';
 import { type Blocks, type Place, wordOf } from './blocks.ts';
 
@@ -15,109 +18,109 @@ interface Group {
 /** Up to so many keys are compared with each other, unless they are long. */
 const fewKeys = 16;
 /** Bytes of one key that a pass compares: at first, and at most. */
-const keyBytesMin = 8;
+const keyBytesMin = 32;
 const keyBytesMax = 256;
 /** Places that a step looks at, and how many of them are as much work as a small record. */
 const placesPerStep = 1_024;
 const placesPerRecord = 32;
-/** A digit is a byte of a key plus 1, or 0 behind its end. */
-const digitCount = 257;
+/** A piece is so many bytes of a key, zeros behind its end, and then the number of those that it has. Pieces sort as their keys do. */
+const PIECE_BYTES = 3;
 
 export class KeySort {
   readonly #blocks: Blocks;
   readonly #places: Uint32Array;
   /** By the same indexes. */
-  readonly #spare: Uint32Array;
-  readonly #digits: Uint16Array;
-  /** By digit: how many keys of a group have it, and then where they go. */
-  readonly #counts = new Uint32Array(digitCount);
-  /** The digits of a group ascend so far. */
-  #ascends = true;
-  readonly #groups: Group[];
+  readonly #pieces: Int32Array;
+  readonly #pairs: PairSort;
+  readonly #groups: Group[] = [];
+  /** In a group that is sorted by its pieces: the next one to look at, and where those begin that are equal to the one before it. */
+  #at = 0;
+  #equalFrom = 0;
 
   constructor(blocks: Blocks, places: Uint32Array) {
-    const { length } = places;
-    const room = roomFor(6 * length);
+    const { length, buffer, byteOffset } = places;
+    const room = roomFor(12 * length);
     this.#blocks = blocks;
     this.#places = places;
-    this.#spare = new Uint32Array(room, 0, length);
-    this.#digits = new Uint16Array(room, 4 * length, length);
-    this.#groups = [{ from: 0, to: length, depth: 0 }];
+    this.#pieces = new Int32Array(room, 0, length);
+    const spare = { keys: new Int32Array(room, 4 * length, length), values: new Int32Array(room, 8 * length, length) };
+    this.#pairs = new PairSort({ keys: this.#pieces, values: new Int32Array(buffer, byteOffset, length) }, spare);
     blocks.givenUpBytes += room.byteLength;
   }
 
   /** Each step yields its work, counted in small records. */
   *sorting(): Generator<number, void> {
-    for (let group = this.#groups.pop(); group !== undefined; group = this.#groups.pop()) {
-      if (!this.#isSmall(group)) yield* this.#dividing(group);
-      else yield this.#insertAll(group);
-    }
+    yield this.#take(0, this.#places.length, 0) / placesPerRecord;
+    for (let group = this.#groups.pop(); group !== undefined; group = this.#groups.pop()) yield* this.#dividing(group);
   }
 
-  /** Sorts a group by the first byte in which its keys differ, and leaves a smaller group for each such byte. */
+  /** Sorts a group by the first piece in which its keys differ, and takes the smaller group of each such piece. */
   *#dividing(group: Group): Generator<number, void> {
     const depth = yield* this.#depthOfDifference(group);
-    const counts = this.#counts.fill(0);
-    this.#ascends = true;
-    yield* inSteps(group, (from, to) => this.#count(from, to, depth, from === group.from));
-    // The last one first, so that they are taken in order. Keys that have ended are equal.
-    for (let digit = digitCount - 1, to = group.to; digit >= 0; digit--) {
-      const from = to - (counts[digit] as number);
-      if (digit > 0 && to - from > 1) this.#groups.push({ from, to, depth: depth + 1 });
-      counts[digit] = from;
-      to = from;
+    yield* inSteps(group, (from, to) => this.#copyPieces(from, to, depth));
+    for (const pairs of this.#pairs.sorting(group.from, group.to)) yield pairs / placesPerRecord;
+    this.#equalFrom = group.from;
+    for (this.#at = group.from + 1; this.#equalFrom < group.to; ) yield this.#takeEqual(group.to, depth + PIECE_BYTES);
+  }
+
+  /** Takes the next groups of equal pieces. Returns the work. */
+  #takeEqual(to: number, depth: number): number {
+    const pieces = this.#pieces;
+    let [from, at, looks] = [this.#equalFrom, this.#at, 0];
+    for (; looks < placesPerStep && from < to; at++, looks++) {
+      const piece = pieces[from] as number;
+      if (at < to && pieces[at] === piece) continue;
+      // Keys that end in this piece are equal.
+      if (at - from > 1 && (piece & 0xff) === PIECE_BYTES) looks += this.#take(from, at, depth);
+      from = at;
     }
-    if (this.#ascends) return;
-    yield* inSteps(group, (from, to) => this.#scatter(from, to));
-    yield* inSteps(group, (from, to) => {
-      for (let i = from; i < to; i++) this.#places[i] = this.#spare[i] as Place;
-    });
+    [this.#equalFrom, this.#at] = [from, at];
+    return looks / placesPerRecord;
+  }
+
+  /** Sorts a small group at once, and leaves any other for later. Returns the work, in places. */
+  #take(from: number, to: number, depth: number): number {
+    if (this.#isSmall(from, to, depth)) return this.#insertAll(from, to, depth);
+    this.#groups.push({ from, to, depth });
+    return placesPerRecord;
   }
 
   /** Looks further ahead only as the keys prove equal: the last key may differ at once, and all that was compared is then in vain. */
   *#depthOfDifference(group: Group): Generator<number, number> {
     const first = this.#places[group.from] as Place;
     for (let { depth } = group, ahead = keyBytesMin; ; ahead = Math.min(2 * ahead, keyBytesMax)) {
-      let shared = Math.min(this.#lengthOf(first) - depth, ahead);
+      // Keys that part early mostly show it at both ends.
+      let shared = this.#sharedBytes(first, this.#places[group.to - 1] as Place, depth, ahead);
       yield* inSteps(group, (from, to) => {
-        for (let i = from; i < to && shared > 0; i++)
-          shared = this.#sharedBytes(first, this.#places[i] as Place, depth, shared);
+        shared = this.#sharedByAll(first, from, to, depth, shared);
       });
       depth += shared;
       if (shared < ahead) return depth;
     }
   }
 
-  #count(from: number, to: number, depth: number, isFirst: boolean): void {
-    const digits = this.#digits;
-    const counts = this.#counts;
-    for (let i = from; i < to; i++) digits[i] = this.#digitOf(this.#places[i] as Place, depth);
-    for (let i = from, before = isFirst ? 0 : (digits[from - 1] as number); i < to; i++) {
-      const digit = digits[i] as number;
-      counts[digit] = (counts[digit] as number) + 1;
-      if (digit < before) this.#ascends = false;
-      before = digit;
-    }
+  #sharedByAll(first: Place, from: number, to: number, depth: number, bytesMax: number): number {
+    let shared = bytesMax;
+    for (let i = from; i < to && shared > 0; i++)
+      shared = this.#sharedBytes(first, this.#places[i] as Place, depth, shared);
+    return shared;
   }
 
-  #scatter(from: number, to: number): void {
-    const counts = this.#counts;
-    for (let i = from; i < to; i++) {
-      const digit = this.#digits[i] as number;
-      const at = counts[digit] as number;
-      this.#spare[at] = this.#places[i] as Place;
-      counts[digit] = at + 1;
-    }
+  #copyPieces(from: number, to: number, depth: number): void {
+    for (let i = from; i < to; i++) this.#pieces[i] = this.#pieceOf(this.#places[i] as Place, depth);
   }
 
-  #isSmall({ from, to, depth }: Group): boolean {
+  #isSmall(from: number, to: number, depth: number): boolean {
     if (to - from > fewKeys) return false;
-    for (let i = from; i < to; i++) if (this.#lengthOf(this.#places[i] as Place) > depth + keyBytesMax) return false;
+    for (let i = from; i < to; i++) {
+      const place = this.#places[i] as Place;
+      if (keyLengthAt(this.#blocks.blockAt(place).words, wordOf(place)) > depth + keyBytesMax) return false;
+    }
     return true;
   }
 
-  /** An insertion sort. Returns its work. */
-  #insertAll({ from, to, depth }: Group): number {
+  /** An insertion sort. Returns its work, in places. */
+  #insertAll(from: number, to: number, depth: number): number {
     const places = this.#places;
     let moves = 0;
     for (let i = from + 1; i < to; i++) {
@@ -128,34 +131,32 @@ export class KeySort {
       places[at] = place;
       moves += i - at;
     }
-    return 1 + moves / placesPerRecord;
+    return placesPerRecord + moves;
   }
 
   #isAbove(a: Place, b: Place, depth: number): boolean {
-    const differs = depth + this.#sharedBytes(a, b, depth, this.#lengthOf(a) - depth);
-    return this.#digitOf(a, differs) > this.#digitOf(b, differs);
+    const differs = depth + this.#sharedBytes(a, b, depth, keyBytesMax);
+    return this.#pieceOf(a, differs) >>> 0 > this.#pieceOf(b, differs) >>> 0;
   }
 
-  /** Number of bytes from `depth` on that two keys share, up to `bytesMax`, which the first one has. */
+  /** Number of bytes from `depth` on that two keys share, up to `bytesMax`. */
   #sharedBytes(a: Place, b: Place, depth: number, bytesMax: number): number {
     const left = this.#blocks.blockAt(a);
     const right = this.#blocks.blockAt(b);
+    const shortest = Math.min(keyLengthAt(left.words, wordOf(a)), keyLengthAt(right.words, wordOf(b)));
     const leftAt = keyStartAt(left, wordOf(a)) + depth;
     const rightAt = keyStartAt(right, wordOf(b)) + depth;
-    const end = Math.min(bytesMax, keyLengthAt(right.words, wordOf(b)) - depth);
-    let shared = 0;
-    while (shared < end && left.bytes[leftAt + shared] === right.bytes[rightAt + shared]) shared++;
-    return shared;
+    return sharedBytes(left.view, leftAt, right.view, rightAt, Math.min(bytesMax, shortest - depth));
   }
 
-  #digitOf(place: Place, depth: number): number {
+  #pieceOf(place: Place, depth: number): number {
     const block = this.#blocks.blockAt(place);
-    const at = wordOf(place);
-    return depth < keyLengthAt(block.words, at) ? (block.bytes[keyStartAt(block, at) + depth] as number) + 1 : 0;
-  }
-
-  #lengthOf(place: Place): number {
-    return keyLengthAt(this.#blocks.blockAt(place).words, wordOf(place));
+    const { view } = block;
+    const start = keyStartAt(block, wordOf(place)) + depth;
+    const count = keyLengthAt(block.words, wordOf(place)) - depth;
+    // The byte before a key is of the same version.
+    if (count >= PIECE_BYTES) return (view.getInt32(start - 1) << 8) | PIECE_BYTES;
+    return (count > 0 ? view.getUint8(start) << 24 : 0) | (count > 1 ? view.getUint8(start + 1) << 16 : 0) | count;
   }
 }
 

@@ -220,7 +220,7 @@ export class Kv {
   /** Takes over the versions of an image, and their sum. Returns false if they do not fit together. Steps as those of `KeyLoader`. */
   *restoring(loaded: LoadedVersions, sum: RecordSum): Generator<number, boolean> {
     const loader = new KeyLoader(loaded, this.history, this.index, this.#lessor);
-    if (!(yield* loader.loading(this.compaction.start.revision))) return false;
+    if (!(yield* loader.loading(this.compaction.start))) return false;
     this.#contentBytes = loaded.contentBytes;
     this.#versionCount = loaded.count;
     this.records.sum.addSum(sum);

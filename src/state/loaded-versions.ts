@@ -1,21 +1,19 @@
-/** The versions of an image as they are read: written into blocks, in their order, while no key knows them yet. `key-loader.ts` goes on. */
+/**
+ * The versions of an image as they are read: written into blocks, in their order, while no key knows them yet. In the place of its slot,
+ * each has the hash of its key. `key-loader.ts` goes on.
+ */
+import { assert } from '../base/assert.ts';
+import { hashKey } from '../base/key-hash.ts';
 import { Block, CAUSE_MAX } from './block.ts';
-import { type Blocks, numberOf, type Place, placeOf, wordOf } from './blocks.ts';
+import { type Blocks, placeOf } from './blocks.ts';
 import type { VersionRecord } from './version-record.ts';
-
-/** Versions that follow each other in one block. */
-export interface Run {
-  readonly first: Place;
-  count: number;
-}
-
-/** A run is one step of a load. */
-const runCountMax = 2_048;
+import { RunBuilder, type VersionRun } from './version-run.ts';
 
 /** The same versions as plain data. Blocks are shared memory, so a thread that gets this copies none. */
 export interface HandedVersions {
+  readonly seed: number;
   readonly blocks: readonly HandedBlock[];
-  readonly runs: readonly Run[];
+  readonly runs: readonly VersionRun[];
   readonly contentBytes: number;
 }
 
@@ -23,49 +21,76 @@ interface HandedBlock extends Pick<Block, 'memory' | 'end' | 'usedBytes'> {
   readonly apart: readonly SharedArrayBuffer[];
 }
 
+/** A sort takes memory by the size of its run, and a merge takes time by their number. */
+const runVersionsMax = 2 ** 20;
+
 export class LoadedVersions {
   readonly blocks: Blocks;
-  readonly runs: Run[] = [];
+  readonly seed: number;
   count = 0;
   /** Of keys and values. */
   contentBytes = 0;
+  readonly #runVersionsMax: number;
+  #runs: (VersionRun | RunBuilder)[] = [];
+  #open: RunBuilder | undefined;
 
-  constructor(blocks: Blocks) {
+  /** `seed`: that of the state's `HashedSlots`. `runSize`: lets tests have many runs. */
+  constructor(blocks: Blocks, seed: number, runSize = runVersionsMax) {
+    this.#runVersionsMax = runSize;
     this.blocks = blocks;
+    this.seed = seed;
   }
 
   /** Adds the next version. Returns false if no block can say what it says. */
   add(record: VersionRecord): boolean {
     if (record.version === 0 && record.createRevision > CAUSE_MAX) return false;
     if (record.modRevision > Number.MAX_SAFE_INTEGER) return false;
-    const place = this.blocks.addRecord(record);
-    const run = this.runs.at(-1);
-    if (run !== undefined && run.count < runCountMax && numberOf(run.first) === numberOf(place)) run.count += 1;
-    else this.runs.push({ first: place, count: 1 });
+    if (this.#open === undefined || this.#open.count === this.#runVersionsMax) {
+      this.#open = new RunBuilder();
+      this.#runs.push(this.#open);
+    }
+    const hash = hashKey(record.room.bytes, record.keyStart, record.keyLength, this.seed);
+    this.#open.add(this.blocks.addRecord(hash, record), record);
     this.count += 1;
     this.contentBytes += record.keyLength + record.valueLength;
     return true;
   }
 
-  /** For `adopt`. Nothing may be added afterwards. */
-  handed(): HandedVersions {
+  /** Takes all runs out, in the order of history. Nothing may be added afterwards. Each step yields its work, counted in small records. */
+  *sorting(): Generator<number, VersionRun[]> {
+    const sorted: VersionRun[] = [];
+    for (const run of this.#runs) sorted.push(run instanceof RunBuilder ? yield* run.sorting(this.blocks) : run);
+    this.#runs = [];
+    this.#open = undefined;
+    return sorted;
+  }
+
+  /** The same for `adopt`. */
+  *handing(): Generator<number, HandedVersions> {
     const blocks = (this.blocks.all() as readonly Block[]).map(({ memory, end, usedBytes, apart }) => {
       return { memory, end, usedBytes, apart: apart.map(({ buffer }) => buffer as SharedArrayBuffer) };
     });
-    return { blocks, runs: this.runs, contentBytes: this.contentBytes };
+    return { seed: this.seed, blocks, runs: yield* this.sorting(), contentBytes: this.contentBytes };
   }
 
   /** Adds the next versions with their blocks. */
-  adopt({ blocks, runs, contentBytes }: HandedVersions): void {
+  adopt({ seed, blocks, runs, contentBytes }: HandedVersions): void {
+    assert(seed === this.seed, 'K2: all keys are hashed alike');
     const numbers = blocks.map(({ memory, end, usedBytes, apart }) => {
       const block = Object.assign(new Block(memory), { end, usedBytes });
       for (const value of apart) block.apart.push(Buffer.from(value, 0, value.byteLength));
       return this.blocks.adopt(block);
     });
-    for (const { first, count } of runs) {
-      this.runs.push({ first: placeOf(numbers[numberOf(first)] as number, wordOf(first)), count });
-      this.count += count;
+    const [first = 0] = numbers;
+    assert(
+      numbers.every((number, i) => number === first + i),
+      'D3: no block is given up during a load',
+    );
+    for (const run of runs) {
+      this.#runs.push({ ...run, base: placeOf(first, 0) });
+      this.count += run.places.length;
     }
+    this.#open = undefined;
     this.contentBytes += contentBytes;
   }
 }

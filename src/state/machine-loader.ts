@@ -4,6 +4,7 @@
  * state restores its own records.
  */
 import { assert } from '../base/assert.ts';
+import { finish } from '../base/steps.ts';
 import type { ImageRecord, RecordsAsRead } from '../store/image.ts';
 import { sizeOfRecord } from '../store/joined-record.ts';
 import { RecordSum } from './digest.ts';
@@ -25,10 +26,15 @@ export class MachineLoader {
   #misfit: ImageDamage | undefined;
   readonly #members: MemberRecord[] = [];
 
-  /** `seed` as for `Machine`. */
-  constructor(seed?: number) {
+  /** `seed` as for `Machine`, `runSize` as for `LoadedVersions`. */
+  constructor(seed = 0, runSize?: number) {
     this.#machine = new Machine(seed);
-    this.#versions = new LoadedVersions(this.#machine.lessor.keys.blocks);
+    this.#versions = new LoadedVersions(this.#machine.lessor.keys.blocks, seed, runSize);
+  }
+
+  /** For the `VersionPartLoader`s of its parts. */
+  get seed(): number {
+    return this.#versions.seed;
   }
 
   /** The image's format, once its first record was added. */
@@ -78,10 +84,7 @@ export class MachineLoader {
 
   /** Runs `finishing` to its end. */
   finish(): Machine | ImageDamage {
-    const steps = this.finishing();
-    let step = steps.next();
-    while (step.done !== true) step = steps.next();
-    return step.value;
+    return finish(this.finishing());
   }
 }
 
@@ -89,8 +92,12 @@ export class MachineLoader {
  * Loads the state of an image in steps. Each yields its work, counted in small records; 0 if the next record is not read yet. The caller
  * may abandon it at any step.
  */
-export function* loadingMachine(records: RecordsAsRead, seed?: number): Generator<number, Machine | ImageDamage> {
-  const loader = new MachineLoader(seed);
+export function* loadingMachine(
+  records: RecordsAsRead,
+  seed?: number,
+  runSize?: number,
+): Generator<number, Machine | ImageDamage> {
+  const loader = new MachineLoader(seed, runSize);
   for (const record of records) {
     const damage = record === undefined ? undefined : loader.add(record);
     if (damage !== undefined) return damage;

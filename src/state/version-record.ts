@@ -2,7 +2,7 @@
 import { int64From } from '../base/halves.ts';
 import type { Viewed } from '../base/viewed.ts';
 import { type LeaseId, NO_LEASE } from './command.ts';
-import { CRC_BYTES, readUint64 } from './image-fields.ts';
+import { CRC_BYTES, getUint64 } from './image-fields.ts';
 import type { VersionContent } from './key-version.ts';
 import type { Opened } from './opener.ts';
 
@@ -27,11 +27,11 @@ export class VersionRecord implements VersionContent {
   readonly valueLength: number;
 
   constructor({ room, start, end }: Opened) {
-    const { bytes, view } = room;
-    this.modRevision = readUint64(bytes, start + 1);
+    const { view } = room;
+    this.modRevision = getUint64(view, start + 1);
     this.sub = view.getUint32(start + 9);
-    this.createRevision = readUint64(bytes, start + 13);
-    this.version = readUint64(bytes, start + 21);
+    this.createRevision = getUint64(view, start + 13);
+    this.version = getUint64(view, start + 21);
     this.leaseHigh = view.getInt32(start + 29);
     this.leaseLow = view.getInt32(start + 33);
     this.room = room;

@@ -57,12 +57,13 @@ export function writeVersion(block: Block, slot: KeySlot, content: VersionConten
   return at;
 }
 
-/** The same for a record, without a slot. Key and value move in one piece. */
-export function writeRecord(block: Block, record: VersionRecord): number {
+/** The same for a record. Key and value move in one piece. */
+export function writeRecord(block: Block, slot: KeySlot, record: VersionRecord): number {
   const { words, end: at } = block;
   const { room, keyStart, keyLength, valueLength } = record;
   const flags = flagsOfRecord(record);
-  if ((flags & FLAG.apart) !== 0) return writeVersion(block, 0, record);
+  if ((flags & FLAG.apart) !== 0) return writeVersion(block, slot, record);
+  words[at] = slot;
   const to = 4 * writeHead(block, flags, record, keyLength, valueLength);
   if ((flags & FLAG.lease) !== 0) {
     words[at + HEAD_WORDS] = record.leaseLow;

@@ -3,9 +3,11 @@ import { describe, expect, it, test, vi } from 'vitest';
 import { byteString, bytesOf } from '../../src/base/bytes.ts';
 import { HashedSlots, slotsMax } from '../../src/base/hashed-slots.ts';
 import { IntPieces } from '../../src/base/int-pieces.ts';
+import { hashKey } from '../../src/base/key-hash.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { type KeysOfSlots, LEAF_MAX } from '../../src/base/slot-leaf.ts';
 import { SortedSlots } from '../../src/base/sorted-slots.ts';
+import { finish } from '../../src/base/steps.ts';
 
 /** Slots whose keys stand in an array. */
 class Slots {
@@ -118,6 +120,18 @@ describe('SortedSlots', () => {
     vi.restoreAllMocks();
   });
 
+  it('fills each leaf with slots that are appended, however many come at once', () => {
+    const take = vi.spyOn(IntPieces.prototype, 'take');
+    const [slots, prng] = [new Slots(), new Prng(7, 'append')];
+    const next = (): number => slots.keys.push(String(slots.keys.length).padStart(5, '0')) - 1;
+    while (slots.keys.length < 100 * LEAF_MAX)
+      slots.sorted.append(Array.from({ length: prng.pick([0, 1, 200, LEAF_MAX, 700]) }, next));
+    slots.sorted.check();
+    expect(slots.between('', undefined)).toEqual(slots.keys);
+    expect(take).toHaveBeenCalledTimes(Math.ceil(slots.keys.length / LEAF_MAX));
+    vi.restoreAllMocks();
+  });
+
   it('ends a scan when told to', () => {
     const slots = new Slots();
     for (let i = 0; i < 500; i++) slots.add(String(i).padStart(3, '0'));
@@ -145,6 +159,17 @@ test('HashedSlots finds each key that is there, while others come and go', () =>
   }
   expect(model.size).toBeGreaterThan(5_000);
   for (const [each, slot] of model) expect(slots.hashed.find(bytesOf(each))).toBe(slot);
+});
+
+test.each([1, 5_000, 2 ** 20 + 5])('HashedSlots finds each of %i keys that are noted and added together', (count) => {
+  const key = Buffer.alloc(4);
+  const keyOf = (slot: number): Buffer => key.subarray(0, key.writeInt32LE(slot));
+  const slots = new HashedSlots({ hasKey: (slot) => key.readInt32LE() === slot }, 7);
+  for (let slot = 0; slot < count; slot++) slots.note(hashKey(keyOf(slot), 0, 4, 7), slot);
+  finish(slots.addingNoted(count));
+  let found = 0;
+  while (slots.find(keyOf(found)) === found) found++;
+  expect(found).toBe(count);
 });
 
 test('S5: the last slot that a cell can name is found, and the next one is refused', () => {

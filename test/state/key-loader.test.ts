@@ -3,14 +3,15 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { snapshotStepsPerTurnMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
+import { finish } from '../../src/base/steps.ts';
 import { Blocks } from '../../src/state/blocks.ts';
-import { writeUint64 } from '../../src/state/image-fields.ts';
+import { writeUint64, writeWord } from '../../src/state/image-fields.ts';
 import { type MetaRecord, metaRecord } from '../../src/state/image-meta.ts';
 import { sealed } from '../../src/state/image-records.ts';
 import { ImageDamage, ImageVerifier } from '../../src/state/image-verifier.ts';
 import { KeySort } from '../../src/state/key-sort.ts';
 import { Machine } from '../../src/state/machine.ts';
-import { loadingMachine, loadMachine } from '../../src/state/machine-loader.ts';
+import { loadingMachine } from '../../src/state/machine-loader.ts';
 import { stateDigest } from '../../src/state/state-digest.ts';
 import { VERSION_KEY_BYTES } from '../../src/state/version-record.ts';
 import type { ImageRecord } from '../../src/store/image.ts';
@@ -72,8 +73,8 @@ describe('a loaded state', () => {
     machine.range(range('/', '0', { revision: 9_000, countOnly: true })),
   ];
 
-  function inShortSteps(written: Machine): Machine {
-    const steps = loadingMachine(recordsOf(written), 99);
+  function inShortSteps(written: Machine, run?: number): Machine {
+    const steps = loadingMachine(recordsOf(written), 99, run);
     let step = steps.next();
     for (; step.done !== true; step = steps.next())
       if (!(step.value > 0 && step.value <= snapshotStepsPerTurnMax)) throw new Error(`a step of ${step.value}`);
@@ -86,36 +87,72 @@ describe('a loaded state', () => {
     expect(inShortSteps(feeder.machine).digest()).toBe(feeder.machine.digest());
   });
 
-  it('is the one that wrote the image, goes on alike, and comes in short steps', () => {
-    const first = new Feeder(new Machine());
-    first.entry({ type: 'grant', id: 5n, ttlMs: 1_000 }, { type: 'grant', id: -6n, ttlMs: 1_000 });
-    change([first], 15_000);
-    const second = new Feeder(inShortSteps(first.machine));
-    expect(seen(second.machine)).toEqual(seen(first.machine));
-    change([first, second], 5_000);
-    expect(seen(second.machine)).toEqual(seen(first.machine));
+  it.each([2 ** 20, 700])(
+    'is the one that wrote the image, goes on alike, and comes in short steps: runs of %s',
+    (run) => {
+      const first = new Feeder(new Machine());
+      first.entry({ type: 'grant', id: 5n, ttlMs: 1_000 }, { type: 'grant', id: -6n, ttlMs: 1_000 });
+      change([first], 15_000);
+      const second = new Feeder(inShortSteps(first.machine, run));
+      expect(seen(second.machine)).toEqual(seen(first.machine));
+      change([first, second], 5_000);
+      expect(seen(second.machine)).toEqual(seen(first.machine));
+    },
+  );
+
+  it('has the same keys and history wherever runs end, and a sweep stands', () => {
+    const key = fc.string({ unit: fc.constantFrom('\0', 'a', '\xff', 'pppp'), minLength: 1, maxLength: 3 });
+    const change = fc.uniqueArray(key, { minLength: 1, maxLength: 3 });
+    const changes = fc.array(fc.tuple(change, fc.boolean()), { minLength: 1, maxLength: 40, size: 'max' });
+    const told = ({ history, compactRevision, revision, liveVersions }: Machine): unknown[] => [
+      [...liveVersions()].map(({ key: each, version }) => [each, version]),
+      Array.from({ length: revision - Math.max(0, compactRevision) }, (_, back) =>
+        Array.from(history.changesOf(revision - back), ({ key: each, modRevision, sub }) => [each, modRevision, sub]),
+      ),
+    ];
+    const trial = fc.property(
+      changes,
+      fc.integer({ min: 1, max: 9 }),
+      fc.nat(40),
+      fc.nat(30),
+      (all, run, at, swept) => {
+        const feeder = new Feeder(new Machine());
+        for (const [keys, puts] of all)
+          feeder.do(
+            txn(
+              [],
+              keys.map((each) => (puts ? put(each, '') : del(each))),
+            ),
+          );
+        feeder.do({ type: 'compact', revision: at });
+        const to = swept === 0 ? undefined : feeder.machine.compaction.next(swept, 2 ** 20);
+        if (to !== undefined) feeder.do({ type: 'sweep', ...to });
+        expect(told(inShortSteps(feeder.machine, run))).toEqual(told(feeder.machine));
+      },
+    );
+    fc.assert(trial, { numRuns: 300 });
   });
 });
 
 describe('versions with a right digest', () => {
   /** Where the numbers of a version's record begin. */
-  const at = { modRevision: 1, createRevision: 13, version: 21, lease: 29 };
+  const at = { modRevision: 1, sub: 9, createRevision: 13, version: 21, lease: 29 };
 
   /** The result of a load after a number of one version has changed. Revisions 2 to 6: a, b and c, a again, b deleted, d with a lease. */
-  function loaded(index: number, field: keyof typeof at, value: number): string {
+  function loaded(index: number, field: keyof typeof at, value: number, run?: number): string {
     const feeder = new Feeder(new Machine());
     feeder.entry(put('a', '1'), txn([], [put('b', '1'), put('c', '1')]), put('a', '2'), del('b'));
     feeder.entry({ type: 'grant', id: 5n, ttlMs: 1_000 }, put('d', '1', { lease: 5n }));
     const [meta, leases, ...versions] = recordsOf(feeder.machine) as [ImageRecord, ImageRecord, ...ImageRecord[]];
     const { key, value: body } = versions[index] as ImageRecord;
     const changed = Buffer.concat([key, body]);
-    writeUint64(changed, value, at[field]);
+    (field === 'sub' ? writeWord : writeUint64)(changed, value, at[field]);
     const others = [leases, ...versions.with(index, sealed({ bytes: changed, keyLength: VERSION_KEY_BYTES }))];
     const verifier = new ImageVerifier();
     const read = (verifier.read(meta) as MetaRecord).meta;
     for (const record of others) verifier.read(record);
     const digest = stateDigest(Object.values(verifier.sums), read);
-    const machine = loadMachine([sealed(metaRecord({ ...read, digest })), ...others]);
+    const machine = finish(loadingMachine([sealed(metaRecord({ ...read, digest })), ...others], 0, run));
     return machine instanceof ImageDamage ? machine.what : 'whole';
   }
 
@@ -128,10 +165,13 @@ describe('versions with a right digest', () => {
     ['a version is left out', 3, 'version', 3],
     ['a deletion has no known cause', 4, 'createRevision', 4],
     ['a revision is left out', 5, 'modRevision', 7],
+    ['a change in a revision is left out', 2, 'sub', 2],
     ['a revision is too large for a block', 5, 'modRevision', 2 ** 60],
     ['the first key names a missing lease', 3, 'lease', 9],
     ['the last key does', 5, 'lease', 9],
   ] as const)('are damage if %s', (_, index, field, value) => {
-    expect(loaded(index, field, value)).toBe('key records do not fit together');
+    for (const run of [1, 2, 3, 9]) {
+      expect(loaded(index, field, value, run), `runs of ${run}`).toBe('key records do not fit together');
+    }
   });
 });

@@ -1,0 +1,35 @@
+/** The hash by which `hashed-slots.ts` finds a key. It is not stored, and members have different seeds. */
+import { wordAt } from './bytes.ts';
+
+/** HalfSipHash-1-3: short keys are fast, and whoever does not know the seed finds no keys of equal hash. */
+export function hashKey(key: Uint8Array, start: number, length: number, seed: number): number {
+  const words = length >>> 2;
+  let a = seed | 0;
+  let b = ~seed;
+  let c = 0x6c796765 ^ a;
+  let d = 0x74656462 ^ b;
+  for (let n = 0; n <= words + 3; n++) {
+    const word = n < words ? wordAt(key, start + n * 4) : n === words ? lastWord(key, start + n * 4, length) : 0;
+    d ^= word;
+    if (n === words + 1) c ^= 0xff;
+    a = (a + b) | 0;
+    b = ((b << 5) | (b >>> 27)) ^ a;
+    a = (a << 16) | (a >>> 16);
+    c = (c + d) | 0;
+    d = ((d << 8) | (d >>> 24)) ^ c;
+    a = (a + d) | 0;
+    d = ((d << 7) | (d >>> 25)) ^ a;
+    c = (c + b) | 0;
+    b = ((b << 13) | (b >>> 19)) ^ c;
+    c = (c << 16) | (c >>> 16);
+    a ^= word;
+  }
+  return b ^ d;
+}
+
+/** What is left of a key behind its whole words, and its length. */
+function lastWord(key: Uint8Array, at: number, length: number): number {
+  let word = length << 24;
+  for (let i = 0; i < (length & 3); i++) word |= (key[at + i] as number) << (i * 8);
+  return word;
+}

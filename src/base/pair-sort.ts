@@ -1,0 +1,91 @@
+/** Sorts pairs of 32-bit numbers by their keys, without a sign; equal ones keep their order. A radix sort from the lowest byte on. */
+
+/** By the same indexes. */
+export interface Pairs {
+  readonly keys: Int32Array;
+  readonly values: Int32Array;
+}
+
+const pairsPerStep = 1_024;
+
+export class PairSort {
+  readonly #pairs: Pairs;
+  readonly #spare: Pairs;
+  /** By byte: how many keys have it, and then where they go. */
+  readonly #counts = new Int32Array(256);
+
+  /** `spare`: room of the same size. */
+  constructor(pairs: Pairs, spare: Pairs) {
+    this.#pairs = pairs;
+    this.#spare = spare;
+  }
+
+  /** Sorts those in [from, to). Passes over the bytes in which all keys agree. Each step yields the number of pairs that it looks at. */
+  *sorting(from: number, to: number): Generator<number, void> {
+    const steps = function* (visit: (start: number, end: number) => void): Generator<number, void> {
+      for (let start = from; start < to; start += pairsPerStep) {
+        visit(start, Math.min(to, start + pairsPerStep));
+        yield Math.min(to - start, pairsPerStep);
+      }
+    };
+    let [source, target] = [this.#pairs, this.#spare];
+    let differing = 0;
+    let descents = 0;
+    yield* steps((start, end) => {
+      differing |= differingBits(source.keys, Math.max(start, from + 1), end);
+      descents += descentsIn(source.keys, Math.max(start, from + 1), end);
+    });
+    for (let shift = 0; shift < 32 && descents > 0; shift += 8) {
+      if (((differing >>> shift) & 0xff) === 0) continue;
+      const counts = this.#counts.fill(0);
+      yield* steps((start, end) => count(source.keys, start, end, shift, counts));
+      for (let byte = 0, next = from; byte < counts.length; byte++) {
+        const first = next;
+        next += counts[byte] as number;
+        counts[byte] = first;
+      }
+      yield* steps((start, end) => this.#scatter(source, target, start, end, shift));
+      [source, target] = [target, source];
+    }
+    if (source !== this.#pairs) yield* steps((start, end) => copy(source, target, start, end));
+  }
+
+  #scatter(source: Pairs, target: Pairs, start: number, end: number, shift: number): void {
+    const counts = this.#counts;
+    for (let i = start; i < end; i++) {
+      const key = source.keys[i] as number;
+      const at = counts[(key >>> shift) & 0xff] as number;
+      target.keys[at] = key;
+      target.values[at] = source.values[i] as number;
+      counts[(key >>> shift) & 0xff] = at + 1;
+    }
+  }
+}
+
+/** These two compare each key with the one before it. */
+function differingBits(keys: Int32Array, start: number, end: number): number {
+  let bits = 0;
+  for (let i = start; i < end; i++) bits |= (keys[i] as number) ^ (keys[i - 1] as number);
+  return bits;
+}
+
+function descentsIn(keys: Int32Array, start: number, end: number): number {
+  let descents = 0;
+  for (let i = start; i < end; i++) if ((keys[i] as number) >>> 0 < (keys[i - 1] as number) >>> 0) descents++;
+  return descents;
+}
+
+function count(keys: Int32Array, start: number, end: number, shift: number, counts: Int32Array): void {
+  for (let i = start; i < end; i++) {
+    const byte = ((keys[i] as number) >>> shift) & 0xff;
+    counts[byte] = (counts[byte] as number) + 1;
+  }
+}
+
+/** `set` moves shared memory byte by byte. */
+function copy(source: Pairs, target: Pairs, start: number, end: number): void {
+  for (let i = start; i < end; i++) {
+    target.keys[i] = source.keys[i] as number;
+    target.values[i] = source.values[i] as number;
+  }
+}

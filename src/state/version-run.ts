@@ -1,0 +1,82 @@
+/**
+ * Versions that follow each other in an image, with what a load must know of them before any key does: their order in history, and that of
+ * their keys. Both are found on the thread that has just read them. `run-merge.ts` joins the runs.
+ */
+import { roomFor } from './block.ts';
+import type { Blocks, Place } from './blocks.ts';
+import { KeySort } from './key-sort.ts';
+import type { VersionContent } from './key-version.ts';
+
+/** Plain data, in shared memory: a thread that gets it copies none. */
+export interface VersionRun {
+  /** In the order of history. */
+  readonly places: Uint32Array;
+  /** By the same indexes: 1 for the first change of a revision. */
+  readonly begins: Uint8Array;
+  /** From this index on, no change is missing between two versions. */
+  readonly wholeFrom: number;
+  /** In the order of keys, and for one key in that of history. */
+  readonly sorted: Uint32Array;
+  /** Added to each place, as the blocks may have other numbers by now. */
+  readonly base: Place;
+}
+
+/** Room grows in few steps, as V8 leaves what is given up for long. Untouched memory costs nothing. */
+const roomMin = 256;
+const roomGrowth = 16;
+/** Places that a step copies, which are as much work as so many small records. */
+const copiedPerStep = 8_192;
+const copyWork = 32;
+
+export class RunBuilder {
+  #places = new Uint32Array(0) as Uint32Array;
+  #begins = new Uint8Array(0) as Uint8Array;
+  #count = 0;
+  #wholeFrom = 0;
+  #revision = 0;
+  #sub = 0;
+
+  get count(): number {
+    return this.#count;
+  }
+
+  add(place: Place, { modRevision, sub }: Pick<VersionContent, 'modRevision' | 'sub'>): void {
+    const at = this.#count++;
+    if (at === this.#places.length) this.#grow();
+    this.#places[at] = place;
+    this.#begins[at] = sub === 0 ? 1 : 0;
+    const follows =
+      sub === 0 ? modRevision === this.#revision + 1 : modRevision === this.#revision && sub === this.#sub + 1;
+    if (!follows) this.#wholeFrom = at;
+    this.#revision = modRevision;
+    this.#sub = sub;
+  }
+
+  /** Ends the run. Each step yields its work, counted in small records. */
+  *sorting(blocks: Blocks): Generator<number, VersionRun> {
+    const count = this.#count;
+    const places = this.#places.subarray(0, count);
+    const sorted = new Uint32Array(roomFor(4 * count), 0, count);
+    for (let from = 0; from < count; from += copiedPerStep) {
+      sorted.set(places.subarray(from, from + copiedPerStep), from);
+      yield copyWork;
+    }
+    yield* new KeySort(blocks, sorted).sorting();
+    return { places, begins: this.#begins.subarray(0, count), wholeFrom: this.#wholeFrom, sorted, base: 0 };
+  }
+
+  #grow(): void {
+    const length = Math.max(roomMin, roomGrowth * this.#places.length);
+    const room = roomFor(5 * length);
+    const [places, begins] = [new Uint32Array(room, 0, length), new Uint8Array(room, 4 * length, length)];
+    places.set(this.#places);
+    begins.set(this.#begins);
+    this.#places = places;
+    this.#begins = begins;
+  }
+}
+
+/** Memory that is free when nobody holds the run any more. */
+export function bytesOfRun({ places, begins, sorted }: VersionRun): number {
+  return places.byteLength + begins.byteLength + sorted.byteLength;
+}
