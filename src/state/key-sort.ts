@@ -26,6 +26,11 @@ const placesPerRecord = 32;
 /** A piece is so many bytes of a key, zeros behind its end, and then the number of those that it has. Pieces sort as their keys do. */
 const PIECE_BYTES = 3;
 
+/** Memory for one sort after the other: V8 would leave that of each until the load has ended. */
+export function sortRoom(placesMax: number): SharedArrayBuffer {
+  return roomFor(12 * placesMax);
+}
+
 export class KeySort {
   readonly #blocks: Blocks;
   readonly #places: Uint32Array;
@@ -37,15 +42,14 @@ export class KeySort {
   #at = 0;
   #equalFrom = 0;
 
-  constructor(blocks: Blocks, places: Uint32Array) {
+  /** `room`: of `sortRoom`, for at least so many places. */
+  constructor(blocks: Blocks, places: Uint32Array, room: SharedArrayBuffer) {
     const { length, buffer, byteOffset } = places;
-    const room = roomFor(12 * length);
     this.#blocks = blocks;
     this.#places = places;
     this.#pieces = new Int32Array(room, 0, length);
     const spare = { keys: new Int32Array(room, 4 * length, length), values: new Int32Array(room, 8 * length, length) };
     this.#pairs = new PairSort({ keys: this.#pieces, values: new Int32Array(buffer, byteOffset, length) }, spare);
-    blocks.givenUpBytes += room.byteLength;
   }
 
   /** Each step yields its work, counted in small records. */

@@ -6,6 +6,7 @@ import { assert } from '../base/assert.ts';
 import { hashKey } from '../base/key-hash.ts';
 import { Block, CAUSE_MAX } from './block.ts';
 import { type Blocks, placeOf } from './blocks.ts';
+import { sortRoom } from './key-sort.ts';
 import type { VersionRecord } from './version-record.ts';
 import { RunBuilder, type VersionRun } from './version-run.ts';
 
@@ -22,7 +23,7 @@ interface HandedBlock extends Pick<Block, 'memory' | 'end' | 'usedBytes'> {
 }
 
 /** A sort takes memory by the size of its run, and a merge takes time by their number. */
-const runVersionsMax = 2 ** 20;
+const runVersionsMax = 2 ** 18;
 
 export class LoadedVersions {
   readonly blocks: Blocks;
@@ -59,7 +60,9 @@ export class LoadedVersions {
   /** Takes all runs out, in the order of history. Nothing may be added afterwards. Each step yields its work, counted in small records. */
   *sorting(): Generator<number, VersionRun[]> {
     const sorted: VersionRun[] = [];
-    for (const run of this.#runs) sorted.push(run instanceof RunBuilder ? yield* run.sorting(this.blocks) : run);
+    const room = sortRoom(Math.min(this.count, this.#runVersionsMax));
+    this.blocks.givenUpBytes += room.byteLength;
+    for (const run of this.#runs) sorted.push(run instanceof RunBuilder ? yield* run.sorting(this.blocks, room) : run);
     this.#runs = [];
     this.#open = undefined;
     return sorted;

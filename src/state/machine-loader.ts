@@ -27,9 +27,9 @@ export class MachineLoader {
   readonly #members: MemberRecord[] = [];
 
   /** `seed` as for `Machine`, `runSize` as for `LoadedVersions`. */
-  constructor(seed = 0, runSize?: number) {
+  constructor(seed?: number, runSize?: number) {
     this.#machine = new Machine(seed);
-    this.#versions = new LoadedVersions(this.#machine.lessor.keys.blocks, seed, runSize);
+    this.#versions = new LoadedVersions(this.#machine.lessor.keys.blocks, seed ?? 0, runSize);
   }
 
   /** For the `VersionPartLoader`s of its parts. */

@@ -22,7 +22,7 @@ export interface VersionRun {
 }
 
 /** Room grows in few steps, as V8 leaves what is given up for long. Untouched memory costs nothing. */
-const roomMin = 256;
+const roomMin = 64;
 const roomGrowth = 16;
 /** Places that a step copies, which are as much work as so many small records. */
 const copiedPerStep = 8_192;
@@ -52,8 +52,8 @@ export class RunBuilder {
     this.#sub = sub;
   }
 
-  /** Ends the run. Each step yields its work, counted in small records. */
-  *sorting(blocks: Blocks): Generator<number, VersionRun> {
+  /** Ends the run. `room` as for `KeySort`. Each step yields its work, counted in small records. */
+  *sorting(blocks: Blocks, room: SharedArrayBuffer): Generator<number, VersionRun> {
     const count = this.#count;
     const places = this.#places.subarray(0, count);
     const sorted = new Uint32Array(roomFor(4 * count), 0, count);
@@ -61,7 +61,7 @@ export class RunBuilder {
       sorted.set(places.subarray(from, from + copiedPerStep), from);
       yield copyWork;
     }
-    yield* new KeySort(blocks, sorted).sorting();
+    yield* new KeySort(blocks, sorted, room).sorting();
     return { places, begins: this.#begins.subarray(0, count), wholeFrom: this.#wholeFrom, sorted, base: 0 };
   }
 

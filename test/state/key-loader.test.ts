@@ -9,7 +9,7 @@ import { writeUint64, writeWord } from '../../src/state/image-fields.ts';
 import { type MetaRecord, metaRecord } from '../../src/state/image-meta.ts';
 import { sealed } from '../../src/state/image-records.ts';
 import { ImageDamage, ImageVerifier } from '../../src/state/image-verifier.ts';
-import { KeySort } from '../../src/state/key-sort.ts';
+import { KeySort, sortRoom } from '../../src/state/key-sort.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { loadingMachine } from '../../src/state/machine-loader.ts';
 import { stateDigest } from '../../src/state/state-digest.ts';
@@ -30,7 +30,9 @@ describe('the sort', () => {
     const blocks = new Blocks();
     const content = { modRevision: 2, sub: 0, createRevision: 2, version: 1, value: bytes('\xff\0'), lease: 0n };
     const places = Uint32Array.from(keys, (key, i) => blocks.add(i, { ...content, key: bytes(key) }));
-    expect([...new KeySort(blocks, places).sorting()].filter((work) => !(work > 0))).toEqual([]);
+    expect([...new KeySort(blocks, places, sortRoom(places.length)).sorting()].filter((work) => !(work > 0))).toEqual(
+      [],
+    );
     return Array.from(places, (place) => blocks.at(place).slot);
   }
   const wanted = (keys: readonly string[]): number[] =>
@@ -85,6 +87,12 @@ describe('a loaded state', () => {
     const feeder = new Feeder(new Machine());
     for (let i = 0; i < 25_000; i++) feeder.do(put(i.toString(36), ''));
     expect(inShortSteps(feeder.machine).digest()).toBe(feeder.machine.digest());
+  });
+
+  it('takes less than eleven bytes for each version that it gives up again', () => {
+    const feeder = new Feeder(new Machine());
+    for (let i = 0; i < 20_000; i++) feeder.do(put(i.toString(36), ''));
+    expect(inShortSteps(feeder.machine, 1_024).lessor.keys.blocks.givenUpBytes).toBeLessThan(11 * 20_000);
   });
 
   it.each([2 ** 20, 700])(
