@@ -88,7 +88,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
   const resident = await residentOf(paths);
   if (resident === undefined) throw new DataDirError('missing', paths.member, 'no member lives here');
   const before = resident.identity;
-  const knownBoots = await KnownBoots.open(files.peers);
+  await KnownBoots.open(files.peers);
   const generation = generationPaths(paths.member, before.generation);
   if (!(await isThere(generation.log))) {
     throw new DataDirError('missing', generation.log, `the log is gone; ${rejoinRemedy}`);
@@ -126,31 +126,37 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
       `${lost}; nothing was changed: undo what happened to it, or restore a backup`,
     );
   }
-  const marks = await KnownMarks.open(files.marks, before.memberId);
+  await KnownMarks.open(files.marks, before.memberId);
 
   // 5. The start. Its boot is on disk before anything else changes, and before any message is sent.
   const identity = nextBoot(before);
   await writeIdentity(files.identity, identity, { guard: () => assertUnchanged(paths, before) });
   const ownership = new Ownership(files.identity, identity, paths.root);
-  knownBoots.guard = ownership.assertOurs;
-  marks.guard = ownership.assertOurs;
+  const guard = ownership.assertOurs;
+  // Read again, as an earlier process could add to both until now.
+  const knownBoots = await KnownBoots.open(files.peers);
+  const marks = await KnownMarks.open(files.marks, before.memberId);
+  for (const guarded of [knownBoots, marks, aside]) guarded.guard = guard;
   // An earlier process that may still live is fenced off only now that IDENTITY tells it so: else it would acknowledge lost writes.
   if (before.boot > 0 && !(await lastRanHere(paths))) {
     await log.wal.close();
+    await guard();
     log = await logs.open(generation.log, before, atLeast, true);
     if (log.loaded.base.index !== base.index) throw writtenElsewhere(paths);
   }
   await noteRunsHere(paths);
   await marks.save();
-  const warning = await refreshMembers(files.members, membership);
+  const warning = await refreshMembers(files.members, membership, guard);
   if (warning !== undefined) notice(warning);
+  await guard();
   const { image, machine, line } = await placeImage(choice, generation.image, identity, log.loaded, aside);
+  opened.push(image);
   if (line !== undefined) notice(line);
   if (choice.type === 'lost' && choice.diskFails) notice(diskFails(generation.image), true);
   if (applied !== undefined) {
     aside.writtenUpTo(applied.appliedIndex);
     // Kept while the image is lost: the remains of an install may be the last copy of the state.
-    for (const path of await removeOtherGenerations(paths.member, identity.generation)) {
+    for (const path of await removeOtherGenerations(paths.member, identity.generation, guard)) {
       notice(`${path}: removed, left over from an install of a snapshot`);
     }
   }

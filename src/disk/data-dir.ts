@@ -11,7 +11,7 @@ import type { Membership } from '../store/membership.ts';
 import { DataDirError, fileSystemError, isFileSystemAnswer } from './data-dir-error.ts';
 import { type DataPaths, generationOfName, generationPaths, memberPaths } from './data-paths.ts';
 import type { DiskImage } from './disk-image.ts';
-import { isThere, makeDirectory, noSeam, removeTree, type StepSeam, syncDirectory } from './durable.ts';
+import { type Guard, isThere, makeDirectory, noSeam, removeTree, type StepSeam, syncDirectory } from './durable.ts';
 import { fsLogDisk } from './fs-log-disk.ts';
 import { type Identity, type MemberKey, parseIdentity, writeIdentity } from './identity.ts';
 import { createImage } from './image-directory.ts';
@@ -132,11 +132,12 @@ export function disownMember(paths: DataPaths, why: string, start: StartOfOurs |
 }
 
 /** Removes all generations but the given one: snapshots that were not installed, and generations replaced by one. */
-export async function removeOtherGenerations(member: string, generation: number): Promise<string[]> {
+export async function removeOtherGenerations(member: string, generation: number, guard: Guard): Promise<string[]> {
   const removed: string[] = [];
   for (const name of await readdir(member)) {
     const found = generationOfName(name);
     if (found === undefined || found === generation) continue;
+    await guard();
     await removeTree(join(member, name));
     removed.push(join(member, name));
   }

@@ -8,6 +8,9 @@ import { dirname, resolve } from 'node:path';
 /** Called with a step's name just before the step. Tests throw here to simulate a crash. */
 export type StepSeam = (step: string) => void;
 
+/** Rejects if what comes next is no longer this process's to do, as another one has the directory. */
+export type Guard = () => Promise<void>;
+
 /** Does nothing; for production. */
 export const noSeam: StepSeam = () => undefined;
 

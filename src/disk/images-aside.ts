@@ -6,10 +6,11 @@
 import { readdir, rename } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { Index } from '../store/entry.ts';
-import { isThere, removeTree, syncDirectory } from './durable.ts';
+import { type Guard, isThere, removeTree, syncDirectory } from './durable.ts';
 
 /** The ones of one generation. */
 export class ImagesAside {
+  guard: Guard | undefined;
   readonly #image: string;
   /** None of them has applied more than this index. */
   readonly #reach: Index;
@@ -63,6 +64,7 @@ export class ImagesAside {
     this.#directories = [];
     for (const directory of gone) {
       this.#removing = this.#removing
+        .then(this.guard)
         .then(() => removeTree(directory))
         .then(() => this.#notice(`${directory}: removed, as the image holds all that it held`))
         .catch((error: unknown) => {
@@ -77,6 +79,7 @@ export class ImagesAside {
   }
 
   async #rename(from: string, to: string): Promise<void> {
+    await this.guard?.();
     await rename(from, to);
     await syncDirectory(dirname(this.#image));
   }

@@ -8,8 +8,8 @@
  */
 import type { MemberId } from '../store/entry.ts';
 import { DataDirError, fileSystemError, rejoinRemedy } from './data-dir-error.ts';
-import { readIfThere, type StepSeam } from './durable.ts';
-import { type Guard, replaceFile } from './replace-file.ts';
+import { type Guard, readIfThere, type StepSeam } from './durable.ts';
+import { replaceFile } from './replace-file.ts';
 import { countOfText, idOfText, idText, openSealed, type SealedLine, seal } from './sealed-text.ts';
 
 const PEERS_FORMAT = 1;

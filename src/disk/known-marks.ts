@@ -5,8 +5,8 @@
 import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../store/entry.ts';
 import { DataDirError, fileSystemError, rejoinRemedy } from './data-dir-error.ts';
-import { readIfThere } from './durable.ts';
-import { type Guard, replaceFile } from './replace-file.ts';
+import { type Guard, readIfThere } from './durable.ts';
+import { replaceFile } from './replace-file.ts';
 import { idOfText, idText, openSealed, type SealedLine, seal } from './sealed-text.ts';
 
 const MARKS_FORMAT = 1;

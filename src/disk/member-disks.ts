@@ -76,6 +76,7 @@ export class MemberDisks {
     this.stage = new SnapshotStage(
       () => ({ paths: generationPaths(parts.paths.member, this.#next().generation), owner: this.#next() }),
       parts.seam,
+      parts.ownership.assertOurs,
     );
   }
 
@@ -140,7 +141,7 @@ export class MemberDisks {
     assert(membership !== undefined, 'R10: an unreadable configuration was applied');
     const { paths, notice } = this.#parts;
     this.#noted = this.#noted.then(async () => {
-      const warning = await refreshMembers(memberPaths(paths.member).members, membership);
+      const warning = await refreshMembers(memberPaths(paths.member).members, membership, this.#ownership.assertOurs);
       if (warning !== undefined) notice(warning);
     });
   }
@@ -211,7 +212,7 @@ export class MemberDisks {
     this.#installing = false;
     await old.wal.close();
     await old.image.close();
-    const warning = await refreshMembers(files.members, membership);
+    const warning = await refreshMembers(files.members, membership, this.#ownership.assertOurs);
     if (warning !== undefined) notice(warning);
     // Images kept aside go with their generation: the snapshot has more than this member ever applied.
     await this.#aside?.settled();

@@ -6,7 +6,7 @@
 
 import { NO_MEMBER } from '../store/entry.ts';
 import { isConfiguration, listNumberOf, type Membership, type MembershipMember } from '../store/membership.ts';
-import { readIfThere } from './durable.ts';
+import { type Guard, readIfThere } from './durable.ts';
 import { replaceFile } from './replace-file.ts';
 import { countOfText, idOfText, idText, openSealed, type SealedLine, seal } from './sealed-text.ts';
 
@@ -56,17 +56,17 @@ export async function readMembers(path: string): Promise<Membership | undefined>
 }
 
 /** Replaces the file atomically. */
-export async function writeMembers(path: string, membership: Membership): Promise<void> {
-  await replaceFile(path, membersText(membership));
+export async function writeMembers(path: string, membership: Membership, guard?: Guard): Promise<void> {
+  await replaceFile(path, membersText(membership), { guard });
 }
 
 /** Writes the file if it differs from `membership` and has no newer list. Returns a warning if that fails. */
-export async function refreshMembers(path: string, membership: Membership): Promise<string | undefined> {
+export async function refreshMembers(path: string, membership: Membership, guard?: Guard): Promise<string | undefined> {
   try {
     const found = await readIfThere(path).catch(() => undefined);
     // A member that joins was told the newest list, and applies all older ones first.
     const isOlder = found !== undefined && listNumberOf(parseMembers(found)) > listNumberOf(membership);
-    if (!isOlder && found?.toString('latin1') !== membersText(membership)) await writeMembers(path, membership);
+    if (!isOlder && found?.toString('latin1') !== membersText(membership)) await writeMembers(path, membership, guard);
     return undefined;
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);

@@ -1,14 +1,15 @@
 /**
  * Checks that this process still owns its data directory. Where locks do not hold (a network file system that lost contact with this
  * machine), a second process may take it over while this one is suspended; writes would then damage the log of both. So after a pause in
- * writing, IDENTITY is read first: it names the current start. It is also read beside steady writes, and before a small file or a
- * segment gets its name.
+ * writing, IDENTITY is read first: it names the current start. It is also read beside steady writes, and before a file gets its
+ * name or a directory is removed.
  *
  * No check holds back a write that is under way when the process is suspended. The second process fences that one off (`SegmentFiles`),
  * and this one checks again before it reports the write as done.
  */
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
+import { DataDirError } from './data-dir-error.ts';
 import { isNotThere } from './durable.ts';
 import { type Identity, parseIdentity } from './identity.ts';
 
@@ -37,7 +38,7 @@ export class Ownership {
   ifOurs(write: () => void, taken: (error: Error) => void): void {
     const nowMs = performance.now();
     if (nowMs - this.#lastMs > looksAfterMs) this.#lookAnew();
-    else if (nowMs - this.#lookedMs > looksAfterMs) this.assertOurs().catch(() => this.#lookAnew());
+    else if (nowMs - this.#lookedMs > looksAfterMs) this.assertOurs().catch(() => undefined);
     this.#lastMs = nowMs;
     if (this.#look === undefined) write();
     else this.#waiting = this.#look.then(write, taken);
@@ -48,11 +49,14 @@ export class Ownership {
     return this.#waiting;
   }
 
-  /** Rejects if another process has taken over the directory. An unreadable IDENTITY counts as ours: the write itself will fail. */
+  /** Rejects if another process has taken over the directory. An IDENTITY that is unreadable or damaged shows no other owner. */
   readonly assertOurs = async (): Promise<void> => {
     this.#lookedMs = performance.now();
     const bytes = await readFile(this.#path).catch(() => undefined);
-    if (bytes !== undefined && this.#isTaken(() => bytes)) throw this.#taken();
+    if (bytes === undefined || !this.#isTaken(() => bytes)) return;
+    // Whoever has asked, the next write hears of it.
+    this.#look = Promise.reject(this.#taken());
+    await this.#look;
   };
 
   /** The cause of a failed write: a process that takes the directory over removes the unfinished files of this one. */
@@ -64,8 +68,9 @@ export class Ownership {
     try {
       const found = parseIdentity(this.#path, read());
       return found.boot !== this.#start.boot || found.bootToken !== this.#start.bootToken;
-    } catch {
-      return false;
+    } catch (error) {
+      // This process has read it once, so a later release has written it since.
+      return error instanceof DataDirError && error.trouble === 'format';
     }
   }
 

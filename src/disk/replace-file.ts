@@ -9,23 +9,20 @@
 import { randomBytes } from 'node:crypto';
 import { open, readdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { isNotThere, noSeam, type StepSeam, syncDirectory } from './durable.ts';
-
-/** Rejects if the file is not this process's to replace. */
-export type Guard = () => Promise<void>;
+import { type Guard, isNotThere, noSeam, type StepSeam, syncDirectory } from './durable.ts';
 
 export interface Replacing {
   readonly guard?: Guard | undefined;
   readonly seam?: StepSeam | undefined;
 }
 
-/** A process that has lost the directory may remove one draft of the owner's before its guard ends it. */
+/** A process that has lost the directory may remove a draft of the owner's. Only a guard tells which of the two may try again. */
 const draftsMax = 3;
 
 /** After a crash the file holds the old text or the new one, never a part. Resolves when the new text would survive power loss. */
 export async function replaceFile(path: string, text: string, replacing: Replacing = {}): Promise<void> {
   const { guard, seam = noSeam } = replacing;
-  for (let left = draftsMax - 1; ; left--) {
+  for (let left = guard === undefined ? 0 : draftsMax - 1; ; left--) {
     await guard?.();
     const draft = await writeDraft(path, text, seam);
     await removeOtherDrafts(path, draft);

@@ -14,7 +14,7 @@ import type { ImageOp, ImageRecord } from '../store/image.ts';
 import { decodeMembership, type Membership } from '../store/membership.ts';
 import type { GenerationPaths } from './data-paths.ts';
 import type { DiskImage } from './disk-image.ts';
-import { makeDirectory, removeTree, type StepSeam } from './durable.ts';
+import { type Guard, makeDirectory, removeTree, type StepSeam } from './durable.ts';
 import type { Identity } from './identity.ts';
 import { createImage } from './image-directory.ts';
 import { snapshotMetaOfRecord } from './image-meta.ts';
@@ -68,6 +68,7 @@ interface Receiving {
 export class SnapshotStage {
   readonly #next: () => NextGeneration;
   readonly #seam: StepSeam;
+  readonly #guard: Guard;
   #receiving: Receiving | undefined;
   #staged: (TakenSnapshot & { readonly head: SnapshotHead; readonly generation: NextGeneration }) | undefined;
   /** An install has taken the staged image and is not finished: its directory must not be touched. */
@@ -78,7 +79,9 @@ export class SnapshotStage {
   /** Callers of `settled`. */
   #waiting: (() => void)[] = [];
 
-  constructor(next: () => NextGeneration, seam: StepSeam) {
+  /** `guard`: the next generation of this process may be the current one of another. */
+  constructor(next: () => NextGeneration, seam: StepSeam, guard: Guard) {
+    this.#guard = guard;
     this.#next = next;
     this.#seam = seam;
   }
@@ -91,10 +94,12 @@ export class SnapshotStage {
       }
       await this.#drop();
       const generation = this.#next();
+      await this.#guard();
       await removeTree(generation.paths.directory);
       this.#seam('stage directory');
       await makeDirectory(generation.paths.directory);
       const image = await createImage(generation.paths.image, generation.owner);
+      image.owner = { ...image.owner, guard: this.#guard };
       image.mayUseFiles = allowsVersionFiles(Math.max(generation.owner.dataFormat, senderFormat));
       this.#receiving = {
         head,
@@ -164,7 +169,7 @@ export class SnapshotStage {
       await this.#drop();
       const staged = this.#staged;
       this.#staged = undefined;
-      if (staged !== undefined) await remove(staged.generation, staged.image);
+      if (staged !== undefined) await this.#remove(staged.generation, staged.image);
       this.#settle();
     });
   }
@@ -205,6 +210,7 @@ export class SnapshotStage {
     await receiving.written;
     const ops = receiving.waiting;
     if (ops.length === 0) return;
+    await this.#guard();
     receiving.waiting = [];
     receiving.waitingBytes = 0;
     this.#seam('write stage');
@@ -219,7 +225,16 @@ export class SnapshotStage {
   async #drop(): Promise<void> {
     const receiving = this.#receiving;
     this.#receiving = undefined;
-    if (receiving !== undefined) await remove(receiving.generation, receiving.image);
+    if (receiving !== undefined) await this.#remove(receiving.generation, receiving.image);
+  }
+
+  async #remove(generation: NextGeneration, image: DiskImage): Promise<void> {
+    await image.close();
+    await this.#guard().then(
+      () => removeTree(generation.paths.directory),
+      // The next write ends this process.
+      () => undefined,
+    );
   }
 
   async #dropOnError<T>(work: () => Promise<T>): Promise<T> {
@@ -242,11 +257,6 @@ export class SnapshotStage {
 function refuseUnknown(first: ImageRecord): void {
   const meta = snapshotMetaOfRecord(first);
   if (meta instanceof UnknownImage) throw new SnapshotRefused(`the image it sends is ${meta.what}`);
-}
-
-async function remove(generation: NextGeneration, image: DiskImage): Promise<void> {
-  await image.close();
-  await removeTree(generation.paths.directory);
 }
 
 function verdictOn({ head, image, verifier, damage }: Receiving): Omit<TakenSnapshot, 'image'> {

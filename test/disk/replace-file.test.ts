@@ -8,6 +8,7 @@ import { type DataPaths, dataPaths, memberPaths } from '../../src/disk/data-path
 import { type Identity, nextBoot, readIdentity, writeIdentity } from '../../src/disk/identity.ts';
 import { replaceFile } from '../../src/disk/replace-file.ts';
 import type { ImageBatch } from '../../src/store/image.ts';
+import { encodeMembership } from '../../src/store/membership.ts';
 import { scratchDirectory } from './scratch.ts';
 import { boot, creation, machineAt, writeImage } from './small-member.ts';
 import { suspendedAt } from './suspended.ts';
@@ -62,7 +63,12 @@ test('the owner writes again if another process removes his draft', async () => 
     let looks = 0;
     const guard = (): Promise<void> => (looks++ === 0 ? Promise.resolve() : Promise.reject(new Error('taken')));
     const loser = () => expect(replaceFile(path, 'loser', { guard })).rejects.toThrow('taken');
-    const end = await suspendedAt(step, 'FILE', () => replaceFile(path, 'owner'), loser);
+    const end = await suspendedAt(
+      step,
+      'FILE',
+      () => replaceFile(path, 'owner', { guard: () => Promise.resolve() }),
+      loser,
+    );
     expect(await readFile(path, 'latin1')).toBe('owner');
     if (end === undefined) expect(await readdir(directory)).toEqual(['FILE']);
     return end;
@@ -93,6 +99,25 @@ test.each<[string, (booted: Booted) => Promise<unknown>]>([
   expect(ends).toContain('another process has taken');
   // The last steps are behind its rename.
   expect(ends.filter((end) => end !== 'done')).toHaveLength(1);
+});
+
+test('nor does he overwrite MEMBERS', async () => {
+  const ends = await endsOf(async (step) => {
+    const paths = await freshMember();
+    const { members } = memberPaths(paths.member);
+    const { disks, membership } = await boot(paths);
+    const write = (): Promise<void> => {
+      disks.noteMembers(
+        encodeMembership({ ...membership, members: membership.members.map((one) => ({ ...one, name: 'x' })) }),
+      );
+      return disks.close();
+    };
+    const takeOver = () => changeIdentity(paths, nextBoot).then(() => replaceFile(members, 'theirs'));
+    const end = await suspendedAt(step, 'MEMBERS', write, takeOver);
+    expect(await readFile(members, 'latin1')).toMatch(end === undefined ? / x$/m : /^theirs$/);
+    return end;
+  });
+  expect(ends).toEqual(['done']);
 });
 
 test('a start does not undo what an earlier process writes to IDENTITY meanwhile', async () => {

@@ -3,7 +3,7 @@ import fs from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { vi } from 'vitest';
 
-const calls = ['open', 'readdir', 'readFile', 'rm', 'rename'] as const;
+const calls = ['open', 'readFile', 'rm', 'rename'] as const;
 
 /** Runs `work`, and `other` before its call number `at` on a file named `name`. Returns how it ended; undefined with fewer calls. */
 export async function suspendedAt(
@@ -16,7 +16,7 @@ export async function suspendedAt(
   const spies = calls.map((call) => {
     const real = fs[call] as (...given: unknown[]) => Promise<never>;
     return vi.spyOn(fs, call).mockImplementation(async (...given: unknown[]) => {
-      if ((call === 'readdir' || String(given[0]).includes(name)) && left-- === 0) await other();
+      if (String(given[0]).includes(name) && left-- === 0) await other();
       return real(...given);
     });
   });

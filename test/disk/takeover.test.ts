@@ -1,16 +1,22 @@
 /** A second process takes a directory over where locks do not hold, while the first one has a write under way. S1, S6. */
-import { open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
+import { newestDataFormat } from '../../src/base/data-format.ts';
 import { type DataPaths, memberPaths } from '../../src/disk/data-paths.ts';
 import { fsLogDisk } from '../../src/disk/fs-log-disk.ts';
 import type { FsWal } from '../../src/disk/fs-wal.ts';
-import { nextBoot, writeIdentity } from '../../src/disk/identity.ts';
+import { identityText, nextBoot, readIdentity, writeIdentity } from '../../src/disk/identity.ts';
+import { snapshotMetaOfRecord } from '../../src/disk/image-meta.ts';
+import { KnownBoots } from '../../src/disk/known-boots.ts';
 import { lockDataDir } from '../../src/disk/lock.ts';
 import { realWalCalls, type WalCalls } from '../../src/disk/segment-files.ts';
+import type { SnapshotHead } from '../../src/raft/message.ts';
+import type { ImageRecord } from '../../src/store/image.ts';
 import { segmentName } from '../../src/store/wal-format.ts';
-import { boot, entryAt, freshMember, generationOf, writeLog } from './small-member.ts';
+import { boot, entryAt, freshMember, generationOf, recordsAt, writeLog } from './small-member.ts';
+import { suspendedAt } from './suspended.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -144,4 +150,63 @@ test('a write that misses a file which the new owner has removed says who has th
   };
   await expect(fill()).rejects.toThrow('another process has taken');
   await disks.close();
+});
+
+/** Another process starts, and installs a snapshot. Returns a file of its generation. */
+async function installedElsewhere(paths: DataPaths): Promise<string> {
+  const path = memberPaths(paths.member).identity;
+  await writeIdentity(path, { ...nextBoot(await readIdentity(path)), generation: 2 });
+  const { log } = generationOf(paths, 2);
+  await mkdir(log, { recursive: true });
+  await writeFile(join(log, 'theirs'), 'entries');
+  return join(log, 'theirs');
+}
+
+test('who has lost the directory while he received a snapshot leaves the next generation alone', async () => {
+  const paths = await stoppedMember();
+  const { disks } = await boot(paths);
+  const records = recordsAt(10);
+  const head = {
+    from: 8n,
+    to: 7n,
+    term: 1,
+    meta: snapshotMetaOfRecord(records[0] as ImageRecord) as SnapshotHead['meta'],
+  };
+  await disks.stage.begin(head);
+  await disks.stage.chunk(records);
+  const theirs = await installedElsewhere(paths);
+  await expect(disks.stage.end()).rejects.toThrow('another process has taken');
+  await expect(disks.stage.begin(head)).rejects.toThrow('another process has taken');
+  await expect(writeLog(disks, { hardState: undefined, entries: [entryAt(2)] })).rejects.toThrow('another process');
+  await disks.close();
+  expect(await readFile(theirs, 'latin1')).toBe('entries');
+});
+
+test('so does a start that is suspended once it has raised its boot', async () => {
+  const paths = await stoppedMember();
+  let theirs = '';
+  const takeOver = async (): Promise<void> => {
+    theirs = await installedElsewhere(paths);
+  };
+  expect(await suspendedAt(0, 'kernel', () => boot(paths), takeOver)).toContain('another process has taken');
+  expect(await readFile(theirs, 'latin1')).toBe('entries');
+});
+
+test('a later release that has the directory is another owner too', async () => {
+  const paths = await stoppedMember();
+  const { disks, identity } = await boot(paths);
+  const later = { ...nextBoot(identity), dataFormat: newestDataFormat + 1 };
+  await writeIdentity(memberPaths(paths.member).identity, later);
+  const written = new Promise((done) => disks.writeLog({ hardState: undefined, entries: [entryAt(2)] }, done, 4));
+  expect(String(await written)).toContain('another process has taken');
+  await disks.close();
+  expect(await readFile(memberPaths(paths.member).identity, 'latin1')).toBe(identityText(later));
+});
+
+test('a start knows the boots that an earlier process notes while it loads', async () => {
+  const paths = await stoppedMember();
+  const theirs = await KnownBoots.open(memberPaths(paths.member).peers);
+  const { disks, knownBoots } = await boot(paths, { weigh: () => theirs.note(8n, 5) });
+  await disks.close();
+  expect(knownBoots.check(8n, 3)).toBe('older');
 });
