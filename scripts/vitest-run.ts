@@ -32,13 +32,20 @@ const computing = [
 /** Such a test may get no processor for minutes. */
 const computingTimeoutMs = 10 * 60_000;
 
+const noRunner = '--experimental.viteModuleRunner=false';
+/**
+ * They leave nothing behind in a process, so two processes run them all, and keep what V8 has compiled. Node imports their modules itself:
+ * in vitest's own runner each use of an import is a call.
+ */
+const sharing = ['--no-isolate', noRunner, '--experimental.nodeLoader=false', '--execArgv=--import=tsx'];
+
 /** Runs all tests, or those in files whose path contains one of `filters`; prints their output at once. */
 export async function runTests(filters: readonly string[]): Promise<Counts> {
   if (filters.length > 0) return runVitest(filters, false);
   haveJudge();
   const others = computing.map((path) => `--exclude=${path.replace(/\/$/, '/**')}`);
   const patient = [`--testTimeout=${computingTimeoutMs}`, `--hookTimeout=${computingTimeoutMs}`];
-  return sum(await Promise.all([runVitest(others, false), runVitest([...patient, ...computing], true)]));
+  return sum(await Promise.all([runVitest(others, false), runVitest([...patient, ...sharing, ...computing], true)]));
 }
 
 /** The counts of several runs together. */
@@ -52,6 +59,8 @@ async function runVitest(choice: readonly string[], yields: boolean): Promise<Co
   const countsPath = join(dir, 'counts.json');
   try {
     const args = [
+      // Without its own runner, vitest cannot load the reporter.
+      ...(choice.includes(noRunner) ? ['--import=tsx'] : []),
       join(root, 'node_modules/vitest/vitest.mjs'),
       'run',
       `--reporter=${join(root, 'scripts/reporter.ts')}`,

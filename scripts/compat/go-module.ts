@@ -1,6 +1,7 @@
 /** Builds Go programs from the module proxy, each in its own module. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { goEnvironment } from '../go-environment.ts';
 import { made, step } from './workshop.ts';
 
 export interface GoModule {
@@ -16,8 +17,7 @@ export interface GoModule {
   readonly tests?: { readonly tags: string };
 }
 
-/** Ignores the user's flags and workspace, and uses the installed Go. */
-const env: NodeJS.ProcessEnv = { ...process.env, GOTOOLCHAIN: 'local', GOFLAGS: '-mod=mod', GOWORK: 'off' };
+const env = goEnvironment(process.env, '-mod=mod');
 
 /** Runs a Go command and returns its output. */
 export function go(cwd: string, ...args: readonly string[]): Promise<string> {

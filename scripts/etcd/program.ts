@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { goEnvironment } from '../go-environment.ts';
 
 export interface Etcd {
   readonly program: string;
@@ -56,8 +57,7 @@ function build(home: string, env: NodeJS.ProcessEnv): void {
   mkdirSync(dirname(home), { recursive: true });
   const making = mkdtempSync(`${home}-`);
   const run = (...args: string[]): void => {
-    // Uses the checked Go, without the user's flags or workspace.
-    const own = { ...env, GOTOOLCHAIN: 'local', GOFLAGS: '-mod=mod', GOWORK: 'off' };
+    const own = goEnvironment(env, '-mod=mod');
     const { status, stdout, stderr, error } = spawnSync('go', args, { cwd: making, env: own, encoding: 'utf8' });
     if (status === 0) return;
     const why = error?.message ?? `${stdout}${stderr}`.trim();

@@ -57,13 +57,27 @@ class Compiler {
   }
 }
 
-test('no planted bug uses a name that there is not', { timeout: 20 * 60_000 }, () => {
-  const compiler = new Compiler();
-  const broken = mutants.flatMap((mutant) => {
+/** The compiler starts anew after each change, so it takes many bugs at once: those that change different files. */
+function inRounds(): { readonly ids: string[]; readonly files: Map<string, string> }[] {
+  const rounds: ReturnType<typeof inRounds> = [];
+  for (const mutant of mutants) {
     const files = patched(mutant, readSource);
     if (files instanceof Error) throw files;
-    return compiler.complaints(files).map((complaint) => `${mutant.id}: ${complaint}`);
-  });
+    const round = rounds.find((each) => ![...files.keys()].some((file) => each.files.has(file)));
+    if (round === undefined) rounds.push({ ids: [mutant.id], files: new Map(files) });
+    else {
+      round.ids.push(mutant.id);
+      for (const [file, text] of files) round.files.set(file, text);
+    }
+  }
+  return rounds;
+}
+
+test('no planted bug uses a name that there is not', { timeout: 20 * 60_000 }, () => {
+  const compiler = new Compiler();
+  const broken = inRounds().flatMap(({ ids, files }) =>
+    compiler.complaints(files).map((complaint) => `one of ${ids.join(' ')}: ${complaint}`),
+  );
   expect(broken).toEqual([]);
   expect(compiler.complaints(new Map([['src/base/prng.ts', 'export const x = nothing;']]))).toEqual([
     "Cannot find name 'nothing'.",

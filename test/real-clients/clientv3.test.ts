@@ -3,13 +3,13 @@
  * real etcds: sessions, mutexes, elections, watches that resume over the death of a member, 2,000 KeepAliveOnce, transactions.
  * What it prints must be the same. Skipped, with the reason, where Go or the packages are missing.
  */
-import { spawn, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { Target } from '../support/etcd-cluster.ts';
+import { buildWithDebian } from './debian-go.ts';
 import { debian, missing, startBoth } from './targets.ts';
 
 const { 'etcd-server': etcd, 'golang-go': go, 'golang-etcd-server-dev': sources } = debian;
@@ -21,7 +21,7 @@ let targets: Awaited<ReturnType<typeof startBoth>> | undefined;
 beforeAll(async () => {
   if (lacking !== undefined) return;
   folder = mkdtempSync(join(tmpdir(), 'clientv3-'));
-  build(join(folder, 'acceptance'));
+  buildWithDebian(new URL('go', import.meta.url), 'acceptance', join(folder, 'acceptance'));
   targets = await startBoth();
 }, 240_000);
 
@@ -34,16 +34,6 @@ afterAll(async () => {
 beforeEach(({ skip }) => {
   if (lacking !== undefined) skip(lacking);
 });
-
-/** The object files are kept for the next run: from scratch it takes about a minute of one core. */
-function build(binary: string): void {
-  const cache = join(tmpdir(), 'leasehold-go-cache');
-  mkdirSync(cache, { recursive: true });
-  const own = fileURLToPath(new URL('go', import.meta.url));
-  const env = { ...process.env, GO111MODULE: 'off', GOFLAGS: '', GOPATH: `${own}:/usr/share/gocode`, GOCACHE: cache };
-  const { status, stderr } = spawnSync('go', ['build', '-o', binary, 'acceptance'], { env, encoding: 'utf8' });
-  if (status !== 0) throw new Error(`the Go program does not compile:\n${stderr}`);
-}
 
 /** What the scenarios print, sorted by scenario; `answers` are done when a scenario asks for them by these words. */
 function transcript(

@@ -2,15 +2,15 @@
  * Registered here, found by etcd's own gRPC naming for Go (as Debian packages it, unmodified), and the other way round. Skipped, with the
  * reason, where Go or the packages are missing.
  */
-import { spawn, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
+import { buildWithDebian } from '../../real-clients/debian-go.ts';
 import { debian, missing } from '../../real-clients/targets.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
@@ -23,12 +23,7 @@ let target: ClientTarget | undefined;
 beforeAll(async () => {
   if (lacking !== undefined) return;
   folder = mkdtempSync(join(tmpdir(), 'naming-'));
-  const cache = join(tmpdir(), 'leasehold-go-cache');
-  mkdirSync(cache, { recursive: true });
-  const own = fileURLToPath(new URL('go', import.meta.url));
-  const env = { ...process.env, GO111MODULE: 'off', GOFLAGS: '', GOPATH: `${own}:/usr/share/gocode`, GOCACHE: cache };
-  const built = spawnSync('go', ['build', '-o', join(folder, 'naming'), 'naming'], { env, encoding: 'utf8' });
-  if (built.status !== 0) throw new Error(`the Go program does not compile:\n${built.stderr}`);
+  buildWithDebian(new URL('go', import.meta.url), 'naming', join(folder, 'naming'));
   target = await startTarget();
 }, 240_000);
 
