@@ -1,6 +1,6 @@
 /**
- * The variables of every Go build here. Without debug data, and with a lazier collector, the compiler takes a quarter less CPU for the same
- * machine code. Builds with the same flags share the packages in Go's cache.
+ * The variables of the Go builds of tests and benchmarks. Without debug data, and with a lazier collector, the compiler takes less CPU for
+ * the same machine code. Builds with the same flags share the packages in Go's cache.
  */
 
 /** Ignores the user's flags and workspace, and uses the installed Go. `flags`: further ones of `go`. */

@@ -4,6 +4,7 @@
  */
 import { stateMemory, statePages } from './bytes.ts';
 import type { Int32Column } from './columns.ts';
+import { passing } from './passes.ts';
 
 const GROUP_BITS = 8;
 const GROUP_MASK = (1 << GROUP_BITS) - 1;
@@ -11,9 +12,6 @@ const GROUP_MASK = (1 << GROUP_BITS) - 1;
 const slotsAtOnceMax = 2 ** 20;
 /** From so many on, their memory goes back to the system. */
 const pagedSlotsMin = 2 ** 14;
-/** Slots of a step, which are as much work as so many searches of a key. */
-const slotsPerStep = 1_024;
-const stepWork = 32;
 
 export class HashGroups {
   /** For one `grouping`. */
@@ -36,19 +34,13 @@ export class HashGroups {
   /** Hash and slot of each slot in [from, to), group by group; valid until the next call. Each step yields its work. */
   *grouping(from: number, to: number): Generator<number, Int32Array> {
     const next = this.#next.fill(0);
-    for (let at = from; at < to; at += slotsPerStep) {
-      this.#count(at, Math.min(to, at + slotsPerStep));
-      yield stepWork;
-    }
+    yield* passing(from, to, (start, end) => this.#count(start, end));
     for (let group = 0, end = 0; group <= GROUP_MASK; group++) {
       const start = end;
       end += next[group] as number;
       next[group] = start;
     }
-    for (let at = from; at < to; at += slotsPerStep) {
-      this.#scatter(at, Math.min(to, at + slotsPerStep));
-      yield stepWork;
-    }
+    yield* passing(from, to, (start, end) => this.#scatter(start, end));
     return this.#pairs.subarray(0, 2 * (to - from));
   }
 

@@ -1,12 +1,11 @@
 /** Sorts pairs of 32-bit numbers by their keys, without a sign; equal ones keep their order. A radix sort from the lowest byte on. */
+import { passing } from './passes.ts';
 
 /** By the same indexes. */
 export interface Pairs {
   readonly keys: Int32Array;
   readonly values: Int32Array;
 }
-
-const pairsPerStep = 1_024;
 
 export class PairSort {
   readonly #pairs: Pairs;
@@ -20,34 +19,28 @@ export class PairSort {
     this.#spare = spare;
   }
 
-  /** Sorts those in [from, to). Passes over the bytes in which all keys agree. Each step yields the number of pairs that it looks at. */
+  /** Sorts those in [from, to). Passes over the bytes in which all keys agree. Steps as those of `passing`. */
   *sorting(from: number, to: number): Generator<number, void> {
-    const steps = function* (visit: (start: number, end: number) => void): Generator<number, void> {
-      for (let start = from; start < to; start += pairsPerStep) {
-        visit(start, Math.min(to, start + pairsPerStep));
-        yield Math.min(to - start, pairsPerStep);
-      }
-    };
     let [source, target] = [this.#pairs, this.#spare];
     let differing = 0;
     let descents = 0;
-    yield* steps((start, end) => {
+    yield* passing(from, to, (start, end) => {
       differing |= differingBits(source.keys, Math.max(start, from + 1), end);
       descents += descentsIn(source.keys, Math.max(start, from + 1), end);
     });
     for (let shift = 0; shift < 32 && descents > 0; shift += 8) {
       if (((differing >>> shift) & 0xff) === 0) continue;
       const counts = this.#counts.fill(0);
-      yield* steps((start, end) => count(source.keys, start, end, shift, counts));
+      yield* passing(from, to, (start, end) => count(source.keys, start, end, shift, counts));
       for (let byte = 0, next = from; byte < counts.length; byte++) {
         const first = next;
         next += counts[byte] as number;
         counts[byte] = first;
       }
-      yield* steps((start, end) => this.#scatter(source, target, start, end, shift));
+      yield* passing(from, to, (start, end) => this.#scatter(source, target, start, end, shift));
       [source, target] = [target, source];
     }
-    if (source !== this.#pairs) yield* steps((start, end) => copy(source, target, start, end));
+    if (source !== this.#pairs) yield* passing(from, to, (start, end) => copy(source, target, start, end));
   }
 
   #scatter(source: Pairs, target: Pairs, start: number, end: number, shift: number): void {

@@ -88,6 +88,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
   const resident = await residentOf(paths);
   if (resident === undefined) throw new DataDirError('missing', paths.member, 'no member lives here');
   const before = resident.identity;
+  // Only checked here, like MARKS below: damage must refuse the start before anything changes.
   await KnownBoots.open(files.peers);
   const generation = generationPaths(paths.member, before.generation);
   if (!(await isThere(generation.log))) {
@@ -150,7 +151,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
   if (warning !== undefined) notice(warning);
   await guard();
   const { image, machine, line } = await placeImage(choice, generation.image, identity, log.loaded, aside);
-  opened.push(image);
+  if (!opened.includes(image)) opened.push(image);
   if (line !== undefined) notice(line);
   if (choice.type === 'lost' && choice.diskFails) notice(diskFails(generation.image), true);
   if (applied !== undefined) {

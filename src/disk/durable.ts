@@ -1,6 +1,6 @@
 /**
- * Durable operations on directories: create one, remove a tree. Owns their syncs (S1). Knows no file names. Directories are 0700 and files
- * 0600, as they hold clients' secrets.
+ * Creates and removes directories durably, and looks for files that may be missing. Owns those syncs (S1). Knows no file names. Directories
+ * are 0700 and files 0600, as they hold clients' secrets.
  */
 import { mkdir, open, readFile, rm, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';

@@ -3,6 +3,7 @@
  * of their keys, so that no key is searched, and every leaf of the index is full. Its steps yield their work, counted in small records.
  */
 import { NO_SLOT } from '../base/id-table.ts';
+import { passing } from '../base/passes.ts';
 import { FLAG, flagsAt, haveOneKey, keyLengthAt } from './block.ts';
 import { type Place, wordOf } from './blocks.ts';
 import type { History } from './history.ts';
@@ -14,11 +15,10 @@ import { isBefore, type Position } from './revision.ts';
 import { RunMerge } from './run-merge.ts';
 import { bytesOfRun, type VersionRun } from './version-run.ts';
 
-/** Work of one step, in small records. One is as much as so many bytes of a key, versions that get their key, or that join the history. */
+/** Work of one step, in small records. One is as much as so many bytes of a key, or versions that get their key. */
 const workPerStep = 100;
 const keyBytesPerRecord = 512;
 const versionsPerRecord = 2;
-const changesPerRecord = 32;
 
 export class KeyLoader {
   readonly #loaded: LoadedVersions;
@@ -75,11 +75,7 @@ export class KeyLoader {
     const change = this.#loaded.blocks.at(place);
     if (run.wholeFrom > first || !this.#history.follows(change)) return false;
     this.#history.append(change, place);
-    for (let from = first + 1; from < places.length; from += workPerStep * changesPerRecord) {
-      const to = Math.min(places.length, from + workPerStep * changesPerRecord);
-      this.#history.restore(run, from, to);
-      yield (to - from) / changesPerRecord;
-    }
+    yield* passing(first + 1, places.length, (from, to) => this.#history.restore(run, from, to));
     return true;
   }
 

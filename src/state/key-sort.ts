@@ -5,6 +5,7 @@
  */
 import { sharedBytes } from '../base/key-order.ts';
 import { PairSort } from '../base/pair-sort.ts';
+import { itemsPerRecord, itemsPerStep, passing } from '../base/passes.ts';
 import { keyLengthAt, keyStartAt, roomFor } from './block.ts';
 import { type Blocks, type Place, wordOf } from './blocks.ts';
 
@@ -20,9 +21,6 @@ const fewKeys = 16;
 /** Bytes of one key that a pass compares: at first, and at most. */
 const keyBytesMin = 32;
 const keyBytesMax = 256;
-/** Places that a step looks at, and how many of them are as much work as a small record. */
-const placesPerStep = 1_024;
-const placesPerRecord = 32;
 /** A piece is so many bytes of a key, zeros behind its end, and then the number of those that it has. Pieces sort as their keys do. */
 const PIECE_BYTES = 3;
 
@@ -54,15 +52,15 @@ export class KeySort {
 
   /** Each step yields its work, counted in small records. */
   *sorting(): Generator<number, void> {
-    yield this.#take(0, this.#places.length, 0) / placesPerRecord;
+    yield this.#take(0, this.#places.length, 0) / itemsPerRecord;
     for (let group = this.#groups.pop(); group !== undefined; group = this.#groups.pop()) yield* this.#dividing(group);
   }
 
   /** Sorts a group by the first piece in which its keys differ, and takes the smaller group of each such piece. */
   *#dividing(group: Group): Generator<number, void> {
     const depth = yield* this.#depthOfDifference(group);
-    yield* inSteps(group, (from, to) => this.#copyPieces(from, to, depth));
-    for (const pairs of this.#pairs.sorting(group.from, group.to)) yield pairs / placesPerRecord;
+    yield* passing(group.from, group.to, (from, to) => this.#copyPieces(from, to, depth));
+    yield* this.#pairs.sorting(group.from, group.to);
     this.#equalFrom = group.from;
     for (this.#at = group.from + 1; this.#equalFrom < group.to; ) yield this.#takeEqual(group.to, depth + PIECE_BYTES);
   }
@@ -71,7 +69,7 @@ export class KeySort {
   #takeEqual(to: number, depth: number): number {
     const pieces = this.#pieces;
     let [from, at, looks] = [this.#equalFrom, this.#at, 0];
-    for (; looks < placesPerStep && from < to; at++, looks++) {
+    for (; looks < itemsPerStep && from < to; at++, looks++) {
       const piece = pieces[from] as number;
       if (at < to && pieces[at] === piece) continue;
       // Keys that end in this piece are equal.
@@ -79,14 +77,14 @@ export class KeySort {
       from = at;
     }
     [this.#equalFrom, this.#at] = [from, at];
-    return looks / placesPerRecord;
+    return looks / itemsPerRecord;
   }
 
   /** Sorts a small group at once, and leaves any other for later. Returns the work, in places. */
   #take(from: number, to: number, depth: number): number {
     if (this.#isSmall(from, to, depth)) return this.#insertAll(from, to, depth);
     this.#groups.push({ from, to, depth });
-    return placesPerRecord;
+    return itemsPerRecord;
   }
 
   /** Looks further ahead only as the keys prove equal: the last key may differ at once, and all that was compared is then in vain. */
@@ -95,7 +93,7 @@ export class KeySort {
     for (let { depth } = group, ahead = keyBytesMin; ; ahead = Math.min(2 * ahead, keyBytesMax)) {
       // Keys that part early mostly show it at both ends.
       let shared = this.#sharedBytes(first, this.#places[group.to - 1] as Place, depth, ahead);
-      yield* inSteps(group, (from, to) => {
+      yield* passing(group.from, group.to, (from, to) => {
         shared = this.#sharedByAll(first, from, to, depth, shared);
       });
       depth += shared;
@@ -135,7 +133,7 @@ export class KeySort {
       places[at] = place;
       moves += i - at;
     }
-    return placesPerRecord + moves;
+    return itemsPerRecord + moves;
   }
 
   #isAbove(a: Place, b: Place, depth: number): boolean {
@@ -161,13 +159,5 @@ export class KeySort {
     // The byte before a key is of the same version.
     if (count >= PIECE_BYTES) return (view.getInt32(start - 1) << 8) | PIECE_BYTES;
     return (count > 0 ? view.getUint8(start) << 24 : 0) | (count > 1 ? view.getUint8(start + 1) << 16 : 0) | count;
-  }
-}
-
-function* inSteps(group: Group, visit: (from: number, to: number) => void): Generator<number, void> {
-  for (let from = group.from; from < group.to; from += placesPerStep) {
-    const to = Math.min(group.to, from + placesPerStep);
-    visit(from, to);
-    yield (to - from) / placesPerRecord;
   }
 }

@@ -2,6 +2,7 @@
  * Versions that follow each other in an image, with what a load must know of them before any key does: their order in history, and that of
  * their keys. Both are found on the thread that has just read them. `run-merge.ts` joins the runs.
  */
+import { passing } from '../base/passes.ts';
 import { roomFor } from './block.ts';
 import type { Blocks, Place } from './blocks.ts';
 import { KeySort } from './key-sort.ts';
@@ -24,9 +25,6 @@ export interface VersionRun {
 /** Room grows in few steps, as V8 leaves what is given up for long. Untouched memory costs nothing. */
 const roomMin = 64;
 const roomGrowth = 16;
-/** Places that a step copies, which are as much work as so many small records. */
-const copiedPerStep = 8_192;
-const copyWork = 32;
 
 export class RunBuilder {
   #places = new Uint32Array(0) as Uint32Array;
@@ -57,10 +55,7 @@ export class RunBuilder {
     const count = this.#count;
     const places = this.#places.subarray(0, count);
     const sorted = new Uint32Array(roomFor(4 * count), 0, count);
-    for (let from = 0; from < count; from += copiedPerStep) {
-      sorted.set(places.subarray(from, from + copiedPerStep), from);
-      yield copyWork;
-    }
+    yield* passing(0, count, (from, to) => sorted.set(places.subarray(from, to), from));
     yield* new KeySort(blocks, sorted, room).sorting();
     return { places, begins: this.#begins.subarray(0, count), wholeFrom: this.#wholeFrom, sorted, base: 0 };
   }

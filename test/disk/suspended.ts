@@ -3,9 +3,12 @@ import fs from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { vi } from 'vitest';
 
-const calls = ['open', 'readFile', 'rm', 'rename'] as const;
+const calls = ['open', 'readdir', 'readFile', 'rm', 'rename'] as const;
 
-/** Runs `work`, and `other` before its call number `at` on a file named `name`. Returns how it ended; undefined with fewer calls. */
+/**
+ * Runs `work`, and `other` before its call number `at` on a file named `name`; listings count from the first of those on.
+ * Returns how it ended; undefined with fewer calls.
+ */
 export async function suspendedAt(
   at: number,
   name: string,
@@ -16,7 +19,8 @@ export async function suspendedAt(
   const spies = calls.map((call) => {
     const real = fs[call] as (...given: unknown[]) => Promise<never>;
     return vi.spyOn(fs, call).mockImplementation(async (...given: unknown[]) => {
-      if (String(given[0]).includes(name) && left-- === 0) await other();
+      const counts = call === 'readdir' ? left < at : String(given[0]).includes(name);
+      if (counts && left-- === 0) await other();
       return real(...given);
     });
   });

@@ -4,11 +4,14 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import { newestDataFormat } from '../../src/base/data-format.ts';
+import { removeOtherGenerations } from '../../src/disk/data-dir.ts';
 import { type DataPaths, memberPaths } from '../../src/disk/data-paths.ts';
+import { isThere } from '../../src/disk/durable.ts';
 import { fsLogDisk } from '../../src/disk/fs-log-disk.ts';
 import type { FsWal } from '../../src/disk/fs-wal.ts';
 import { identityText, nextBoot, readIdentity, writeIdentity } from '../../src/disk/identity.ts';
 import { snapshotMetaOfRecord } from '../../src/disk/image-meta.ts';
+import { ImagesAside } from '../../src/disk/images-aside.ts';
 import { KnownBoots } from '../../src/disk/known-boots.ts';
 import { lockDataDir } from '../../src/disk/lock.ts';
 import { realWalCalls, type WalCalls } from '../../src/disk/segment-files.ts';
@@ -190,6 +193,20 @@ test('so does a start that is suspended once it has raised its boot', async () =
   };
   expect(await suspendedAt(0, 'kernel', () => boot(paths), takeOver)).toContain('another process has taken');
   expect(await readFile(theirs, 'latin1')).toBe('entries');
+});
+
+test('a start that loses the directory later still leaves the generations and the images kept aside', async () => {
+  const paths = await stoppedMember();
+  const [kept, theirs] = [`${generationOf(paths).image}.damaged-1`, await installedElsewhere(paths)];
+  await mkdir(kept);
+  const guard = (): Promise<void> => Promise.reject(new Error('taken'));
+  await expect(removeOtherGenerations(paths.member, 1, guard)).rejects.toThrow('taken');
+  const aside = await ImagesAside.beside(generationOf(paths).image, 0, () => undefined);
+  aside.guard = guard;
+  await expect(aside.put(2)).rejects.toThrow('taken');
+  aside.writtenUpTo(1);
+  await aside.settled();
+  expect(await Promise.all([kept, theirs, generationOf(paths).image].map(isThere))).toEqual([true, true, true]);
 });
 
 test('a later release that has the directory is another owner too', async () => {

@@ -13,6 +13,7 @@ import { KeySort, sortRoom } from '../../src/state/key-sort.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { loadingMachine } from '../../src/state/machine-loader.ts';
 import { stateDigest } from '../../src/state/state-digest.ts';
+import { VersionPartLoader } from '../../src/state/version-part.ts';
 import { VERSION_KEY_BYTES } from '../../src/state/version-record.ts';
 import type { ImageRecord } from '../../src/store/image.ts';
 import { bytes, del, Feeder, put, range, txn } from './commands.ts';
@@ -140,6 +141,17 @@ describe('a loaded state', () => {
     );
     fc.assert(trial, { numRuns: 300 });
   });
+});
+
+it('a part that a thread reads takes no version twice, and none out of order', () => {
+  const feeder = new Feeder(new Machine());
+  feeder.entry(txn([], [put('a', ''), put('b', '')]), put('c', ''));
+  const [, ...versions] = recordsOf(feeder.machine);
+  const takes = (...order: number[]): boolean => {
+    const part = new VersionPartLoader(0);
+    return order.every((at) => part.add(versions[at] as ImageRecord));
+  };
+  expect([takes(0, 1, 2), takes(0, 0), takes(1, 0), takes(2, 1)]).toEqual([true, false, false, false]);
 });
 
 describe('versions with a right digest', () => {
