@@ -2,8 +2,10 @@
  * The image on disk: a store of LevelDB, and beside it the files that hold the versions of keys (decision 0041). Readers see one list of
  * records, wherever these stand. Owns the order of writes and merges. Invariants: S1, S4 (the first error is final), D3.
  */
+
 import { assert } from '../base/assert.ts';
-import type { Image, ImageBatch, ImageRecord } from '../store/image.ts';
+import { unpacked } from '../state/version-pack.ts';
+import type { Image, ImageBatch, ImagePiece, ImageRecord } from '../store/image.ts';
 import type { DiskDone } from '../store/wal.ts';
 import { type ImageSnapshot, LevelImage } from './level-image.ts';
 import { withVersions } from './version-files/read.ts';
@@ -65,7 +67,7 @@ export class DiskImage implements Image {
   }
 
   /** Reads all current records in key order, in chunks of limited size. `mayUseTables`: as `wholeSnapshot` does. */
-  async *scan(mayUseTables = false): AsyncIterable<ImageRecord[]> {
+  async *pieces(mayUseTables = false): AsyncIterable<ImagePiece[]> {
     const snapshot = await this.#withFiles(() => (mayUseTables ? this.level.wholeSnapshot() : this.level.snapshot()));
     try {
       yield* snapshot.chunks();
@@ -74,8 +76,13 @@ export class DiskImage implements Image {
     }
   }
 
+  /** The same without packs. */
+  async *scan(): AsyncIterable<ImageRecord[]> {
+    for await (const chunk of this.pieces()) yield unpacked(chunk);
+  }
+
   /** As `LevelImage.wholeSnapshot`. */
-  wholeSnapshot(tableBytesMin?: number): Promise<ImageSnapshot> {
+  wholeSnapshot(tableBytesMin?: number): Promise<ImageSnapshot<ImagePiece>> {
     return this.#withFiles(() => this.level.wholeSnapshot(tableBytesMin));
   }
 
@@ -103,7 +110,7 @@ export class DiskImage implements Image {
     await this.level.close();
   }
 
-  async #withFiles(take: () => ImageSnapshot | Promise<ImageSnapshot>): Promise<ImageSnapshot> {
+  async #withFiles(take: () => ImageSnapshot | Promise<ImageSnapshot>): Promise<ImageSnapshot<ImagePiece>> {
     const hold = this.#retired.hold();
     const release = (): void => this.#retired.release(hold);
     try {

@@ -1,7 +1,8 @@
 /** The work on an image's files that any thread can do. What goes in and comes out is plain data. */
 
 import { type VersionPart, VersionPartLoader } from '../state/version-part.ts';
-import { mergeTables, type TableRange, type TakeRecord } from './level-files/table-merge.ts';
+import type { ImagePiece } from '../store/image.ts';
+import { mergeTables, type TableRange } from './level-files/table-merge.ts';
 import { firstDamage, type TableFiles } from './table-check.ts';
 import { type ListedFiles, passVersions } from './version-files/read.ts';
 
@@ -18,7 +19,7 @@ export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Pr
   check: firstDamage,
   read: async (part) => {
     const loader = new VersionPartLoader(part.seed);
-    const add: TakeRecord = (record) => loader.add(record);
+    const add = (piece: ImagePiece): boolean => loader.add(piece);
     return (await ('tables' in part ? mergeTables(part, add) : passVersions(part, add))) ? loader.finish() : undefined;
   },
 };

@@ -8,8 +8,9 @@ import { ImageDamage } from '../state/image-verifier.ts';
 import type { Machine } from '../state/machine.ts';
 import { MachineLoader } from '../state/machine-loader.ts';
 import { VERSION_FAMILY } from '../state/version-record.ts';
+import type { ImagePiece } from '../store/image.ts';
 import type { ImageThreads } from './image-threads.ts';
-import { mergeTables, type TableRange, type TakeRecord } from './level-files/table-merge.ts';
+import { mergeTables, type TableRange } from './level-files/table-merge.ts';
 import { CatalogReader, catalogRange, fileNumberOf, type ListedFile } from './version-files/catalog.ts';
 import { passVersions } from './version-files/read.ts';
 
@@ -28,7 +29,7 @@ export async function damagedTable(directory: string, threads: ImageThreads): Pr
 }
 
 /** Passes all records of the image in key order, on this thread. Returns whether all were taken. */
-export async function passRecords(all: TableRange, take: TakeRecord): Promise<boolean> {
+export async function passRecords(all: TableRange, take: (piece: ImagePiece) => boolean): Promise<boolean> {
   return (
     (await mergeTables({ ...all, to: catalogRange.from }, take)) &&
     (await passVersions({ directory: all.directory, files: await listedFiles(all) }, take)) &&

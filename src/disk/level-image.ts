@@ -21,9 +21,9 @@ export interface LevelImageSeam {
 }
 
 /** A consistent view of the image, without later writes. Close it: LevelDB keeps old files for it until then. */
-export interface ImageSnapshot {
+export interface ImageSnapshot<Piece = ImageRecord> {
   /** All records in key order, in chunks of limited size. One reader at a time. */
-  chunks(): AsyncIterable<ImageRecord[]>;
+  chunks(): AsyncIterable<Piece[]>;
   /**
    * Call it if the records do not verify. Returns true if they came past LevelDB: only what that reads is ever called damaged. From then on
    * it reads them, for all snapshots of this image.

@@ -2,7 +2,7 @@
  * Hands the records of a staged image to the node, which cannot wait for a disk, while only a few of them are in memory. Knows nothing of
  * their meaning.
  */
-import type { ImageRecord, RecordsAsRead } from '../store/image.ts';
+import type { ImagePiece, RecordsAsRead } from '../store/image.ts';
 
 /** Chunks that are read and not yet taken, at most. */
 const aheadMax = 2;
@@ -15,9 +15,9 @@ export interface ReadNews {
 }
 
 /** Reading begins with the first record taken. Whoever owns `chunks` ends a reading that is abandoned. */
-export function* readAhead(chunks: AsyncIterable<readonly ImageRecord[]>, news: ReadNews): RecordsAsRead {
+export function* readAhead(chunks: AsyncIterable<readonly ImagePiece[]>, news: ReadNews): RecordsAsRead {
   const reader = chunks[Symbol.asyncIterator]();
-  const ahead: (readonly ImageRecord[])[] = [];
+  const ahead: (readonly ImagePiece[])[] = [];
   let state = 'idle' as 'idle' | 'reading' | 'ended';
   let isAwaited = false;
   const read = async (): Promise<void> => {

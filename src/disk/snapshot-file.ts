@@ -21,9 +21,10 @@ import type { ImageMeta } from '../state/image-meta.ts';
 import { decodeRecord, leasesIn } from '../state/image-records.ts';
 import { ImageDamage, ImageVerifier } from '../state/image-verifier.ts';
 import { type Opened, Opener } from '../state/opener.ts';
+import { unpacked } from '../state/version-pack.ts';
 import { readVersion } from '../state/version-record.ts';
-import type { ImageRecord } from '../store/image.ts';
-import { sizeOfRecord } from '../store/joined-record.ts';
+import type { ImagePiece, ImageRecord } from '../store/image.ts';
+import { sizeOfPiece } from '../store/joined-record.ts';
 import type { DiskImage } from './disk-image.ts';
 import type { ImageSnapshot } from './level-image.ts';
 import { levelTrouble } from './level-trouble.ts';
@@ -101,7 +102,7 @@ export async function openSnapshotFile(
   }
 }
 
-async function planned(image: DiskImage, moment: ImageSnapshot, perRange: number): Promise<Plan> {
+async function planned(image: DiskImage, moment: ImageSnapshot<ImagePiece>, perRange: number): Promise<Plan> {
   const verifier = new ImageVerifier();
   const [keys, leases] = [new TreeSize(), new TreeSize()];
   const samples: bigint[] = [];
@@ -109,7 +110,7 @@ async function planned(image: DiskImage, moment: ImageSnapshot, perRange: number
   const pauses = new Pauses(workPerStep);
   let [count, pages] = [0, 0];
   for await (const chunk of moment.chunks()) {
-    for (const record of chunk) {
+    for (const record of unpacked(chunk)) {
       if (pauses.due(workOf(record))) await new Promise(setImmediate);
       const read = verifier.read(record);
       if (read instanceof ImageDamage) throw new ImageUnreadable(image, read.what);
@@ -142,7 +143,7 @@ async function* pagesOf(
   { head, tail }: { readonly head: Buffer; readonly tail: Buffer },
   trees: Trees,
   { meta, leaseStarts }: Plan,
-  moment: ImageSnapshot,
+  moment: ImageSnapshot<ImagePiece>,
 ): AsyncGenerator<Buffer> {
   yield head;
   for (const [i, from] of leaseStarts.entries())
@@ -151,7 +152,7 @@ async function* pagesOf(
   const opener = new Opener();
   const pauses = new Pauses(workPerStep);
   for await (const chunk of moment.chunks()) {
-    for (const record of chunk) {
+    for (const record of unpacked(chunk)) {
       if (pauses.due(workOf(record))) await new Promise(setImmediate);
       const version = readVersion(opened(opener, record));
       const page = version === undefined ? undefined : trees.keys.add(...changeItem(version));
@@ -171,12 +172,16 @@ async function* pagesOf(
   yield tail;
 }
 
-async function* leasePages(tree: TreeWriter, range: LeaseRange, moment: ImageSnapshot): AsyncGenerator<Buffer> {
+async function* leasePages(
+  tree: TreeWriter,
+  range: LeaseRange,
+  moment: ImageSnapshot<ImagePiece>,
+): AsyncGenerator<Buffer> {
   const opener = new Opener();
   const pauses = new Pauses(workPerStep);
   let isOver = false;
   for await (const chunk of moment.chunks()) {
-    for (const record of chunk) {
+    for (const record of unpacked(chunk)) {
       if (pauses.due(workOf(record))) await new Promise(setImmediate);
       const read = decodeRecord(opened(opener, record));
       if (typeof read === 'object' && read.type === 'lease') range.add(read);
@@ -195,7 +200,7 @@ async function* leasePages(tree: TreeWriter, range: LeaseRange, moment: ImageSna
 }
 
 function workOf(record: ImageRecord): number {
-  return recordWork + sizeOfRecord(record);
+  return recordWork + sizeOfPiece(record);
 }
 
 /** A record that `planned` found to be whole; valid until the next one. */

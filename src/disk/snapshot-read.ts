@@ -2,9 +2,11 @@
  * The sending side of a snapshot: reads the image at one moment. Owns three rules: meta and records come from one iterator (R11), a damaged
  * image is never sent completely (S2), and damage is reported (V4).
  */
+
 import type { SnapshotMeta } from '../raft/types.ts';
 import { ImageDamage, ImageVerifier } from '../state/image-verifier.ts';
-import type { ImageRecord } from '../store/image.ts';
+import { unpacked } from '../state/version-pack.ts';
+import type { ImagePiece } from '../store/image.ts';
 import type { DiskImage } from './disk-image.ts';
 import { snapshotMetaOfRecord } from './image-meta.ts';
 import { levelTrouble } from './level-trouble.ts';
@@ -14,7 +16,7 @@ import { unreadableTable } from './snapshot-tables.ts';
 export interface SnapshotSource {
   readonly meta: SnapshotMeta;
   /** All records in key order, the meta record first. Throws `ImageUnreadable` if the image is damaged, at its end at the latest. */
-  readonly chunks: AsyncIterable<ImageRecord[]>;
+  readonly chunks: AsyncIterable<ImagePiece[]>;
   /** The damage that `chunks` found. */
   readonly damage: ImageUnreadable | undefined;
   close(): Promise<void>;
@@ -60,7 +62,7 @@ export async function openSnapshot(image: DiskImage, tableBytesMin?: number): Pr
   };
   try {
     const first = await iterator.next();
-    const head: ImageRecord | undefined = first.done === true ? undefined : first.value[0];
+    const [head] = first.done === true ? [] : unpacked(first.value);
     if (first.done === true || head === undefined) throw new NoImageYet('the image is empty');
     const meta = snapshotMetaOfRecord(head);
     if (meta instanceof ImageDamage) throw new ImageUnreadable(image, meta.what);
@@ -86,15 +88,15 @@ export async function refuseUnreadable(image: DiskImage): Promise<void> {
 
 async function* verified(
   image: DiskImage,
-  first: ImageRecord[],
-  rest: AsyncIterator<ImageRecord[]>,
+  first: ImagePiece[],
+  rest: AsyncIterator<ImagePiece[]>,
   noted: (error: unknown) => unknown,
-): AsyncIterable<ImageRecord[]> {
+): AsyncIterable<ImagePiece[]> {
   const verifier = new ImageVerifier();
-  let chunk: ImageRecord[] | undefined = first;
+  let chunk: ImagePiece[] | undefined = first;
   try {
     while (chunk !== undefined) {
-      for (const record of chunk) believe(image, verifier.read(record));
+      for (const piece of chunk) believe(image, verifier.check(piece));
       yield chunk;
       const next = await rest.next();
       chunk = next.done === true ? undefined : next.value;

@@ -5,12 +5,16 @@
  *
  * One snapshot at a time: first receiving, then staged, until the node installs or discards it. Calls are carried out one by one, in order.
  */
+
 import { assert } from '../base/assert.ts';
 import { allowsVersionFiles, oldestDataFormat, versionFilesDataFormat } from '../base/data-format.ts';
 import { snapshotStageBytesMax } from '../base/limits.ts';
 import type { SnapshotHead } from '../raft/message.ts';
 import { ImageDamage, ImageVerifier, UnknownImage } from '../state/image-verifier.ts';
-import type { ImageOp, ImageRecord } from '../store/image.ts';
+import { PackedOps, partOf } from '../state/packed-ops.ts';
+import { unpacked } from '../state/version-pack.ts';
+import type { ImagePiece, ImageRecord } from '../store/image.ts';
+import { countOfPiece, sizeOfPiece } from '../store/joined-record.ts';
 import { decodeMembership, type Membership } from '../store/membership.ts';
 import type { GenerationPaths } from './data-paths.ts';
 import type { DiskImage } from './disk-image.ts';
@@ -32,7 +36,7 @@ export interface StagedSnapshot {
   /** Bytes of their keys and values. */
   readonly sizeBytes: number;
   /** Reads them from disk, in key order. A discard ends the reading with an error. */
-  readonly chunks: AsyncIterable<readonly ImageRecord[]>;
+  readonly chunks: AsyncIterable<readonly ImagePiece[]>;
 }
 
 /** A refused stream: damaged, interrupted, or late, as another snapshot is staged. The message says which; the member continues. */
@@ -59,7 +63,7 @@ interface Receiving {
   damage: ImageDamage | undefined;
   recordCount: number;
   sizeBytes: number;
-  waiting: ImageOp[];
+  waiting: ImagePiece[];
   waitingBytes: number;
   /** The write of the records before those. */
   written: Promise<void>;
@@ -117,22 +121,19 @@ export class SnapshotStage {
   }
 
   /** Takes the next records of the stream. Resolves when there is room for more: one batch is gathered while another is written. */
-  chunk(records: readonly ImageRecord[]): Promise<void> {
+  chunk(pieces: readonly ImagePiece[]): Promise<void> {
     return this.#inOrder(async () => {
       const receiving = this.#receiving;
       if (receiving === undefined) throw new SnapshotRefused('no snapshot is being received');
-      const first = receiving.recordCount > 0 ? undefined : records[0];
+      const first = receiving.recordCount > 0 ? undefined : unpacked(pieces)[0];
       if (first !== undefined) await this.#dropOnError(async () => refuseUnknown(first));
-      for (const record of records) {
-        const read = receiving.damage ?? receiving.verifier.read(record);
-        receiving.recordCount += 1;
-        if (read instanceof ImageDamage) {
-          receiving.damage = read;
-          return;
-        }
-        const bytes = record.key.length + record.value.length;
+      for (const piece of pieces) {
+        receiving.damage ??= receiving.verifier.check(piece);
+        receiving.recordCount += countOfPiece(piece);
+        if (receiving.damage !== undefined) return;
+        const bytes = sizeOfPiece(piece);
         receiving.sizeBytes += bytes;
-        receiving.waiting.push(record);
+        receiving.waiting.push(piece);
         receiving.waitingBytes += bytes;
         if (receiving.waitingBytes >= snapshotStageBytesMax) await this.#dropOnError(() => this.#flush(receiving));
       }
@@ -152,7 +153,7 @@ export class SnapshotStage {
         const { head, generation, image, recordCount, sizeBytes } = receiving;
         this.#receiving = undefined;
         this.#staged = { head, generation, image, ...read };
-        return { head, recordCount, sizeBytes, chunks: image.scan(this.#readsTables) };
+        return { head, recordCount, sizeBytes, chunks: image.pieces(this.#readsTables) };
       });
     });
   }
@@ -208,7 +209,7 @@ export class SnapshotStage {
   /** Begins to write the records that wait, once those before are written. */
   async #flush(receiving: Receiving): Promise<void> {
     await receiving.written;
-    const ops = receiving.waiting;
+    const ops = new PackedOps([partOf(receiving.waiting)]);
     if (ops.length === 0) return;
     await this.#guard();
     receiving.waiting = [];

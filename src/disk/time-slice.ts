@@ -8,9 +8,12 @@ export class TimeSlice {
   #items = 0;
   #beganMs = performance.now();
 
-  /** Call it after each item. */
-  isOver(): boolean {
-    return ++this.#items % itemsPerLook === 0 && performance.now() - this.#beganMs > stepsMsMax;
+  /** Call it after each item, or after so many. */
+  isOver(items = 1): boolean {
+    this.#items += items;
+    if (this.#items < itemsPerLook) return false;
+    this.#items = 0;
+    return performance.now() - this.#beganMs > stepsMsMax;
   }
 
   async next(): Promise<void> {

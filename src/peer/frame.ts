@@ -31,7 +31,8 @@ export type FrameType =
   | 'part'
   | 'joinAnswer'
   | 'marks'
-  | 'report';
+  | 'report'
+  | 'snapshotPack';
 
 const typeNumbers: Readonly<Record<FrameType, number>> = {
   hello: 1,
@@ -48,6 +49,7 @@ const typeNumbers: Readonly<Record<FrameType, number>> = {
   joinAnswer: 12,
   marks: 13,
   report: 14,
+  snapshotPack: 15,
 };
 const typeNames: readonly (FrameType | undefined)[] = [
   undefined,
@@ -65,6 +67,7 @@ const typeNames: readonly (FrameType | undefined)[] = [
   'joinAnswer',
   'marks',
   'report',
+  'snapshotPack',
 ];
 
 /** The type with this number on the wire, if there is one. */

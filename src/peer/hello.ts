@@ -8,7 +8,8 @@
  *                  · number of the member list (varint; 1 where it is missing)
  *                  · challenge of a dialer with marks (u64) · proof of an acceptor's mark (text); both as `marks.ts` says
  *                  · whether it answers a `look` (bool; false where it is missing)
- *                  · tokens of the starts before (count varint, each u64; none where it is missing) · later fields
+ *                  · tokens of the starts before (count varint, each u64; none where it is missing)
+ *                  · whether it takes packs in a snapshot (bool; false where it is missing) · later fields
  *
  * Readers of protocol 2 skip unknown fields at the end, so that new ones need no protocol 3.
  */
@@ -82,6 +83,8 @@ export interface Hello extends SpeakerFacts {
   readonly proof?: string | undefined;
   /** It tells of itself when asked (`look.ts`). */
   readonly reports?: boolean | undefined;
+  /** It reads the frame `snapshotPack`. */
+  readonly takesPacks?: boolean | undefined;
 }
 
 /** The facts of this program, with a directory of `dataFormat` and peer URL `url`. */
@@ -121,6 +124,7 @@ export function writeHello(writer: ByteWriter, hello: Hello): void {
   const { earlierTokens = [] } = hello;
   writer.varint(earlierTokens.length);
   for (const token of earlierTokens) writer.u64(token);
+  writer.bool(hello.takesPacks === true);
 }
 
 /** Checks magic and version first, as other versions may have another layout after them. */
@@ -145,6 +149,7 @@ export function readHello(body: Buffer): Hello | Refusal {
   const reports = (reader.left > 0 && protocol > 1 && reader.bool()) || undefined;
   const earlier = reader.left > 0 && protocol > 1 ? reader.list(8, () => reader.u64()) : [];
   const earlierTokens = earlier.length > 0 ? earlier : undefined;
+  const takesPacks = (reader.left > 0 && protocol > 1 && reader.bool()) || undefined;
   const whole = protocol === 1 ? reader.finished : reader.ok;
   if (!whole || purpose === undefined || member === 0n) return refusal('malformed', 'malformed hello');
   return {
@@ -160,6 +165,7 @@ export function readHello(body: Buffer): Hello | Refusal {
     challenge,
     proof,
     reports,
+    takesPacks,
   };
 }
 

@@ -3,12 +3,13 @@
  * lifetimes and the list of peers; the node decides what is sent. Call `listen`, then `ask` (with an empty directory), then `start`, and
  * finally `close`.
  */
+
 import { assert } from '../base/assert.ts';
 import type { PeerMessage } from '../node/peer-message.ts';
 import type { PeersPort } from '../node/ports.ts';
 import type { SnapshotHead } from '../raft/message.ts';
 import type { MemberId } from '../store/entry.ts';
-import type { ImageRecord } from '../store/image.ts';
+import type { ImagePiece } from '../store/image.ts';
 import type { MembershipMember } from '../store/membership.ts';
 import type { TlsDoor } from '../tls/door.ts';
 import { Acceptor, type IncomingCounters } from './acceptor.ts';
@@ -213,7 +214,7 @@ export class Peers implements PeersPort {
   }
 
   /** Streams an image to `head.to`; several streams may run at once. Never rejects. */
-  sendSnapshot(head: SnapshotHead, chunks: AsyncIterable<readonly ImageRecord[]>): Promise<SnapshotSent> {
+  sendSnapshot(head: SnapshotHead, chunks: AsyncIterable<readonly ImagePiece[]>): Promise<SnapshotSent> {
     assert(head.from === this.#options.member, 'peers: a snapshot carries its true sender');
     const peer = this.#places.get(head.to);
     if (peer === undefined) return Promise.resolve({ ok: false, why: 'not a member', bytes: 0 });

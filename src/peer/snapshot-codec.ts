@@ -1,10 +1,14 @@
 /**
- * Encodes and decodes the frames of a snapshot stream: head, chunks of records, end. Owns their layouts only. Like `codec.ts`, it refuses
- * malformed input as a value. The image's own checksums and digest verify the records (R11).
+ * Encodes and decodes the frames of a snapshot stream: head, chunks of records, packs of versions, end. Owns their layouts only. Like
+ * `codec.ts`, it refuses malformed input as a value. The image's own checksums and digest verify the records (R11).
  */
+
+import { Viewed } from '../base/viewed.ts';
 import type { SnapshotHead } from '../raft/message.ts';
-import type { ImageRecord } from '../store/image.ts';
-import { sizeOfRecord } from '../store/joined-record.ts';
+import { firstPack } from '../state/version-pack.ts';
+import type { ImagePiece, ImageRecord } from '../store/image.ts';
+import { sizeOfPiece } from '../store/joined-record.ts';
+import type { RecordPack } from '../store/record-pack.ts';
 import { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 
@@ -54,6 +58,24 @@ export function readSnapshotRecords(body: Buffer, owned: boolean): readonly Imag
   return reader.finished ? records : undefined;
 }
 
+/** The bytes of one pack after the other, and nothing else. */
+export function writeSnapshotPacks(writer: ByteWriter, packs: readonly RecordPack[]): void {
+  for (const { bytes } of packs) writer.raw(bytes);
+}
+
+/** As `readSnapshotRecords`. The versions are the same, but may be cut into other packs. */
+export function readSnapshotPacks(body: Buffer, owned: boolean): readonly RecordPack[] | undefined {
+  const room = new Viewed(owned ? body : Buffer.from(body));
+  const packs: RecordPack[] = [];
+  for (let at = 0; at < body.length; ) {
+    const pack = firstPack(room, at, body.length);
+    if (pack === undefined) return undefined;
+    packs.push(pack);
+    at = pack.end;
+  }
+  return packs;
+}
+
 export function writeSnapshotEnd(writer: ByteWriter, end: SnapshotEnd): void {
   writer.varint(end.records);
 }
@@ -65,7 +87,7 @@ export function readSnapshotEnd(body: Buffer): SnapshotEnd | undefined {
   return reader.finished ? { records } : undefined;
 }
 
-/** Approximate wire size of a record, for cutting chunks. */
-export function snapshotRecordBytes(record: ImageRecord): number {
-  return sizeOfRecord(record) + 6;
+/** Approximate wire size of a record or pack, for cutting chunks. */
+export function snapshotRecordBytes(record: ImagePiece): number {
+  return sizeOfPiece(record) + 6;
 }

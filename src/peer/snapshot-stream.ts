@@ -6,11 +6,14 @@
 
 import { peerFrameBytesMax, snapshotFrameBytesMax } from '../base/limits.ts';
 import type { SnapshotHead } from '../raft/message.ts';
+import { unpacked } from '../state/version-pack.ts';
 import type { MemberId } from '../store/entry.ts';
-import type { ImageRecord } from '../store/image.ts';
+import type { ImagePiece } from '../store/image.ts';
+import { countOfPiece } from '../store/joined-record.ts';
+import { RecordPack } from '../store/record-pack.ts';
 import type { Channel } from './channel.ts';
 import { type Dialer, dial } from './dial.ts';
-import { type FrameBytes, FrameWriter, seal } from './frame.ts';
+import { type Frame, type FrameBytes, FrameWriter, seal } from './frame.ts';
 import type { Hello } from './hello.ts';
 import { Parts } from './parts.ts';
 import type { Place } from './place.ts';
@@ -18,10 +21,12 @@ import { type Refusal, readRefusal, refusal, writeRefusal } from './refusal.ts';
 import {
   readSnapshotEnd,
   readSnapshotHead,
+  readSnapshotPacks,
   readSnapshotRecords,
   snapshotRecordBytes,
   writeSnapshotEnd,
   writeSnapshotHead,
+  writeSnapshotPacks,
   writeSnapshotRecords,
 } from './snapshot-codec.ts';
 
@@ -30,7 +35,7 @@ export interface SnapshotReceiver {
   /** Prepares for a stream. An exception refuses it, and its message goes to the sender, whose data format this is. */
   begin(head: SnapshotHead, dataFormat: number): void | Promise<void>;
   /** In key order. The next chunk waits for this one. */
-  chunk(records: readonly ImageRecord[]): void | Promise<void>;
+  chunk(records: readonly ImagePiece[]): void | Promise<void>;
   /** All records have arrived: verify and stage them. Throws for a bad image, and then cleans up itself. */
   end(): Promise<void>;
   /** Resolves when the staged image is in use, or is not wanted. */
@@ -55,7 +60,7 @@ export async function sendSnapshot(
   dialer: Dialer,
   peer: Place,
   head: SnapshotHead,
-  chunks: AsyncIterable<readonly ImageRecord[]>,
+  chunks: AsyncIterable<readonly ImagePiece[]>,
   signal: AbortSignal,
 ): Promise<SnapshotSent> {
   const dialed = await dial(dialer, peer, 'snapshot', signal);
@@ -67,7 +72,7 @@ export async function sendSnapshot(
   signal.addEventListener('abort', stop, { once: true });
   if (signal.aborted) stop();
   try {
-    const why = await stream({ channel, joinedBytesMax: answer.joinedBytesMax }, head, chunks, dialer.timings);
+    const why = await stream(channel, answer, head, chunks, dialer.timings);
     return { ok: why === undefined, why: why ?? '', bytes: channel.bytes.sent };
   } catch (error) {
     return { ok: false, why: error instanceof Error ? error.message : String(error), bytes: channel.bytes.sent };
@@ -77,17 +82,12 @@ export async function sendSnapshot(
   }
 }
 
-interface Destination {
-  readonly channel: Channel;
-  /** The longest frame that it joins from parts. */
-  readonly joinedBytesMax: number;
-}
-
 /** Undefined if the receiver took it, else the reason. */
 async function stream(
-  { channel, joinedBytesMax }: Destination,
+  channel: Channel,
+  { joinedBytesMax, takesPacks = false }: Hello,
   head: SnapshotHead,
-  chunks: AsyncIterable<readonly ImageRecord[]>,
+  chunks: AsyncIterable<readonly ImagePiece[]>,
   { snapshotTakenMs }: Dialer['timings'],
 ): Promise<string | undefined> {
   // Reads while writing, so that a refusal ends the stream at once.
@@ -100,12 +100,11 @@ async function stream(
   channel.write('snapshotHead', (to) => writeSnapshotHead(to, head));
   let records = 0;
   for await (const chunk of chunks) {
-    for (const part of cut(chunk)) {
-      const frame = writer.unsealed('snapshotChunk', (to) => writeSnapshotRecords(to, part));
+    for (const piece of chunk) records += countOfPiece(piece);
+    for (const frame of framesOf(writer, chunk, takesPacks)) {
       if (frame.bytes > Math.max(peerFrameBytesMax, joinedBytesMax)) {
         throw new Error('its release takes no value of this size: upgrade it');
       }
-      records += part.length;
       for (const piece of sendable(frame)) {
         channel.send([piece]);
         await nextTurn();
@@ -125,6 +124,15 @@ async function stream(
   return channel.why ?? 'unexpected answer';
 }
 
+/** A chunk of packs goes as it is, if the receiver takes them. */
+function* framesOf(writer: FrameWriter, chunk: readonly ImagePiece[], takesPacks: boolean): Generator<FrameBytes> {
+  if (takesPacks && chunk.every((piece) => piece instanceof RecordPack))
+    for (const part of cut(chunk)) yield writer.unsealed('snapshotPack', (to) => writeSnapshotPacks(to, part));
+  else
+    for (const part of cut(unpacked(chunk)))
+      yield writer.unsealed('snapshotChunk', (to) => writeSnapshotRecords(to, part));
+}
+
 /** The frame, or its parts if it is a record too long for one. */
 function* sendable(frame: FrameBytes): Generator<FrameBytes> {
   if (frame.bytes <= peerFrameBytesMax) return yield seal(frame);
@@ -132,12 +140,12 @@ function* sendable(frame: FrameBytes): Generator<FrameBytes> {
   for (let part = parts.next(); part !== undefined; part = parts.next()) yield part;
 }
 
-/** Parts of at most a frame's size, with at least one record each. */
-function* cut(records: readonly ImageRecord[]): Generator<readonly ImageRecord[]> {
+/** Parts of at most a frame's size, with at least one record or pack each. */
+function* cut<Piece extends ImagePiece>(records: readonly Piece[]): Generator<readonly Piece[]> {
   let start = 0;
   let bytes = 0;
   for (let i = 0; i < records.length; i++) {
-    const more = snapshotRecordBytes(records[i] as ImageRecord);
+    const more = snapshotRecordBytes(records[i] as Piece);
     if (i > start && bytes + more > snapshotFrameBytesMax) {
       yield records.slice(start, i);
       start = i;
@@ -244,13 +252,18 @@ export class SnapshotIntake {
       if (frame.type === 'snapshotEnd') {
         return readSnapshotEnd(frame.body)?.records === records ? undefined : 'records are missing';
       }
-      const chunk = frame.type === 'snapshotChunk' ? readSnapshotRecords(frame.body, frame.owned) : undefined;
+      const chunk = piecesIn(frame);
       if (chunk === undefined) return `unexpected ${frame.type} frame`;
-      records += chunk.length;
+      for (const piece of chunk) records += countOfPiece(piece);
       await this.#receiver.chunk(chunk);
       await nextTurn();
     }
   }
+}
+
+function piecesIn({ type, body, owned }: Frame): readonly ImagePiece[] | undefined {
+  if (type === 'snapshotPack') return readSnapshotPacks(body, owned);
+  return type === 'snapshotChunk' ? readSnapshotRecords(body, owned) : undefined;
 }
 
 /** Lets other pending work run first. Both ends handle one frame per turn of the event loop, so a heartbeat waits for one frame at most. */

@@ -13,7 +13,7 @@ import { RecordSum } from '../state/digest.ts';
 import { quotaBytesOf } from '../state/growth.ts';
 import { type ImageMeta, metaRecord } from '../state/image-meta.ts';
 import { ImageQueue } from '../state/image-queue.ts';
-import { sealed, versionMaker } from '../state/image-records.ts';
+import { sealed } from '../state/image-records.ts';
 import type { KeyVersion } from '../state/key-version.ts';
 import { Lessor } from '../state/lessor.ts';
 import { stateDigest } from '../state/state-digest.ts';
@@ -56,7 +56,7 @@ export async function makeRestoredImage(
   const marks = new Set<string>();
   let [keys, quotaBytes] = [0, 0];
   const put = (version: KeyVersion): void => {
-    records.putItem(versionMaker, version);
+    records.putVersion(version);
     quotaBytes += quotaBytesOf(version);
   };
   for (const { id, grantedMs, remainingMs, withKeys } of contents.leases()) {

@@ -2,6 +2,7 @@
  * Estimates the memory that a state will take, from the records of its image, before it is loaded. Refuses a state that does not fit: the
  * system would end the process in the middle. Changes nothing on disk.
  */
+
 import { readdir, stat } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -10,6 +11,7 @@ import { passRecords } from '../disk/image-load.ts';
 import { availableMemory, holdsMore } from '../ops/memory.ts';
 import { versionQuotaBytes } from '../state/growth.ts';
 import { Opener } from '../state/opener.ts';
+import { unpacked } from '../state/version-pack.ts';
 import { readVersion } from '../state/version-record.ts';
 import type { ImageRecord } from '../store/image.ts';
 import { StartFailure } from './start-failure.ts';
@@ -33,7 +35,7 @@ export async function weighImage(image: Omit<WeighedImage, 'directory'>): Promis
     if (read !== undefined) bytes += versionQuotaBytes + read.keyLength + read.valueLength;
     return true;
   };
-  if (await image.level.readTables((all) => passRecords(all, add))) return bytes;
+  if (await image.level.readTables((all) => passRecords(all, (piece) => unpacked([piece]).every(add)))) return bytes;
   bytes = 0;
   for await (const chunk of image.scan()) chunk.forEach(add);
   return bytes;

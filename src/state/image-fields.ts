@@ -1,8 +1,3 @@
-/** The common form of all image records: key and body, then a checksum; whole numbers have 64 bits. */
-
-import type { GrowingList } from '../base/pages.ts';
-import type { Viewed } from '../base/viewed.ts';
-
 /** Size of the checksum at the end of every record. */
 export const CRC_BYTES = 4;
 
@@ -10,16 +5,6 @@ export const CRC_BYTES = 4;
 export interface Unsealed {
   readonly bytes: Buffer;
   readonly keyLength: number;
-}
-
-/** Makes the records of items that never change. */
-export interface Maker<T> {
-  readonly keyLength: number;
-  /** For many items. */
-  newList(): GrowingList<T>;
-  lengthOf(item: T): number;
-  /** Fills the record at the given offset, except the checksum; always with the same bytes. */
-  write(to: Viewed, at: number, item: T): void;
 }
 
 /** 32 bits, with or without a sign. Several times faster than `Buffer`'s methods, which check their arguments. */

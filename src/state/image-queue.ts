@@ -1,100 +1,111 @@
 /**
  * Queued image records of keys, members and alarms, and the digest's sum over the existing ones. Writes them into a few
- * large buffers: thousands of small ones, alive until the next batch, were most of the garbage collector's work. Splits them only as the
- * batch is read: at once, a full batch blocked everything for 10 to 40 ms. Knows nothing of their meaning.
+ * large buffers: thousands of small ones, alive until the next batch, were most of the garbage collector's work. New versions stand there
+ * as packs, which the image copies whole. The rest is split as the batch is read: at once, that would block everything for 10 to 40 ms.
  */
 
-import type { GrowingList } from '../base/pages.ts';
 import { atLeast, copyWords, Viewed } from '../base/viewed.ts';
-import type { ImageOp, ImageOps } from '../store/image.ts';
+import type { ImageOp } from '../store/image.ts';
+import { RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
 import { RecordSum } from './digest.ts';
-import { CRC_BYTES, type Maker, type Unsealed } from './image-fields.ts';
-import { hashedLength } from './image-records.ts';
+import { CRC_BYTES, type Unsealed } from './image-fields.ts';
+import { hashedLength, versionRecordBytes, writeVersionRecord } from './image-records.ts';
+import type { KeyVersion } from './key-version.ts';
+import { type OpsPart, PackedOps } from './packed-ops.ts';
 import { UnsealedRecord } from './unsealed-record.ts';
+import { newList } from './version-list.ts';
+import { VERSION_KEY_BYTES } from './version-record.ts';
 
 /** A larger record gets a buffer of its own. */
 const CHUNK_BYTES = 256 * 1024;
+/** Records that are made in one step as they are read. */
+const LATER_CHUNK_BYTES = 64 * 1024;
 const REUSED_CHUNKS_MAX = 16;
-/** Beyond so many bytes, items are kept in place of records: those of a million deletions have 100 MB. */
+/** Beyond so many bytes, versions are kept in place of records: those of a million deletions have 100 MB. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Records of neighbouring operations. */
-interface Part {
-  readonly length: number;
-  ops(): Generator<ImageOp>;
-}
+/** A buffer and what is in it. */
+class Chunk extends Viewed implements OpsPart {
+  /** Three numbers for each. A record: start, length of its key, size. A deletion: the same, but -size. A pack: start, -count, size. */
+  readonly #marks: number[] = [];
+  length = 0;
+  /** Where its free part begins. */
+  end = 0;
 
-/** A buffer and its records: start, length of the key and size of each. A deletion has only its key here, and a negative size. */
-class Chunk extends Viewed implements Part {
-  readonly marks: number[] = [];
-
-  get length(): number {
-    return this.marks.length / 3;
+  hasRoom(bytes: number): boolean {
+    return this.end + bytes <= this.bytes.length;
   }
 
-  *ops(): Generator<ImageOp> {
-    const { marks } = this;
+  /** Writes a version whose record has `size` bytes. Returns where that begins. */
+  addVersion(version: KeyVersion, size: number): number {
+    const marks = this.#marks;
+    const { end: at } = this;
+    if (marks.length === 0 || (marks[marks.length - 2] as number) > 0) marks.push(at, 0, 0);
+    (marks[marks.length - 2] as number)--;
+    (marks[marks.length - 1] as number) += size;
+    this.view.setUint32(at, size);
+    writeVersionRecord(this, at + SIZE_BYTES, version);
+    this.#took(size);
+    return at + SIZE_BYTES;
+  }
+
+  addRecord({ bytes, keyLength }: Unsealed): void {
+    this.#marks.push(this.end, keyLength, bytes.length);
+    this.#took(bytes.copy(this.bytes, this.end));
+  }
+
+  addDeletion(record: Viewed, keyLength: number, size: number): void {
+    this.#marks.push(this.end, keyLength, -size);
+    copyWords(record.view, 0, keyLength, this.view, this.end);
+    this.#took(keyLength);
+  }
+
+  *packed(): Generator<ImageOp | RecordPack> {
+    const marks = this.#marks;
     for (let i = 0; i < marks.length; i += 3) {
       const start = marks[i] as number;
       const keyLength = marks[i + 1] as number;
       const size = marks[i + 2] as number;
-      if (size > 0) yield new UnsealedRecord(this, start, keyLength, start + size);
+      if (keyLength < 0) yield new RecordPack(this, start, start + size, -keyLength);
+      else if (size > 0) yield new UnsealedRecord(this, start, keyLength, start + size);
       else yield { key: this.part(start, start + keyLength), value: undefined, freedBytes: -size };
     }
   }
+
+  #took(bytes: number): void {
+    this.end += bytes;
+    this.length += 1;
+  }
 }
 
-/** Items whose records are made when they are read. */
-class Later<T> implements Part {
-  readonly maker: Maker<T>;
-  readonly items: GrowingList<T>;
-
-  constructor(maker: Maker<T>) {
-    this.maker = maker;
-    this.items = maker.newList();
-  }
+/** Versions whose records are made when they are read. */
+class Later implements OpsPart {
+  readonly versions = newList();
 
   get length(): number {
-    return this.items.length;
+    return this.versions.length;
   }
 
-  *ops(): Generator<ImageOp> {
-    const { maker } = this;
-    let room = new Viewed(Buffer.alloc(0));
-    let at = 0;
-    for (const item of this.items) {
-      const length = maker.lengthOf(item);
-      if (at + length > room.bytes.length)
-        [room, at] = [new Viewed(Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, length))), 0];
-      maker.write(room, at, item);
-      yield new UnsealedRecord(room, at, maker.keyLength, at + length);
-      at += length;
+  *packed(): Generator<ImageOp | RecordPack> {
+    let chunk = new Chunk(Buffer.alloc(0));
+    for (const version of this.versions) {
+      const size = versionRecordBytes(version);
+      if (!chunk.hasRoom(size)) {
+        yield* chunk.packed();
+        chunk = new Chunk(Buffer.allocUnsafeSlow(Math.max(LATER_CHUNK_BYTES, size)));
+      }
+      chunk.addVersion(version, size);
     }
-  }
-}
-
-class PartOps implements ImageOps {
-  readonly length: number;
-  readonly #parts: readonly Part[];
-
-  constructor(parts: readonly Part[]) {
-    this.#parts = parts;
-    this.length = parts.reduce((sum, { length }) => sum + length, 0);
-  }
-
-  *[Symbol.iterator](): Generator<ImageOp> {
-    for (const part of this.#parts) yield* part.ops();
+    yield* chunk.packed();
   }
 }
 
 export class ImageQueue {
   readonly sum = new RecordSum();
-  #parts: Part[] = [];
+  #parts: OpsPart[] = [];
   /** Memory of the chunks that were drained last, and of those before, which nobody reads any more. */
   #lent: Buffer[] = [];
   #spare: Buffer[] = [];
-  /** Offset of the free part of the last chunk. */
-  #at = 0;
   #bytes = 0;
   /** Room for a record that is not kept, for the sums. */
   #room = new Viewed(Buffer.alloc(1024));
@@ -104,32 +115,31 @@ export class ImageQueue {
     return this.#bytes;
   }
 
-  /** Queues a new record and adds it to the sum. Of many, only the items are kept, and their records made again when they are read. */
-  putItem<T>(maker: Maker<T>, item: T): void {
-    const length = maker.lengthOf(item);
-    if (this.#bytes + length <= KEPT_BYTES_MAX) {
-      const chunk = this.#chunkFor(length);
-      maker.write(chunk, this.#at, item);
-      this.#put(chunk, maker.keyLength, length);
+  /** Queues a new version and adds it to the sum. Of many, no records are kept: they are made again when they are read. */
+  putVersion(version: KeyVersion): void {
+    const size = versionRecordBytes(version);
+    this.#bytes += size;
+    if (this.#bytes <= KEPT_BYTES_MAX) {
+      const chunk = this.#chunkFor(size);
+      this.sum.add(chunk.bytes, chunk.addVersion(version, size), chunk.end, chunk.view);
       return;
     }
-    const { bytes, view } = this.#made(maker, item, length);
-    this.sum.add(bytes, 0, length - CRC_BYTES, view);
-    this.#laterFor(maker).items.push(item);
-    this.#bytes += length;
+    const { bytes, view } = this.#made(version, size);
+    this.sum.add(bytes, 0, size - CRC_BYTES, view);
+    this.#later().versions.push(version);
   }
 
-  /** Queues the deletion of an item's record and moves it from the sum to `gone`. */
-  removeItem<T>(maker: Maker<T>, item: T, gone: RecordSum): void {
-    const length = maker.lengthOf(item);
-    this.#remove(this.#made(maker, item, length), maker.keyLength, length, gone);
+  /** Queues the deletion of a version and moves it from the sum to `gone`. */
+  removeVersion(version: KeyVersion, gone: RecordSum): void {
+    const size = versionRecordBytes(version);
+    this.#remove(this.#made(version, size), VERSION_KEY_BYTES, size, gone);
   }
 
   /** Queues a complete record and adds it to the sum. */
-  putRecord({ bytes, keyLength }: Unsealed): void {
-    const chunk = this.#chunkFor(bytes.length);
-    bytes.copy(chunk.bytes, this.#at);
-    this.#put(chunk, keyLength, bytes.length);
+  putRecord(record: Unsealed): void {
+    this.#chunkFor(record.bytes.length).addRecord(record);
+    this.#bytes += record.bytes.length;
+    this.addToSum(record);
   }
 
   /** Queues the deletion of a complete record and subtracts it from the sum. */
@@ -148,8 +158,8 @@ export class ImageQueue {
   }
 
   /** Returns the queued operations and empties the queue. They are valid until the next call, which reuses their memory. */
-  drain(): ImageOps {
-    const drained = new PartOps(this.#parts);
+  drain(): PackedOps {
+    const drained = new PackedOps(this.#parts);
     this.#spare = this.#lent;
     this.#lent = this.#parts
       .flatMap((part) => (part instanceof Chunk && part.bytes.length === CHUNK_BYTES ? [part.bytes] : []))
@@ -159,43 +169,32 @@ export class ImageQueue {
     return drained;
   }
 
-  /** The record stands in the chunk's free part. */
-  #put({ bytes, view, marks }: Chunk, keyLength: number, length: number): void {
-    this.sum.add(bytes, this.#at, this.#at + length - CRC_BYTES, view);
-    marks.push(this.#at, keyLength, length);
-    this.#at += length;
-    this.#bytes += length;
-  }
-
   #remove(record: Viewed, keyLength: number, length: number, gone: RecordSum): void {
     this.sum.moveTo(gone, record.bytes, 0, length - CRC_BYTES, record.view);
-    const { view, marks } = this.#chunkFor(keyLength);
-    marks.push(this.#at, keyLength, -length);
-    this.#at = copyWords(record.view, 0, keyLength, view, this.#at);
+    this.#chunkFor(keyLength).addDeletion(record, keyLength, length);
     this.#bytes += keyLength;
   }
 
-  #made<T>(maker: Maker<T>, item: T, length: number): Viewed {
+  #made(version: KeyVersion, length: number): Viewed {
     this.#room = atLeast(this.#room, length);
-    maker.write(this.#room, 0, item);
+    writeVersionRecord(this.#room, 0, version);
     return this.#room;
   }
 
   #chunkFor(length: number): Chunk {
     const last = this.#parts.at(-1);
-    if (last instanceof Chunk && this.#at + length <= last.bytes.length) return last;
+    if (last instanceof Chunk && last.hasRoom(length)) return last;
     const chunk = new Chunk(
       (length <= CHUNK_BYTES ? this.#spare.pop() : undefined) ?? Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, length)),
     );
     this.#parts.push(chunk);
-    this.#at = 0;
     return chunk;
   }
 
-  #laterFor<T>(maker: Maker<T>): Later<T> {
+  #later(): Later {
     const last = this.#parts.at(-1);
-    if (last instanceof Later && last.maker === maker) return last;
-    const later = new Later(maker);
+    if (last instanceof Later) return last;
+    const later = new Later();
     this.#parts.push(later);
     return later;
   }

@@ -27,11 +27,10 @@ import { decodeAlarms, encodeAlarms, type RaisedAlarm } from './alarm-record.ts'
 import { AUTH_FAMILY, type AuthRecord, decodeAuthRecord } from './auth/codec.ts';
 import { keyStartAt } from './block.ts';
 import { decodeAttributes, encodeAttributes } from './codec.ts';
-import { CRC_BYTES, type Maker, readUint64, setUint64, type Unsealed, writeUint64, writeWord } from './image-fields.ts';
+import { CRC_BYTES, readUint64, setUint64, type Unsealed, writeUint64, writeWord } from './image-fields.ts';
 import { decodeMeta, type MetaRecord, type UnknownRecord } from './image-meta.ts';
 import type { KeyVersion } from './key-version.ts';
 import type { Opened } from './opener.ts';
-import { newList } from './version-list.ts';
 import {
   readVersion,
   VERSION_FAMILY,
@@ -178,14 +177,6 @@ export function writeVersionRecord({ bytes, view }: Viewed, at: number, version:
   if (keyLength + valueLength > wordsBytesMax) version.copyValue(bytes, version.copyKey(bytes, to));
   else copyWords(block.view, keyStartAt(block, version.at), keyLength + valueLength, view, to);
 }
-
-/** The same two for the image's queue. */
-export const versionMaker: Maker<KeyVersion> = {
-  keyLength: VERSION_KEY_BYTES,
-  newList,
-  lengthOf: versionRecordBytes,
-  write: writeVersionRecord,
-};
 
 /** A member's record. */
 export function memberRecord(member: MemberRecord): Unsealed {

@@ -3,9 +3,11 @@
  * and its digest matches the records. Damage is a value that describes the fault; callers then discard the image and rebuild it from the
  * log or peers.
  */
+
 import { extrasDataFormat, oldestDataFormat, usersDataFormat } from '../base/data-format.ts';
 import { LastKey } from '../base/key-order.ts';
-import type { ImageRecord } from '../store/image.ts';
+import type { ImagePiece, ImageRecord } from '../store/image.ts';
+import { RecordPack } from '../store/record-pack.ts';
 import { RecordSum } from './digest.ts';
 import { CRC_BYTES } from './image-fields.ts';
 import { IMAGE_FORMAT, type ImageMeta, type MetaRecord } from './image-meta.ts';
@@ -19,6 +21,7 @@ import {
 } from './image-records.ts';
 import { Opener } from './opener.ts';
 import { stateDigest } from './state-digest.ts';
+import { sumsInOrder } from './version-pack.ts';
 
 /** The reason why an image cannot be used. A value, never thrown. */
 export class ImageDamage {
@@ -69,6 +72,18 @@ export class ImageVerifier {
     else if (decoded.type === 'lease') this.#addLeases(decoded);
     else this.sums[decoded.type].add(room.bytes, start, end - CRC_BYTES, room.view);
     return decoded;
+  }
+
+  /** Checks the next records without decoding them. */
+  check(piece: ImagePiece): ImageDamage | undefined {
+    if (!(piece instanceof RecordPack)) {
+      const read = this.read(piece);
+      return read instanceof ImageDamage ? read : undefined;
+    }
+    const first = this.#count + 1;
+    this.#count += piece.count;
+    if (sumsInOrder(piece, this.sums.version, this.#lastKey)) return undefined;
+    return new ImageDamage(`records ${first} to ${this.#count}: out of order`);
   }
 
   #addLeases(page: LeasePage): void {

@@ -18,7 +18,6 @@ import { copiesOf, isSmall, keyValueOf, madeOf } from './found.ts';
 import { chargedVersionBytes, versionQuotaBytes } from './growth.ts';
 import { History } from './history.ts';
 import { ImageQueue } from './image-queue.ts';
-import { versionMaker } from './image-records.ts';
 import { type Interval, intervalOf, KeyIndex, type Page } from './key-index.ts';
 import { KeyLoader } from './key-loader.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
@@ -173,7 +172,7 @@ export class Kv {
     for (let i = 0; i < count; i++) {
       const version = this.index.keys.versionAt(slot, i);
       this.recount?.swept(version);
-      this.records.removeItem(versionMaker, version, this.swept);
+      this.records.removeVersion(version, this.swept);
       this.#contentBytes -= version.keyLength + version.valueLength;
     }
     this.#versionCount -= count;
@@ -204,7 +203,7 @@ export class Kv {
   }
 
   #record(version: KeyVersion): void {
-    this.records.putItem(versionMaker, version);
+    this.records.putVersion(version);
   }
 
   /** Adds the newest version of a key, after `before` if it has any. */

@@ -2,12 +2,14 @@
  * The versions of an image as they are read: written into blocks, in their order, while no key knows them yet. In the place of its slot,
  * each has the hash of its key. `key-loader.ts` goes on.
  */
+
 import { assert } from '../base/assert.ts';
 import { hashKey } from '../base/key-hash.ts';
+import { type RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
 import { Block, CAUSE_MAX } from './block.ts';
 import { type Blocks, placeOf } from './blocks.ts';
 import { sortRoom } from './key-sort.ts';
-import type { VersionRecord } from './version-record.ts';
+import { VersionRecord } from './version-record.ts';
 import { RunBuilder, type VersionRun } from './version-run.ts';
 
 /** The same versions as plain data. Blocks are shared memory, so a thread that gets this copies none. */
@@ -54,6 +56,13 @@ export class LoadedVersions {
     this.#open.add(this.blocks.addRecord(hash, record), record);
     this.count += 1;
     this.contentBytes += record.keyLength + record.valueLength;
+    return true;
+  }
+
+  /** The same for all versions of a pack. */
+  addPack(pack: RecordPack): boolean {
+    for (let at = pack.start; at < pack.end; at = pack.after(at))
+      if (!this.add(new VersionRecord(pack.room, at + SIZE_BYTES, pack.after(at)))) return false;
     return true;
   }
 

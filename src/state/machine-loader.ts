@@ -3,10 +3,12 @@
  * order, checksums, digest, references (S2, D3). Damage is a value that describes the fault. Owns the order of loading; each part of the
  * state restores its own records.
  */
+
 import { assert } from '../base/assert.ts';
 import { finish } from '../base/steps.ts';
-import type { ImageRecord, RecordsAsRead } from '../store/image.ts';
-import { sizeOfRecord } from '../store/joined-record.ts';
+import type { ImagePiece, ImageRecord, RecordsAsRead } from '../store/image.ts';
+import { countOfPiece, sizeOfPiece } from '../store/joined-record.ts';
+import { RecordPack } from '../store/record-pack.ts';
 import { RecordSum } from './digest.ts';
 import type { MemberRecord } from './image-records.ts';
 import { ImageDamage, ImageVerifier } from './image-verifier.ts';
@@ -16,6 +18,7 @@ import type { VersionPart } from './version-part.ts';
 
 /** So many bytes are as much work as a record of none. */
 const smallRecordBytes = 512;
+const keysMisfit = new ImageDamage('key records do not fit together');
 
 /** Loads one image. Useless after it has reported damage. */
 export class MachineLoader {
@@ -42,8 +45,15 @@ export class MachineLoader {
     return this.#verifier.format;
   }
 
-  /** Adds the next record, in key order. Keeps none of its memory. */
-  add(record: ImageRecord): ImageDamage | undefined {
+  /** Adds the next records, in key order. Keeps none of their memory. */
+  add(piece: ImagePiece): ImageDamage | undefined {
+    if (!(piece instanceof RecordPack)) return this.#addRecord(piece);
+    const damage = this.#verifier.check(piece);
+    if (damage === undefined && !this.#versions.addPack(piece)) this.#misfit ??= keysMisfit;
+    return damage;
+  }
+
+  #addRecord(record: ImageRecord): ImageDamage | undefined {
     const read = this.#verifier.read(record);
     if (read instanceof ImageDamage) return read;
     if (this.#misfit !== undefined) return undefined;
@@ -52,7 +62,7 @@ export class MachineLoader {
     } else if (read.type === 'lease') {
       if (!this.#machine.lessor.restore(read)) return new ImageDamage('a lease is out of bounds, or is there twice');
     } else if (read.type === 'version') {
-      if (!this.#versions.add(read)) this.#misfit = new ImageDamage('key records do not fit together');
+      if (!this.#versions.add(read)) this.#misfit = keysMisfit;
     } else if (read.type === 'member') this.#members.push(read);
     else if (read.type === 'alarms') this.#machine.alarms.restore(read.raised);
     else if (read.type === 'auth') this.#machine.users.restore(read);
@@ -75,8 +85,7 @@ export class MachineLoader {
     if (this.#misfit !== undefined) return this.#misfit;
     if (!machine.lessor.restored(meta.stamps, sums.lease))
       return new ImageDamage('a lease has a stamp that was never given out');
-    if (!(yield* machine.restoringKeys(this.#versions, sums.version)))
-      return new ImageDamage('key records do not fit together');
+    if (!(yield* machine.restoringKeys(this.#versions, sums.version))) return keysMisfit;
     for (const member of this.#members) machine.published.restore(member);
     assert(machine.digest() === meta.digest, 'D3: a restored state has the digest of its image');
     return machine;
@@ -101,7 +110,7 @@ export function* loadingMachine(
   for (const record of records) {
     const damage = record === undefined ? undefined : loader.add(record);
     if (damage !== undefined) return damage;
-    yield record === undefined ? 0 : 1 + Math.floor(sizeOfRecord(record) / smallRecordBytes);
+    yield record === undefined ? 0 : countOfPiece(record) + Math.floor(sizeOfPiece(record) / smallRecordBytes);
   }
   return yield* loader.finishing();
 }

@@ -23,7 +23,6 @@ import type { History } from './history.ts';
 import { type ImageMeta, metaRecord } from './image-meta.ts';
 import type { ImageQueue } from './image-queue.ts';
 import { firstKeyOf, sealed } from './image-records.ts';
-import { JoinedOps } from './joined-ops.ts';
 import type { KeyVersion } from './key-version.ts';
 import { Kv, type Refused } from './kv.ts';
 import type { LeaseObserver } from './lease.ts';
@@ -36,6 +35,7 @@ import { Members } from './members.ts';
 import { Numbers } from './numbers.ts';
 import { OpenRead } from './open-read.ts';
 import type { AppliedCommand, RangeResult, TxnResult } from './outcome.ts';
+import { PackedOps, partOf } from './packed-ops.ts';
 import { findKey, read, reading } from './reads.ts';
 import { Recount } from './recount.ts';
 import { Revisions } from './revision.ts';
@@ -232,7 +232,8 @@ export class Machine {
     const { appliedIndex, appliedTerm } = this;
     const newFrom = this.pendingImageBytes > imageWriteBytesMax ? firstKeyOf(this.#taken.revision + 1) : undefined;
     const meta = sealed(metaRecord({ appliedIndex, appliedTerm, digest: this.digest(), ...this.#counters() }));
-    const ops = new JoinedOps([this.lessor.drainImageOps(), ...this.#queues.map((queue) => queue.drain()), [meta]]);
+    const queued = this.#queues.map((queue) => queue.drain());
+    const ops = new PackedOps([partOf(this.lessor.drainImageOps()), ...queued, partOf([meta])]);
     this.#taken = { index: appliedIndex, revision: this.revision };
     return { ops, appliedIndex, newFrom };
   }

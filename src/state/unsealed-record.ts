@@ -1,28 +1,25 @@
 /**
- * A record of the image with room for its checksum, which is written when somebody asks for its bytes. It was just made, or a sum over
- * many records has covered it. Version files store none, so most are never computed.
+ * A record of the image whose checksum is made when somebody asks for its bytes, which are then a copy. It was just made, or a sum over
+ * many records has covered it. Its last four bytes in `room` are not its own, and may be missing.
  */
 import { crc32Viewed } from '../base/crc.ts';
 import { JoinedRecord } from '../store/joined-record.ts';
-import { CRC_BYTES } from './image-fields.ts';
+import { CRC_BYTES, writeWord } from './image-fields.ts';
 
 export class UnsealedRecord extends JoinedRecord {
-  #isSealed = false;
-
   override get value(): Buffer {
-    this.#seal();
-    return this.room.part(this.start + this.keyLength, this.end);
+    return this.#sealedFrom(this.start + this.keyLength);
   }
 
   override get bytes(): Buffer {
-    this.#seal();
-    return this.room.part(this.start, this.end);
+    return this.#sealedFrom(this.start);
   }
 
-  #seal(): void {
-    if (this.#isSealed) return;
-    this.#isSealed = true;
-    const at = this.end - CRC_BYTES;
-    this.room.view.setUint32(at, crc32Viewed(this.room, this.start, at));
+  #sealedFrom(from: number): Buffer {
+    const end = this.end - CRC_BYTES;
+    const sealed = Buffer.allocUnsafe(this.end - from);
+    sealed.set(this.room.part(from, end));
+    writeWord(sealed, crc32Viewed(this.room, this.start, end), end - from);
+    return sealed;
   }
 }

@@ -1,11 +1,15 @@
 /** Reads a part of an image that has only versions, apart from its `MachineLoader`, and checks each record as that does (S2). */
+
+import { LastKey } from '../base/key-order.ts';
 import { finish } from '../base/steps.ts';
-import type { ImageRecord } from '../store/image.ts';
+import type { ImagePiece } from '../store/image.ts';
+import { RecordPack } from '../store/record-pack.ts';
 import { Blocks } from './blocks.ts';
 import { RecordSum } from './digest.ts';
 import { CRC_BYTES } from './image-fields.ts';
 import { type HandedVersions, LoadedVersions } from './loaded-versions.ts';
 import { Opener } from './opener.ts';
+import { sumsInOrder } from './version-pack.ts';
 import { readVersion } from './version-record.ts';
 
 /** Plain data, for another thread. */
@@ -19,24 +23,21 @@ export class VersionPartLoader {
   readonly #opener = new Opener();
   readonly #sum = new RecordSum();
   readonly #versions: LoadedVersions;
-  /** Of the version before. */
-  #revision = -1;
-  #sub = 0;
+  readonly #lastKey = new LastKey();
 
   /** `seed`: that of the `MachineLoader`. */
   constructor(seed: number) {
     this.#versions = new LoadedVersions(new Blocks(true), seed);
   }
 
-  /** Adds the next record, in key order. Returns false unless it is a good version. */
-  add(record: ImageRecord): boolean {
-    const opened = this.#opener.open(record);
+  /** Adds the next records, in key order. Returns false unless they are good versions. */
+  add(piece: ImagePiece): boolean {
+    if (piece instanceof RecordPack)
+      return sumsInOrder(piece, this.#sum, this.#lastKey) && this.#versions.addPack(piece);
+    const opened = this.#opener.open(piece);
     const version = opened === undefined ? undefined : readVersion(opened);
     if (opened === undefined || version === undefined) return false;
-    const { modRevision, sub } = version;
-    if (modRevision < this.#revision || (modRevision === this.#revision && sub <= this.#sub)) return false;
-    this.#revision = modRevision;
-    this.#sub = sub;
+    if (!this.#lastKey.ascendsTo(opened.room.view, opened.start, opened.keyLength)) return false;
     this.#sum.add(opened.room.bytes, opened.start, opened.end - CRC_BYTES, opened.room.view);
     return this.#versions.add(version);
   }

@@ -26,7 +26,8 @@ export class VersionRecord implements VersionContent {
   readonly keyLength: number;
   readonly valueLength: number;
 
-  constructor({ room, start, end }: Opened) {
+  /** The record is `room.bytes[start, end)`, without its checksum. */
+  constructor(room: Viewed, start: number, end: number) {
     const { view } = room;
     this.modRevision = getUint64(view, start + 1);
     this.sub = view.getUint32(start + 9);
@@ -37,7 +38,7 @@ export class VersionRecord implements VersionContent {
     this.room = room;
     this.keyStart = start + VERSION_HEAD_BYTES;
     this.keyLength = view.getUint32(start + 37);
-    this.valueLength = end - CRC_BYTES - this.keyStart - this.keyLength;
+    this.valueLength = end - this.keyStart - this.keyLength;
   }
 
   get lease(): LeaseId {
@@ -55,9 +56,13 @@ export class VersionRecord implements VersionContent {
 }
 
 /** Reads a record of a version; undefined for any other record. */
-export function readVersion(opened: Opened): VersionRecord | undefined {
-  const { room, start, end, keyLength } = opened;
-  if (room.bytes[start] !== VERSION_FAMILY || keyLength !== VERSION_KEY_BYTES) return undefined;
-  const record = end - start < VERSION_HEAD_BYTES + CRC_BYTES ? undefined : new VersionRecord(opened);
-  return record !== undefined && record.valueLength >= 0 ? record : undefined;
+export function readVersion({ room, start, end, keyLength }: Opened): VersionRecord | undefined {
+  const isVersion = keyLength === VERSION_KEY_BYTES && isVersionAt(room.view, start, end - CRC_BYTES);
+  return isVersion ? new VersionRecord(room, start, end - CRC_BYTES) : undefined;
+}
+
+/** Whether the bytes in [start, end) are a version's record without its checksum. */
+export function isVersionAt(view: DataView, start: number, end: number): boolean {
+  const contentBytes = end - start - VERSION_HEAD_BYTES;
+  return contentBytes >= 0 && view.getUint8(start) === VERSION_FAMILY && view.getUint32(start + 37) <= contentBytes;
 }

@@ -3,6 +3,7 @@
  * discarded. Implementations: `disk/disk-image.ts` and the twin `store/memory-image.ts`. `state/image-records.ts` makes record keys and
  * values; here they are bytes. Invariants: S1, S2, D3, R11.
  */
+import type { RecordPack } from './record-pack.ts';
 import type { DiskDone } from './wal.ts';
 
 /** A larger batch goes to disk in several writes. */
@@ -14,8 +15,11 @@ export interface ImageRecord {
   readonly value: Uint8Array;
 }
 
+/** Only versions of keys come in packs. */
+export type ImagePiece = ImageRecord | RecordPack;
+
 /** Records in key order as a disk yields them: undefined stands where the next one is not read yet. */
-export type RecordsAsRead = Iterable<ImageRecord | undefined>;
+export type RecordsAsRead = Iterable<ImagePiece | undefined>;
 
 /** One change to a record; `value` undefined deletes it. Later operations of a batch win over earlier ones. */
 export interface ImageOp {
@@ -28,6 +32,8 @@ export interface ImageOp {
 /** Operations in order; may be read repeatedly. Reading may create them, so keep none that are not needed. */
 export interface ImageOps extends Iterable<ImageOp> {
   readonly length: number;
+  /** The same with new versions in packs. */
+  packed?(): Iterable<ImageOp | RecordPack>;
 }
 
 /** An atomic write: after a crash it is found whole or not at all. `ops` include the meta record (applied index, digest). */

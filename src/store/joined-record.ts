@@ -1,6 +1,8 @@
 /** A record of the image whose value follows its key in one buffer. Its reader needs no view of either, and makes no copy to sum them. */
+
 import type { Viewed } from '../base/viewed.ts';
-import type { ImageRecord } from './image.ts';
+import type { ImagePiece, ImageRecord } from './image.ts';
+import { RecordPack } from './record-pack.ts';
 
 export class JoinedRecord implements ImageRecord {
   readonly room: Viewed;
@@ -30,7 +32,13 @@ export class JoinedRecord implements ImageRecord {
   }
 }
 
-/** Bytes of key and value. */
-export function sizeOfRecord(record: ImageRecord): number {
-  return record instanceof JoinedRecord ? record.end - record.start : record.key.length + record.value.length;
+/** Bytes of keys and values. */
+export function sizeOfPiece(piece: ImagePiece): number {
+  const isJoined = piece instanceof JoinedRecord || piece instanceof RecordPack;
+  return isJoined ? piece.end - piece.start : piece.key.length + piece.value.length;
+}
+
+/** Number of records. */
+export function countOfPiece(piece: ImagePiece): number {
+  return piece instanceof RecordPack ? piece.count : 1;
 }

@@ -1,6 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { readAhead } from '../../src/disk/read-ahead.ts';
+import type { ImageRecord } from '../../src/store/image.ts';
 
 /** Reads `count` chunks of two numbered records, and then fails if an error is given. */
 function reading(count: number, error?: Error) {
@@ -22,7 +23,7 @@ async function taken({ seen, records }: ReturnType<typeof reading>): Promise<num
   for (const record of records) {
     const { wakes } = seen;
     if (record === undefined) await expect.poll(() => seen.wakes, { interval: 1 }).toBe(wakes + 1);
-    else numbers.push(record.key[0] as number);
+    else numbers.push((record as ImageRecord).key[0] as number);
   }
   return numbers;
 }

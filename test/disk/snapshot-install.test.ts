@@ -12,6 +12,7 @@ import type { SnapshotHead } from '../../src/raft/message.ts';
 import { encodeCommand, packCommands } from '../../src/state/codec.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { loadMachine } from '../../src/state/machine-loader.ts';
+import { unpacked } from '../../src/state/version-pack.ts';
 import type { WriteGroup } from '../../src/store/entry.ts';
 import type { ImageRecord } from '../../src/store/image.ts';
 import { JoinedRecord } from '../../src/store/joined-record.ts';
@@ -224,7 +225,7 @@ describe('a large snapshot', () => {
     for (const why of ['unwanted', 'unreadable', 'unwanted'] as const) {
       await stream(booted, records);
       const read: ImageRecord[] = [];
-      for await (const chunk of (await booted.disks.stage.end()).chunks) read.push(...chunk);
+      for await (const chunk of (await booted.disks.stage.end()).chunks) read.push(...unpacked(chunk));
       const loaded = loadMachine(read);
       expect(loaded instanceof Machine && loaded.digest()).toBe(machine.digest());
       ways.push(read.every((record) => record instanceof JoinedRecord) ? 'tables' : 'LevelDB');

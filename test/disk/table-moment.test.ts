@@ -12,7 +12,8 @@ import type { ImageSnapshot } from '../../src/disk/level-image.ts';
 import { openSnapshotFile } from '../../src/disk/snapshot-file.ts';
 import { ImageUnreadable, openSnapshot } from '../../src/disk/snapshot-read.ts';
 import * as space from '../../src/disk/space.ts';
-import type { ImageOp, ImageRecord } from '../../src/store/image.ts';
+import { unpacked } from '../../src/state/version-pack.ts';
+import type { ImageOp, ImagePiece, ImageRecord } from '../../src/store/image.ts';
 import { scratchDirectory } from './scratch.ts';
 import { machineAt } from './small-member.ts';
 
@@ -32,13 +33,13 @@ function write(image: DiskImage, ops: Iterable<ImageOp>): Promise<unknown> {
 }
 
 /** Looks at the records only when all are read, as readers may keep them. */
-async function textsOf(chunks: AsyncIterable<ImageRecord[]>): Promise<string[]> {
+async function textsOf(chunks: AsyncIterable<ImagePiece[]>): Promise<string[]> {
   const records: ImageRecord[] = [];
-  for await (const chunk of chunks) records.push(...chunk);
+  for await (const chunk of chunks) records.push(...unpacked(chunk));
   return records.map(({ key, value }) => [key, value].map((bytes) => Buffer.from(bytes).toString('base64')).join(' '));
 }
 
-async function closed(snapshot: ImageSnapshot): Promise<string[]> {
+async function closed(snapshot: ImageSnapshot<ImagePiece>): Promise<string[]> {
   const texts = await textsOf(snapshot.chunks());
   await snapshot.close();
   return texts;
@@ -56,7 +57,7 @@ function drawOps(prng: Prng, round: number): ImageOp[] {
 test('moments between writes that never pause stay as they were, through merges, without the iterator', async () => {
   const prng = new Prng(1n, 'moments');
   const image = await create();
-  const taken: Promise<ImageSnapshot>[] = [];
+  const taken: Promise<ImageSnapshot<ImagePiece>>[] = [];
   const states: string[][] = [];
   for (let round = 0; round < 12; round++) {
     const writing = write(image, drawOps(prng, round));

@@ -14,8 +14,8 @@ const lateMeta = [
   ),
   edit(
     machine,
-    ', [meta]]);\n',
-    `, [this.#lateMeta ?? meta]]);
+    'partOf([meta])]);\n',
+    `partOf([this.#lateMeta ?? meta])]);
     this.#lateMeta = meta;
 `,
   ),

@@ -2,6 +2,7 @@
  * Real `Peers` on loopback for tests, with everything they report kept and awaitable. Timings are short; a test waits for an event or
  * for a condition, never for a time to pass.
  */
+
 import { onTestFinished } from 'vitest';
 import { TcpProxy } from '../../cluster/links.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
@@ -14,8 +15,9 @@ import type { PeerRefused } from '../../src/peer/refusal.ts';
 import type { SnapshotReceiver } from '../../src/peer/snapshot-stream.ts';
 import { defaultTimings, type PeerTimings } from '../../src/peer/timings.ts';
 import type { SnapshotHead } from '../../src/raft/message.ts';
+import { unpacked } from '../../src/state/version-pack.ts';
 import type { MemberId } from '../../src/store/entry.ts';
-import type { ImageRecord } from '../../src/store/image.ts';
+import type { ImagePiece, ImageRecord } from '../../src/store/image.ts';
 
 export const testCluster = 0xc1057e4n;
 
@@ -96,9 +98,9 @@ export class MemoryReceiver implements SnapshotReceiver {
     this.head = head;
     this.records = [];
   }
-  async chunk(records: readonly ImageRecord[]): Promise<void> {
+  async chunk(pieces: readonly ImagePiece[]): Promise<void> {
     await this.gate();
-    this.records.push(...records);
+    this.records.push(...unpacked(pieces));
   }
   async end(): Promise<void> {
     if (this.refuseEnd !== undefined) throw new Error(this.refuseEnd);

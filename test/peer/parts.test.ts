@@ -1,13 +1,13 @@
 /** Long messages: cut and joined, overtaken by all that a client waits for, and not sent in parts to programs that join none. */
-import { createServer, type Socket } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+
+import { expect, test } from 'vitest';
 import { peerFrameBytesMax, peerJoinedBytesMax, peerPartBytes } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
 import { type Frame, FrameParser, FrameWriter } from '../../src/peer/frame.ts';
-import { readHello } from '../../src/peer/hello.ts';
 import { Parts, PartsJoiner } from '../../src/peer/parts.ts';
 import { pair, TestMember, until } from './member.ts';
+import { olderMember } from './older-member.ts';
 import { frameOf, helloOf, Stranger } from './raw.ts';
 
 const seed = Number(process.env['SEED'] ?? 1);
@@ -15,30 +15,6 @@ const seed = Number(process.env['SEED'] ?? 1);
 function append(index: number, bytes: number): PeerMessage {
   const entries = [{ index, term: 1, kind: 'commands' as const, payload: Buffer.alloc(bytes, index) }];
   return { type: 'append', from: 1n, to: 2n, term: 1, prevIndex: index - 1, prevTerm: 0, entries, commit: 0, round: 0 };
-}
-
-/** A member whose program knows no parts, like release 0.1 and the first builds of 0.2. */
-async function withoutParts(): Promise<{ readonly frames: Frame[]; readonly url: string }> {
-  const frames: Frame[] = [];
-  const server = createServer((socket: Socket) => {
-    const parser = new FrameParser(peerFrameBytesMax);
-    socket.on('error', () => {});
-    socket.on('data', (chunk: Buffer) => {
-      parser.push(chunk);
-      for (let frame = parser.next(); frame !== undefined && typeof frame !== 'string'; frame = parser.next()) {
-        const hello = frame.type === 'hello' ? readHello(frame.body) : undefined;
-        if (hello === undefined) frames.push(frame);
-        else if ('purpose' in hello) {
-          const { purpose } = hello;
-          socket.write(helloOf({ member: 2n, target: 1n, boot: 3, purpose, joinedBytesMax: 0 }));
-        }
-      }
-    });
-  });
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  onTestFinished(() => void server.close());
-  const { port } = server.address() as { port: number };
-  return { frames, url: `http://127.0.0.1:${port}` };
 }
 
 test('what is cut is joined again, whatever its length and its pieces', () => {
@@ -86,7 +62,7 @@ test('a long append is overtaken by heartbeats and by what clients wait for, not
 });
 
 test('a program that joins no parts gets whole frames, and nothing longer', async () => {
-  const old = await withoutParts();
+  const old = await olderMember();
   const a = await TestMember.listening(1n, [{ member: 2n, url: old.url }]);
   a.peers.start(1);
   await until('the link', () => a.outgoing(2n).up);

@@ -1,12 +1,12 @@
 /** Reads the versions of listed files, without the swept ones. A file that is missing, short or unreadable is damage. Keeps S2. */
+
 import { join } from 'node:path';
 import { asBuffer } from '../../base/bytes.ts';
 import { imageScanRecordsMax } from '../../base/limits.ts';
 import { readUint64, readWord } from '../../state/image-fields.ts';
-import type { ImageRecord } from '../../store/image.ts';
-import type { JoinedRecord } from '../../store/joined-record.ts';
+import type { ImagePiece, ImageRecord } from '../../store/image.ts';
+import type { RecordPack } from '../../store/record-pack.ts';
 import { FileReader } from '../file-reader.ts';
-import type { TakeRecord } from '../level-files/table-merge.ts';
 import { TimeSlice } from '../time-slice.ts';
 import { CatalogReader, fileName, isOfCatalog, type ListedFile, POSITION_BYTES } from './catalog.ts';
 import { VersionFileDamage } from './damage.ts';
@@ -18,11 +18,13 @@ export interface ListedFiles {
   readonly files: readonly ListedFile[];
 }
 
-/** A chunk ends with the record that brings it to this size. */
+/** A chunk ends with the pack that brings it to this size. */
 const chunkBytes = 128 * 1024;
 
+type TakePack = (pack: RecordPack) => boolean;
+
 /** For a start, which needs no pauses: passes the records, and returns whether all were taken. */
-export async function passVersions({ directory, files }: ListedFiles, take: TakeRecord): Promise<boolean> {
+export async function passVersions({ directory, files }: ListedFiles, take: TakePack): Promise<boolean> {
   const reader = readerOf({ directory, files });
   for (const listed of files) {
     const versions = await LiveVersions.of(listed, reader);
@@ -33,7 +35,7 @@ export async function passVersions({ directory, files }: ListedFiles, take: Take
 }
 
 /** The records in chunks of limited size, none empty. The reader may keep them. */
-export async function* versionChunks(all: ListedFiles): AsyncGenerator<JoinedRecord[]> {
+export async function* versionChunks(all: ListedFiles): AsyncGenerator<RecordPack[]> {
   const reader = readerOf(all);
   for (const listed of all.files) {
     const versions = await LiveVersions.of(listed, reader);
@@ -49,7 +51,7 @@ export async function* versionChunks(all: ListedFiles): AsyncGenerator<JoinedRec
 export async function* withVersions(
   directory: string,
   chunks: AsyncIterable<ImageRecord[]>,
-): AsyncGenerator<ImageRecord[]> {
+): AsyncGenerator<ImagePiece[]> {
   const catalog = new CatalogReader();
   for await (const chunk of chunks) {
     const from = chunk.findIndex(isOfCatalog);
@@ -99,27 +101,31 @@ class LiveVersions {
   }
 
   /** Returns whether all were taken. */
-  pass(take: TakeRecord): boolean {
-    for (let record = this.#runs.next(); record !== undefined; record = this.#runs.next())
-      if (this.#isLive(record) && !take(record)) return false;
+  pass(take: TakePack): boolean {
+    for (let pack = this.#next(); pack !== undefined; pack = this.#next())
+      if (pack !== 'skipped' && !take(pack)) return false;
     return true;
   }
 
   /** Those among the next records; undefined behind the last one. */
-  chunk(): JoinedRecord[] | undefined {
-    const chunk: JoinedRecord[] = [];
-    for (let count = 0, bytes = 0; count < imageScanRecordsMax && bytes < chunkBytes; count++) {
-      const record = this.#runs.next();
-      if (record === undefined) return count === 0 ? undefined : chunk;
-      if (this.#isLive(record)) chunk.push(record);
-      bytes += record.end - record.start;
+  chunk(): RecordPack[] | undefined {
+    const chunk: RecordPack[] = [];
+    for (let count = 0, bytes = 0; count < imageScanRecordsMax && bytes < chunkBytes; ) {
+      const pack = this.#next();
+      if (pack === undefined) return count === 0 ? undefined : chunk;
+      count += pack === 'skipped' ? 1 : pack.count;
+      if (pack === 'skipped') continue;
+      chunk.push(pack);
+      bytes += pack.end - pack.start;
     }
     return chunk;
   }
 
-  #isLive({ start }: JoinedRecord): boolean {
-    return this.#swept.size === 0 || !this.#swept.has(positionAt(this.bytes, start + 1));
+  #next(): ReturnType<RunReader['next']> {
+    return this.#runs.next(this.#swept.size === 0 ? undefined : this.#isSwept);
   }
+
+  readonly #isSwept = (keyStart: number): boolean => this.#swept.has(positionAt(this.bytes, keyStart + 1));
 }
 
 /** Revision and sub as a member of a set. Most revisions have one change. */

@@ -1,24 +1,23 @@
 /**
  * The bytes of a version file: runs, one for each write. The layout is frozen (a golden in the tests); integers are big-endian. Keeps S2.
  *
- *     run   bytes before the checksum u32 · (size u32 · record without its checksum) for each version, ascending ·
- *           CRC-32 of all that · zeros up to a multiple of 4 KiB
+ *     run   bytes before the checksum u32 · versions, ascending · CRC-32 of all that · zeros up to a multiple of 4 KiB
  *
- * `state/image-records.ts` has a record's layout; `size` counts its checksum. No write touches a page of an earlier one, which a power cut
- * could damage.
+ * The versions stand as in `store/record-pack.ts`. No write touches a page of an earlier one, which a power cut could damage.
  */
+
 import { crc32 } from '../../base/crc.ts';
-import { copyWords, Viewed, wordsBytesMax } from '../../base/viewed.ts';
+import { Viewed } from '../../base/viewed.ts';
 import { CRC_BYTES } from '../../state/image-fields.ts';
-import { UnsealedRecord } from '../../state/unsealed-record.ts';
-import { VERSION_HEAD_BYTES, VERSION_KEY_BYTES } from '../../state/version-record.ts';
-import type { ImageRecord } from '../../store/image.ts';
-import { JoinedRecord, sizeOfRecord } from '../../store/joined-record.ts';
+import { firstPack, versionEnd } from '../../state/version-pack.ts';
+import { VERSION_KEY_BYTES } from '../../state/version-record.ts';
+import type { ImagePiece } from '../../store/image.ts';
+import { sizeOfPiece } from '../../store/joined-record.ts';
+import { RecordPack, SIZE_BYTES } from '../../store/record-pack.ts';
 import { VersionFileDamage } from './damage.ts';
 
-const SIZE_BYTES = 4;
 const PAGE_BYTES = 4_096;
-/** A run ends with the record that brings it to this size. Its checksum is one step of the event loop. */
+/** A run ends with the record or pack that brings it to this size. Its checksum is one step of the event loop. */
 const runBytes = 2 * 1024 * 1024;
 /** More memory is not kept for the next run. */
 const keptBytesMax = 2 * runBytes;
@@ -41,19 +40,19 @@ export class RunWriter {
     return this.#at >= runBytes;
   }
 
-  /** Copies a version's record. Its checksum is neither read nor checked. */
-  add(record: ImageRecord): void {
-    const size = sizeOfRecord(record);
-    const start = this.#at + SIZE_BYTES;
-    if (start + size > this.#room.bytes.length) this.#grow(padded(start + size));
+  /** Copies versions. The checksum of a single one is not checked. */
+  add(piece: ImagePiece): void {
+    const at = this.#at;
+    const end = at + sizeOfPiece(piece);
+    if (end + CRC_BYTES > this.#room.bytes.length) this.#grow(padded(end + CRC_BYTES));
     const { bytes, view } = this.#room;
-    view.setUint32(this.#at, size);
-    if (!(record instanceof JoinedRecord)) {
-      bytes.set(record.key, start);
-      bytes.set(record.value, start + VERSION_KEY_BYTES);
-    } else if (size <= wordsBytesMax) copyWords(record.room.view, record.start, size, view, start);
-    else bytes.set(record.room.part(record.start, record.end), start);
-    this.#at += size;
+    if (piece instanceof RecordPack) bytes.set(piece.bytes, at);
+    else {
+      view.setUint32(at, end - at);
+      bytes.set(piece.key, at + SIZE_BYTES);
+      bytes.set(piece.value, at + SIZE_BYTES + VERSION_KEY_BYTES);
+    }
+    this.#at = end;
   }
 
   /** Ends the run. Its bytes are valid until the next `add`. */
@@ -77,8 +76,7 @@ export class RunWriter {
 export class RunReader {
   readonly #name: string;
   readonly #file: Viewed;
-  /** The next record's size, and where it stands. It is read ahead: the record before may write its checksum there. */
-  #size = 0;
+  /** Where the next record's size stands. */
   #at = 0;
   /** End of this run's records, and start of the next run. */
   #end = 0;
@@ -89,16 +87,14 @@ export class RunReader {
     this.#file = new Viewed(file);
   }
 
-  /** A view of the file; undefined behind the last one. */
-  next(): UnsealedRecord | undefined {
+  /** The next versions as a view of the file; undefined behind the last one. `skips` as for `firstPack`: each of those is `skipped`. */
+  next(skips?: (keyStart: number) => boolean): RecordPack | 'skipped' | undefined {
     if (this.#at === this.#end && !this.#nextRun()) return undefined;
-    const size = this.#size;
-    const start = this.#at + SIZE_BYTES;
-    if (size < VERSION_HEAD_BYTES + CRC_BYTES || this.#at + size > this.#end)
-      throw this.#damage('record', 'has the wrong size');
-    this.#at += size;
-    this.#size = this.#file.view.getUint32(this.#at);
-    return new UnsealedRecord(this.#file, start, VERSION_KEY_BYTES, start + size);
+    const pack = firstPack(this.#file, this.#at, this.#end, skips);
+    const end = pack?.end ?? versionEnd(this.#file, this.#at, this.#end);
+    if (end < 0) throw this.#damage('record', 'has the wrong size');
+    this.#at = end;
+    return pack ?? 'skipped';
   }
 
   #nextRun(): boolean {
@@ -111,7 +107,6 @@ export class RunReader {
     if (crc32(this.#file.part(start, end)) !== view.getUint32(end))
       throw this.#damage('run', 'does not match its checksum');
     this.#at += SIZE_BYTES;
-    this.#size = view.getUint32(this.#at);
     this.#end = end;
     this.#next = padded(end + CRC_BYTES);
     return true;

@@ -7,9 +7,10 @@ import { readdir } from 'node:fs/promises';
 import { assert } from '../../base/assert.ts';
 import { compareBytes } from '../../base/bytes.ts';
 import { diskReserveBytes } from '../../base/limits.ts';
+import { firstKeyIn } from '../../state/version-pack.ts';
 import { VERSION_FAMILY, VERSION_KEY_BYTES } from '../../state/version-record.ts';
 import type { ImageOp, ImageOps, ImageRecord } from '../../store/image.ts';
-import { JoinedRecord } from '../../store/joined-record.ts';
+import { RecordPack } from '../../store/record-pack.ts';
 import { lacksDescriptor, withDescriptor } from '../descriptors.ts';
 import type { LevelImage } from '../level-image.ts';
 import { isNoSpace } from '../segment-files.ts';
@@ -99,14 +100,15 @@ export class VersionFiles {
     const changes = new Map<VersionFile, Uint8Array[]>();
     const others: ImageOp[] = [];
     const slice = new TimeSlice();
-    for (const op of ops) {
-      if (!isOfVersion(op)) others.push(op);
-      else if (isPut(op)) {
-        if (this.#run.recordBytes === 0) changeOf(changes, this.#openFile(op.key));
+    for (const op of ops.packed?.() ?? ops) {
+      const isPack = op instanceof RecordPack;
+      if (!isPack && op.key[0] !== VERSION_FAMILY) others.push(op);
+      else if (isPack || isPut(op)) {
+        if (this.#run.recordBytes === 0) changeOf(changes, this.#openFile(isPack ? firstKeyIn(op) : op.key));
         this.#run.add(op);
         if (this.#run.isFull) await this.#endRun();
       } else if (!this.#sweep(op, changes)) others.push(op);
-      if (slice.isOver()) await slice.next();
+      if (slice.isOver(isPack ? op.count : 1)) await slice.next();
     }
     await this.#endRun();
     for (const [file, swept] of changes) {
@@ -209,7 +211,7 @@ export class VersionFiles {
       try {
         const files = await listedIn(this.#level, rangeOf(file));
         for await (const chunk of versionChunks({ directory: this.#level.directory, files })) {
-          for (const record of chunk) run.add(record);
+          for (const pack of chunk) run.add(pack);
           if (run.isFull) await to.write(run);
         }
         liveBytes += file.liveBytes;
@@ -238,13 +240,8 @@ async function listedIn(level: LevelImage, range: typeof catalogRange): Promise<
   return files;
 }
 
-/** These two make no view of a joined record, and no checksum. */
-function isOfVersion(op: ImageOp): boolean {
-  return (op instanceof JoinedRecord ? op.room.bytes[op.start] : op.key[0]) === VERSION_FAMILY;
-}
-
 function isPut(op: ImageOp): op is ImageRecord {
-  return op instanceof JoinedRecord || op.value !== undefined;
+  return op.value !== undefined;
 }
 
 function changeOf(changes: Map<VersionFile, Uint8Array[]>, file: VersionFile): Uint8Array[] {

@@ -5,6 +5,7 @@ import { expect, test, vi } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
 import type { ImageSnapshot } from '../../../src/disk/level-image.ts';
 import { VersionFiles } from '../../../src/disk/version-files/version-files.ts';
+import type { ImagePiece } from '../../../src/store/image.ts';
 import { del, put } from '../../state/commands.ts';
 import { fileBytes, Subject, textsOf } from './subject.ts';
 
@@ -13,7 +14,7 @@ test.each([0, 1, 20])(
   async (before) => {
     const prng = new Prng(BigInt(before), 'version files');
     const subject = await Subject.create();
-    const held: [ImageSnapshot, string[]][] = [];
+    const held: [ImageSnapshot<ImagePiece>, string[]][] = [];
     for (let round = 0; round < 120; round++) {
       subject.image.mayUseFiles = round >= before;
       subject.change(prng);

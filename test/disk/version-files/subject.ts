@@ -1,4 +1,5 @@
 /** A state, its image on disk in small version files, and the records that this image must have. */
+
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
@@ -7,7 +8,8 @@ import { DiskImage } from '../../../src/disk/disk-image.ts';
 import { createImage, readImage } from '../../../src/disk/image-directory.ts';
 import { LevelImage } from '../../../src/disk/level-image.ts';
 import { Machine } from '../../../src/state/machine.ts';
-import type { ImageRecord } from '../../../src/store/image.ts';
+import { unpacked } from '../../../src/state/version-pack.ts';
+import type { ImagePiece, ImageRecord } from '../../../src/store/image.ts';
 import { del, Feeder, put, txn } from '../../state/commands.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { entryAt } from '../small-member.ts';
@@ -103,8 +105,8 @@ export async function foundIn(directory: string): Promise<string> {
 }
 
 /** Keeps all records before it looks at any, as readers may. */
-export async function textsOf(chunks: AsyncIterable<readonly ImageRecord[]>): Promise<string[]> {
+export async function textsOf(chunks: AsyncIterable<readonly ImagePiece[]>): Promise<string[]> {
   const records: ImageRecord[] = [];
-  for await (const chunk of chunks) records.push(...chunk);
+  for await (const chunk of chunks) records.push(...unpacked(chunk));
   return records.map(({ key, value }) => `${hex(key)} ${hex(value)}`);
 }
