@@ -10,7 +10,7 @@ import type { FrameWriter } from '../h2/frame-writer.ts';
 import type { RequestHead } from '../h2/request-head.ts';
 import type { Stream } from '../h2/stream.ts';
 import type { StreamRoom, StreamShare } from '../h2/stream-room.ts';
-import { DirectSocket } from '../socket/direct-socket.ts';
+import { DirectSocket, largeChunkBytesMin } from '../socket/direct-socket.ts';
 import { ClientLine } from './client-line.ts';
 import type { Deadlines } from './deadlines.ts';
 import type { Call } from './grpc-call.ts';
@@ -32,8 +32,10 @@ export interface GrpcHost {
   readonly room: StreamRoom;
   /** Calls `send` at the end of this turn. Asked once until then. */
   sendable(connection: GrpcConnection): void;
-  /** A socket has brought bytes. Returns whether it may bring more in this turn. */
-  reading(bytes: number): boolean;
+  /** A socket has brought bytes. */
+  reading(bytes: number, nowMs: number): void;
+  /** In this turn, for connections that bring large chunks. */
+  readonly hasReadEnough: boolean;
   called(connection: GrpcConnection, stream: Stream, head: RequestHead): void;
 }
 
@@ -75,7 +77,11 @@ export class GrpcConnection implements ConnectionHost, Peer {
 
   /** Starts reading. */
   listen(): void {
-    const take = (chunk: Buffer): void => this.#read(chunk, this.#host.reading(chunk.length));
+    const take = (chunk: Buffer): void => {
+      this.nowMs = performance.now();
+      this.#host.reading(chunk.length, this.nowMs);
+      this.#read(chunk, chunk.length >= largeChunkBytesMin);
+    };
     this.#socket.on('data', take);
     this.#direct.readInto(take);
     this.#socket.on('drain', () => this.sendable());
@@ -229,18 +235,23 @@ export class GrpcConnection implements ConnectionHost, Peer {
   }
 
   /** Reads a chunk. One of thousands of frames takes several turns of the event loop. */
-  #read(chunk: Buffer, mayGoOn = true): void {
-    this.nowMs = performance.now();
+  #read(chunk: Buffer, isLarge: boolean): void {
     const read = this.#http2.read(chunk, this.nowMs, frameWorkMax);
-    if (read < chunk.length || !mayGoOn) {
-      this.#socket.pause();
-      setImmediate(() => {
-        if (this.#socket.destroyed) return;
-        this.#socket.resume();
-        if (read < chunk.length) this.#read(chunk.subarray(read));
-      });
-    }
+    if (read < chunk.length) this.#rest(chunk.subarray(read));
     if (this.#asked.length > 0) this.#run();
+    if (read === chunk.length && isLarge && this.#host.hasReadEnough) this.#rest(undefined);
+  }
+
+  /** Reads on in the next turn of the event loop, with what is `left` of a chunk first. */
+  #rest(left: Buffer | undefined): void {
+    this.#socket.pause();
+    setImmediate(() => {
+      if (this.#socket.destroyed) return;
+      this.#socket.resume();
+      if (left === undefined) return;
+      this.nowMs = performance.now();
+      this.#read(left, false);
+    });
   }
 
   /** Runs calls only after what came with them is read, as that may cancel them. */

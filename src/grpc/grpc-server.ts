@@ -11,12 +11,13 @@ import {
   streamHeadsBytesMax,
   streamsMax,
 } from '../base/limits.ts';
+import { stepsMsMax } from '../base/steps.ts';
 import { writerBytes } from '../h2/connection.ts';
 import { FrameWriter } from '../h2/frame-writer.ts';
 import type { RequestHead } from '../h2/request-head.ts';
 import type { Stream } from '../h2/stream.ts';
 import { StreamRoom } from '../h2/stream-room.ts';
-import { largeChunkBytesMin, readBytesPerTurnMax } from '../socket/direct-socket.ts';
+import { readBytesPerTurnMax } from '../socket/direct-socket.ts';
 import { RpcError } from '../wire/errors.ts';
 import { type CallContext, type Method, type ServiceTable, splitMethodName } from '../wire/transport.ts';
 import { acceptedEncodings, encodingError } from './compression.ts';
@@ -56,6 +57,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   #sendable: GrpcConnection[] = [];
   /** Sockets are being read. Output waits until all are: reads in a row, then writes in a row, keep TLS's code in the caches. */
   #reads = false;
+  #readsSinceMs = 0;
   #readBytes = 0;
   readonly #sweeper: NodeJS.Timeout;
 
@@ -106,11 +108,17 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     if (this.#sendable.push(connection) === 1 && !this.#reads) process.nextTick(() => this.#send());
   }
 
-  reading(bytes: number): boolean {
-    if (!this.#reads) setImmediate(() => this.#endReading());
-    this.#reads = true;
+  reading(bytes: number, nowMs: number): void {
     this.#readBytes += bytes;
-    return bytes < largeChunkBytesMin || this.#readBytes < readBytesPerTurnMax;
+    if (this.#reads) return;
+    this.#reads = true;
+    this.#readsSinceMs = nowMs;
+    setImmediate(() => this.#endReading());
+  }
+
+  /** Bytes do not bound the time of code that V8 has yet to optimize. */
+  get hasReadEnough(): boolean {
+    return this.#readBytes >= readBytesPerTurnMax || performance.now() - this.#readsSinceMs > stepsMsMax;
   }
 
   #endReading(): void {

@@ -9,6 +9,8 @@ import { isDigestMessage, isForward } from './peer-message.ts';
 /** A command or a read takes as long as so many renewals, and so does each operation of a txn. */
 const commandWork = 6;
 const operationWork = 6;
+/** So many bytes of a large command take as long as one: its turn copies and sums them several times. */
+const bytesPerWork = 256;
 /** Calls that waited for a long command count so many times, as all are answered together, by code that V8 has not run lately. */
 const waitedWeight = 5;
 
@@ -81,9 +83,10 @@ function workOf(input: Input): number {
     return commandWork * input.message.commands.length;
   if (input.type !== 'propose') return 1;
   const { command } = input;
-  return command.type === 'txn'
-    ? commandWork + operationWork * (command.success.length + command.failure.length)
-    : commandWork;
+  if (command.type === 'put') return commandWork + Math.floor(command.value.length / bytesPerWork);
+  if (command.type !== 'txn') return commandWork;
+  const operations = command.success.length + command.failure.length;
+  return commandWork + operationWork * operations + Math.floor((command.encoded?.length ?? 0) / bytesPerWork);
 }
 
 /** Whether the input concerns only the log, other members, or what this member wrote. */

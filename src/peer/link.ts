@@ -18,6 +18,9 @@ import type { Place } from './place.ts';
 import { readRefusal } from './refusal.ts';
 
 /** A microtask costs less than `process.nextTick`. */
+/** Times that a turn of the event loop fills the socket again. */
+const drainsPerTurnMax = 2;
+
 const now = Promise.resolve();
 
 /** Totals since the link was created. */
@@ -48,6 +51,8 @@ export class Link {
   readonly #running: Promise<void>;
   #channel: Channel | undefined;
   #flushing = false;
+  /** In this turn of the event loop. */
+  #drains = 0;
   #failures = 0;
   #connections = 0;
   #sentBytes = 0;
@@ -147,6 +152,18 @@ export class Link {
     await this.#running;
   }
 
+  /** A fast line has room again at once, and would take megabytes in one turn. */
+  #drained(): void {
+    if (this.#outbox.messages === 0) return;
+    if (this.#drains++ === 0) {
+      setImmediate(() => {
+        this.#drains = 0;
+        this.#flush();
+      });
+    }
+    if (this.#drains <= drainsPerTurnMax) this.#flush();
+  }
+
   #flush(): void {
     const channel = this.#channel;
     if (channel === undefined) return;
@@ -190,7 +207,7 @@ export class Link {
     this.#answer = answer;
     this.#sinceMs = performance.now();
     channel.onRoundTrip = (ms) => this.#events.onRoundTrip(this.member, ms);
-    channel.onDrain(() => this.#flush());
+    channel.onDrain(() => this.#drained());
     // On this connection an acceptor sends only pings, or a final refusal.
     channel.consume((frame) => {
       const told = frame.type === 'refusal' ? readRefusal(frame.body) : undefined;

@@ -50,9 +50,11 @@ export class ReadTurns {
   }
 
   /** Resolves when the caller may do the next step of long work, which counts like encoding some bytes. */
-  step(caller: string): Promise<void> {
+  async step(caller: string): Promise<void> {
     this.spent(stepBytes);
-    return this.goOn(caller);
+    await this.goOn(caller);
+    // A last step asks for no further one. Unnoticed, twice as many of them would go in each turn.
+    this.#largestBytes = Math.max(this.#largestBytes, stepBytes);
   }
 
   /** Resolves when the caller may go on with a long answer, behind small calls. */

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2';
 import { connect as connectSocket, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import {
   clientSocketBytesMax,
   grpcGoodbyeMsMax,
@@ -514,20 +514,26 @@ test('a client whose last bytes and end come in one read, as over TLS, gets what
   expect(written).toContain('lastword');
 });
 
-test('a turn reads a share of the large requests that wait in a socket, and all of them arrive', async () => {
-  const limits = { receiveBytesMax: 20_000, streamBufferBytesMax: 1_000, streamsPerConnectionMax: 1_000 };
-  const server = new GrpcServer(table, { ...limits, onBug: (error) => void bugs.push(error) });
-  open.push(server);
-  const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() }) as Socket;
-  server.serve({ socket, keepsBy() {}, allow() {}, whenLate() {}, full: false, mayKeep: () => true });
-  const [count, request] = [200, framed([Buffer.alloc(16_000)])];
-  const head = literals(requestFields.map(([name, value]) => [name, name === ':path' ? '/t/waits' : value]));
-  const call = (id: number): Buffer[] => [headers(id, false, head), data(id, request, true)];
-  seen.ran = 0;
-  socket.push(http2Opening);
-  for (let id = 1; id < 2 * count; id += 4) socket.push(Buffer.concat([...call(id), ...call(id + 2)]));
-  let turns = 0;
-  for (; seen.ran < count && turns < 1_000; turns++) await new Promise(setImmediate);
-  expect(seen.ran).toBe(count);
-  expect(turns).toBeGreaterThanOrEqual(Math.floor((count * request.length) / readBytesPerTurnMax) - 1);
-});
+test.each([0, 2])(
+  'a turn reads a share of the large requests that wait in a socket, and all arrive: %i ms each',
+  async (eachMs) => {
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => seen.ran * eachMs);
+    onTestFinished(() => clock.mockRestore());
+    const limits = { receiveBytesMax: 20_000, streamBufferBytesMax: 1_000, streamsPerConnectionMax: 1_000 };
+    const server = new GrpcServer(table, { ...limits, onBug: (error) => void bugs.push(error) });
+    open.push(server);
+    const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() }) as Socket;
+    server.serve({ socket, keepsBy() {}, allow() {}, whenLate() {}, full: false, mayKeep: () => true });
+    const [count, request] = [200, framed([Buffer.alloc(16_000)])];
+    const head = literals(requestFields.map(([name, value]) => [name, name === ':path' ? '/t/waits' : value]));
+    const call = (id: number): Buffer[] => [headers(id, false, head), data(id, request, true)];
+    seen.ran = 0;
+    socket.push(http2Opening);
+    for (let id = 1; id < 2 * count; id += 4) socket.push(Buffer.concat([...call(id), ...call(id + 2)]));
+    let turns = 0;
+    for (; seen.ran < count && turns < 1_000; turns++) await new Promise(setImmediate);
+    expect(seen.ran).toBe(count);
+    const turnBytes = eachMs === 0 ? readBytesPerTurnMax : 2 * request.length;
+    expect(turns).toBeGreaterThanOrEqual(Math.floor((count * request.length) / turnBytes) - 1);
+  },
+);

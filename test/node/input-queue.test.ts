@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest';
 import { inputsPerTurnMax } from '../../src/base/limits.ts';
+import { finish } from '../../src/base/steps.ts';
 import type { Input } from '../../src/node/input.ts';
 import { InputQueue } from '../../src/node/input-queue.ts';
 import { ClientLeaseQuery, LeaseQueryBatch } from '../../src/node/lease-query.ts';
-import { put } from '../state/commands.ts';
+import { encodingAhead } from '../../src/state/codec.ts';
+import { put, txn } from '../state/commands.ts';
 import { LoneNode } from './lone-node.ts';
 
 const tick: Input = { type: 'tick' };
@@ -65,4 +67,13 @@ test('forwarded commands count like a member’s own', () => {
       message: { type: 'forwardCommands', from: 2n, to: 1n, term: 1, boot: 1, batch, commands },
     });
   expect([queue.take().length, queue.take().length]).toEqual([2, 1]);
+});
+
+test('large commands count by their bytes: a turn takes about half a mebibyte', () => {
+  const large = put('a', 'v'.repeat(128 * 1024));
+  for (const command of [large, finish(encodingAhead(txn([], [large])))]) {
+    const queue = new InputQueue();
+    for (let n = 0; n < 20; n++) queue.push({ type: 'propose', command, timeoutMs: 1_000, reply: () => {} });
+    expect(queue.take()).toHaveLength(4);
+  }
 });

@@ -1,7 +1,7 @@
 /** Long messages: cut and joined, overtaken by all that a client waits for, and not sent in parts to programs that join none. */
 
 import { expect, test } from 'vitest';
-import { peerFrameBytesMax, peerJoinedBytesMax, peerPartBytes } from '../../src/base/limits.ts';
+import { peerFrameBytesMax, peerJoinedBytesMax, peerPartBytes, peerSocketBytesMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
 import { type Frame, FrameParser, FrameWriter } from '../../src/peer/frame.ts';
@@ -107,4 +107,19 @@ test('parts that do not fit end the connection', async () => {
   const early = new Stranger(b.port).send(part(10, 10));
   await early.whenClosed();
   expect(b.messages).toEqual([]);
+});
+
+test('a fast line gets a limited part of the long messages in each turn of the event loop', async () => {
+  const { a, b } = await pair();
+  // The first ones show how fast it is.
+  for (let n = 1; n <= 4; n++) {
+    a.peers.send(2n, append(n, 20_000_000));
+    const deadlineMs = performance.now() + 30_000;
+    while (b.messages.length < n && performance.now() < deadlineMs) {
+      const { queuedBytes } = a.outgoing(2n);
+      await new Promise(setImmediate);
+      expect(queuedBytes - a.outgoing(2n).queuedBytes).toBeLessThan(7 * peerSocketBytesMax);
+    }
+  }
+  expect(b.messages).toHaveLength(4);
 });

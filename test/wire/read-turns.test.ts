@@ -84,3 +84,21 @@ test.each([
   expect(made - before).toBe(5 * perTurn);
   await work;
 });
+
+test('the last steps of many long jobs go as few in a turn as the others', async () => {
+  const turns = new ReadTurns();
+  let ended = 0;
+  function* job(): Steps<void> {
+    yield false;
+    ended++;
+  }
+  for (let n = 0; n < 128; n++) void turns.work(job(), `caller ${n}`);
+  await nextTurn();
+  const lots: number[] = [];
+  while (ended < 128 && lots.length < 1_000) {
+    const before = ended;
+    await nextTurn();
+    lots.push(ended - before);
+  }
+  expect([ended, Math.max(...lots)]).toEqual([128, 4]);
+});
