@@ -31,7 +31,7 @@ export const layers: ReadonlyMap<string, Layer> = new Map([
   ['etcd-file', pure(['base', 'store', 'state'])],
   ['disk', impure(['base', 'store', 'raft', 'state', 'node', 'etcd-file'])],
   ['peer', impure(['base', 'store', 'raft', 'state', 'node', 'tls', 'socket'])],
-  ['socket', impure([])],
+  ['socket', impure(['base'])],
   ['tls', impure(['base'])],
   ['ops', impure(['base', 'store', 'tls'], ['node', 'state', 'raft'])],
   ['wire', impure(['base', 'store', 'state', 'watch', 'ops'], ['node', 'client'])],

@@ -54,8 +54,7 @@ export class HashedSlots {
   }
 
   /** The slot of a key; -1 if it is missing. */
-  find(key: Uint8Array): number {
-    const hash = this.#hashOf(key);
+  find(key: Uint8Array, hash = this.hashOf(key)): number {
     const { cells } = this.#partOf(hash);
     const mask = cells.length - 1;
     const tag = tagOf(hash);
@@ -63,15 +62,27 @@ export class HashedSlots {
       const cell = cells[at] as number;
       if (cell === 0) return -1;
       const slot = (cell & SLOT_MASK) - 1;
-      if ((cell & ~SLOT_MASK) === tag && this.#keys.hasKey(slot, key)) return slot;
+      if ((cell & ~SLOT_MASK) === tag && this.#hashes.get(slot) === hash && this.#keys.hasKey(slot, key)) return slot;
     }
   }
 
   /** Adds a slot whose key is missing. */
-  add(key: Uint8Array, slot: number): void {
-    const hash = this.#hashOf(key);
+  add(key: Uint8Array, slot: number, hash = this.hashOf(key)): void {
     this.#hashes.set(slot, hash);
     this.#add(hash, slot);
+  }
+
+  /** Brings the cells of these keys into the processor's cache. */
+  prefetch(keys: readonly Uint8Array[]): void {
+    const hashes: number[] = [];
+    for (const key of keys) hashes.push(this.hashOf(key));
+    for (const hash of hashes) this.#fetch(hash);
+  }
+
+  /** Nothing depends on this read, so the processor waits for those of many hashes at once. */
+  #fetch(hash: number): void {
+    const { cells } = this.#partOf(hash);
+    this.#ahead[0] = cells[hash & (cells.length - 1)] as number;
   }
 
   /** Notes the `hashKey` of a slot's key, for `addingNoted`. */
@@ -100,12 +111,7 @@ export class HashedSlots {
   }
 
   #addNoted(pairs: Int32Array, from: number, to: number): void {
-    // Nothing depends on these reads, so the processor waits for all their cells at once.
-    for (let at = from; at < to; at += 2) {
-      const hash = pairs[at] as number;
-      const { cells } = this.#partOf(hash);
-      this.#ahead[0] = cells[hash & (cells.length - 1)] as number;
-    }
+    for (let at = from; at < to; at += 2) this.#fetch(pairs[at] as number);
     for (let at = from; at < to; at += 2) this.#add(pairs[at] as number, pairs[at + 1] as number);
   }
 
@@ -118,8 +124,8 @@ export class HashedSlots {
 
   /** Removes a key that is there. Moves later cells back instead of leaving a mark, so that churn never slows a search down. */
   delete(key: Uint8Array): void {
-    const slot = this.find(key);
-    const hash = this.#hashOf(key);
+    const hash = this.hashOf(key);
+    const slot = this.find(key, hash);
     const part = this.#partOf(hash);
     const { cells } = part;
     const mask = cells.length - 1;
@@ -154,6 +160,9 @@ export class HashedSlots {
       part.stride *= 2;
       this.#enter({ cells: this.#pieces.take(), size: 0, stride: part.stride }, first + stride);
     }
+    // As in `#fetch`: the hashes lie far apart.
+    for (let at = 0; at < cells.length; at++)
+      this.#ahead[0] = this.#hashes.get(Math.max(0, ((cells[at] as number) & SLOT_MASK) - 1));
     for (let at = 0; at < cells.length; at++) {
       const cell = cells[at] as number;
       if (cell === 0) continue;
@@ -170,7 +179,7 @@ export class HashedSlots {
     return this.#hashes.get((cell & SLOT_MASK) - 1);
   }
 
-  #hashOf(key: Uint8Array): number {
+  hashOf(key: Uint8Array): number {
     return hashKey(key, 0, key.length, this.#seed);
   }
 }

@@ -38,6 +38,8 @@ export class IdTable {
   #slotCount = 0;
   #free = NO_SLOT;
   #size = 0;
+  /** Takes cells that are only read to have them in the processor's cache. */
+  readonly #ahead = new Int32Array(1);
   readonly #seed: number;
 
   /** `seed`: a uint32 unknown to clients that choose ids; with it they could put all ids into one run of cells. */
@@ -63,6 +65,11 @@ export class IdTable {
   findHalves(hi: number, lo: number): number {
     const found = this.#cells[this.#cellOf(hi, lo, hashOf(hi, lo, this.#seed))] as number;
     return (found & SLOT_MASK) - 1;
+  }
+
+  /** Brings the cells of these ids into the processor's cache. */
+  prefetch(ids: readonly bigint[]): void {
+    for (const id of ids) this.#fetch(this.#cells, hashOf(highOf(id), lowOf(id), this.#seed));
   }
 
   /** Adds a missing int64. Returns its slot. */
@@ -199,12 +206,18 @@ export class IdTable {
     const slotsPerId = Math.ceil((2 * this.#slotCount) / this.#cells.length - 0.5);
     const isFull = this.#size * 4 >= this.#cells.length * 3;
     const end = isFull ? this.#slotCount : Math.min(this.#slotCount, this.#copied + copiesPerAdd * slotsPerId);
+    for (let slot = this.#copied; slot < end; slot++) this.#fetch(this.#larger, this.#hashAt(slot));
     for (let slot = this.#copied; slot < end; slot++) {
       const isTaken = this.#free === NO_SLOT || this.findHalves(this.hiAt(slot), this.loAt(slot)) === slot;
       if (isTaken) enter(this.#larger, this.#hashAt(slot), slot);
     }
     this.#copied = end < this.#slotCount ? end : 0;
     if (this.#copied === 0) this.#cells = this.#larger;
+  }
+
+  /** Nothing depends on this read, so the processor waits for those of many hashes at once. */
+  #fetch(cells: Int32Array, hash: number): void {
+    this.#ahead[0] = cells[hash & (cells.length - 1)] as number;
   }
 
   #hashAt(slot: number): number {

@@ -3,6 +3,8 @@ import type { ByteString } from './bytes.ts';
 
 /** Most slots of a leaf. */
 export const LEAF_MAX = 256;
+/** Beyond this distance a plain search reads fewer keys. */
+const nearMax = 16;
 
 /** The keys of slots. */
 export interface KeysOfSlots {
@@ -19,6 +21,9 @@ export class Leaf {
   size = 0;
   /** The last key came behind all others. */
   #ascends = false;
+  /** Where the last key came, and whether that was near the one before it. */
+  #last = 0;
+  #isNear = false;
 
   /** `slots`: room for `LEAF_MAX`. */
   constructor(slots: Int32Array) {
@@ -29,9 +34,23 @@ export class Leaf {
     return this.size;
   }
 
-  /** Whether keys come in order here, and so does this one. Each key that a search reads is a miss of the processor's cache. */
-  isFollowedBy(keys: KeysOfSlots, key: ByteString): boolean {
-    return this.#ascends && this.size > 0 && keys.compare(this.slots[this.size - 1] as number, key, 0) < 0;
+  /**
+   * As `placeOf`, for a new key. Keys often come nearly in order, and each key that a search reads is a miss of the processor's cache: then
+   * it begins at the last one, in steps that double.
+   */
+  placeFor(keys: KeysOfSlots, key: ByteString): number {
+    const { slots, size } = this;
+    if (!this.#isNear || this.#last >= size) return placeOf(keys, this, key);
+    let low = 0;
+    let high = size;
+    for (let at = this.#last, step = 1; at >= low && at < high; step *= 2) {
+      const order = keys.compare(slots[at] as number, key, 0);
+      if (order === 0) return at;
+      if (order < 0) low = at + 1;
+      else high = at;
+      at += order < 0 ? step : -step;
+    }
+    return placeOf(keys, this, key, low, high);
   }
 
   insert(at: number, slot: number): void {
@@ -40,6 +59,8 @@ export class Leaf {
     for (let i = size; i > at; i--) slots[i] = slots[i - 1] as number;
     slots[at] = slot;
     this.#ascends = at === size;
+    this.#isNear = Math.abs(at - this.#last) <= nearMax;
+    this.#last = at;
     this.size++;
   }
 
@@ -80,10 +101,10 @@ export class Leaf {
   }
 }
 
-/** Index of a key; if it is missing, `~` the index of the first greater one. */
-export function placeOf(keys: KeysOfSlots, { slots, size }: Leaf, key: ByteString): number {
-  let low = 0;
-  let high = size;
+/** Index of a key; if it is missing, `~` the index of the first greater one. That is known to be from `from` up to `to`. */
+function placeOf(keys: KeysOfSlots, { slots, size }: Leaf, key: ByteString, from = 0, to = size): number {
+  let low = from;
+  let high = to;
   // What the keys left and right of the rest share with this one, all between them do.
   let sameLow = 0;
   let sameHigh = 0;

@@ -6,7 +6,7 @@
 import { assert } from './assert.ts';
 import type { ByteString } from './bytes.ts';
 import { IntPieces } from './int-pieces.ts';
-import { type KeysOfSlots, LEAF_MAX, Leaf, lowerBound, placeOf } from './slot-leaf.ts';
+import { type KeysOfSlots, LEAF_MAX, Leaf, lowerBound } from './slot-leaf.ts';
 
 /** Most children of a branch. */
 const BRANCH_MAX = 64;
@@ -96,7 +96,7 @@ export class SortedSlots {
 
   #insert(node: Tree, key: ByteString | undefined, slot: number): Split | undefined {
     if (node instanceof Leaf) {
-      const at = key === undefined || node.isFollowedBy(this.#keys, key) ? node.size : ~placeOf(this.#keys, node, key);
+      const at = key === undefined ? node.size : ~node.placeFor(this.#keys, key);
       assert(at >= 0, 'sorted-slots: a key has one slot');
       if (node.size < LEAF_MAX) {
         node.insert(at, slot);
@@ -121,7 +121,9 @@ export class SortedSlots {
   #makesRoom(branch: Branch, at: number): boolean {
     const child = branch.children[at] as Tree;
     if (!(child instanceof Leaf) || child.size < LEAF_MAX) return false;
-    const other = [at - 1, at + 1].find((each) => (branch.children[each]?.size ?? LEAF_MAX) <= LEAF_MAX - LEAF_ROOM);
+    const other = [at - 1, at + 1].find(
+      (each) => each >= 0 && (branch.children[each]?.size ?? LEAF_MAX) <= LEAF_MAX - LEAF_ROOM,
+    );
     if (other === undefined) return false;
     const first = Math.min(at, other);
     const [left, right] = branch.children.slice(first, first + 2) as [Leaf, Leaf];

@@ -41,6 +41,11 @@ export class Pauses {
     this.#left = every;
   }
 
+  /** Counts work after which no pause is possible. */
+  count(): void {
+    this.#left -= 1;
+  }
+
   /** Counts work that was done. Returns whether to pause. */
   due(units = 1): boolean {
     this.#left -= units;

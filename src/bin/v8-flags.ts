@@ -16,6 +16,8 @@ export function setMemberFlags(): void {
   if (!process.versions.v8.startsWith('11.')) return;
   // Code that runs once a turn stays slow for the first ten seconds of a load. This has it optimized after a third of the runs.
   setFlagsFromString('--interrupt-budget=20000');
+  // V8 optimizes a small function long before its callers, which then compile it into themselves. This spares the first time.
+  setFlagsFromString('--max-bytecode-size-for-early-opt=0');
   // A call passes many small functions. This has twice as much of them compiled into their callers.
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=1800');
 }

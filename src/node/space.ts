@@ -94,5 +94,5 @@ export class Space {
 
 /** `keptBytes` for this member's applied state. */
 export function keptBy(command: Command, machine: Machine): number {
-  return keptBytes(command, (key) => machine.valueBytes(key));
+  return keptBytes(command, machine.valueBytes);
 }

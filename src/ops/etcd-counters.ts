@@ -44,6 +44,11 @@ export class EtcdCounters {
   applied(type: Command['type'], result: Result): void {
     if (type === 'sweep' && result.type === 'done') this.#swept.add(result.touched);
     if (result.type === 'done' || result.type === 'grant') return;
+    const only = result.type === 'txn' && result.responses.length === 1 ? result.responses[0] : result;
+    if (only?.type === 'put') {
+      this.#add('put', 1);
+      return;
+    }
     const count = { put: 0, delete: 0, range: 0 };
     if (result.type === 'txn') this.#countOn(counting(result, count, new Pauses(resultsPerStep)), count);
     else {

@@ -66,6 +66,8 @@ export class Distribution {
   readonly #bounds: readonly number[];
   /** One count a bucket; the last is for values above all bounds. */
   readonly #counts: number[];
+  /** That of the last value: the next one is mostly near. */
+  #bucket = 0;
   #sum = 0;
   #count = 0;
 
@@ -85,8 +87,10 @@ export class Distribution {
 
   observe(value: number): void {
     const bounds = this.#bounds;
-    let bucket = 0;
+    let bucket = this.#bucket;
+    while (bucket > 0 && !(value > (bounds[bucket - 1] as number))) bucket--;
     while (bucket < bounds.length && value > (bounds[bucket] as number)) bucket++;
+    this.#bucket = bucket;
     this.#counts[bucket] = (this.#counts[bucket] as number) + 1;
     this.#sum += value;
     this.#count++;

@@ -15,7 +15,7 @@ export function onAppend(core: Core, message: Append): void {
   if (core.installing !== undefined) return;
   const { log } = core;
   const behind = message.entries.filter((entry) => entry.index > log.base.index);
-  const below = message.entries[message.entries.length - behind.length - 1];
+  const below = message.entries.at(-behind.length - 1);
   if (below !== undefined && below.index === log.base.index && below.term !== log.base.term) {
     core.refuse('an append with another entry at our base');
     return;

@@ -35,10 +35,11 @@ export function votersApart(a: Configuration, b: Configuration): number {
 
 /** Whether `member` is a voter of this configuration. */
 export function isVoter(configuration: Configuration, member: MemberId): boolean {
-  return configuration.voters.includes(member);
+  // `includes` calls into V8's runtime for each bigint.
+  return configuration.voters.some((voter) => voter === member);
 }
 
 /** Whether `member` belongs to this configuration, as voter or learner. */
 export function isMember(configuration: Configuration, member: MemberId): boolean {
-  return configuration.voters.includes(member) || configuration.learners.includes(member);
+  return isVoter(configuration, member) || configuration.learners.includes(member);
 }

@@ -2,10 +2,12 @@
  * What a restore takes over from its source: the present state of keys and leases. History, alarms and published members stay behind.
  * `etcd-file/state.ts` has the same of a file of etcd.
  */
+
 import { emptyBytes } from '../base/bytes.ts';
 import type { AuthRecord, Role, User } from '../state/auth/codec.ts';
 import type { LeaseId } from '../state/command.ts';
 import type { KeyVersion } from '../state/key-version.ts';
+import { allLeases } from '../state/lease-lists.ts';
 import type { Machine } from '../state/machine.ts';
 
 export interface KeptLease {
@@ -41,7 +43,7 @@ export class MachineContents implements Contents {
 
   *leases(): Generator<KeptLease> {
     const { lessor } = this.#machine;
-    for (const id of lessor.leases()) {
+    for (const id of allLeases(lessor)) {
       const slot = lessor.slotOf(id);
       const [grantedMs, remainingMs] = [lessor.grantedMsAt(slot), lessor.remainingMsAt(slot)];
       yield { id, grantedMs, remainingMs, withKeys: lessor.endsWithKeysAt(slot) };

@@ -15,7 +15,7 @@ import { resultOf } from '../state/reads.ts';
 import { isReadOnly } from '../state/txn.ts';
 import { deleteRangeAnswer, putAnswer, rangeAnswer, txnAnswer } from '../wire/answer-encode.ts';
 import { wireType } from '../wire/codec.ts';
-import { convertingTxn, deleteRangeOf, putOf, rangeOf, txnResponse } from '../wire/convert.ts';
+import { convertingTxn, deleteRangeOf, flatTxnOf, putOf, rangeOf, txnResponse } from '../wire/convert.ts';
 import { refusalError, rpcError } from '../wire/errors.ts';
 import { bigintOf, type Int, numberOf } from '../wire/int64.ts';
 import { longAnswer } from '../wire/long-kv-answers.ts';
@@ -34,7 +34,7 @@ import { encodingUnary, hotUnary, unary, weighed } from './method.ts';
 import type { Served } from './needs.ts';
 import { rangeStreamMethod } from './range-stream.ts';
 import { openFor, steppedRead } from './stepped-reads.ts';
-import { checkingTxn } from './txn-check.ts';
+import { checkingTxn, checkSimpleTxn, isSimple } from './txn-check.ts';
 import { checkDeleteRange, checkPut, checkRange } from './validate.ts';
 import { type Written, write, writeFor } from './write.ts';
 
@@ -89,8 +89,11 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
       wire.TxnResponse.encode(txnResponse(result, headers.at(revision), revision));
     return weighed(answer, ctx);
   };
-  const readTxn = (flat: FlatTxnRequest, ctx: CallContext): Soon<ReadTxn> =>
-    readTurns.workSoon(readingTxn(flat, member.options.maxTxnOps), ctx.peer);
+  const readTxn = (flat: FlatTxnRequest, ctx: CallContext): Soon<ReadTxn> => {
+    if (!isSimple(flat)) return readTurns.workSoon(readingTxn(flat, member.options.maxTxnOps), ctx.peer);
+    checkSimpleTxn(flat, member.options.maxTxnOps);
+    return described(flatTxnOf(flat), flat);
+  };
   const runTxn = async (
     read: Soon<ReadTxn>,
     leases: readonly NewLease[],
@@ -109,7 +112,9 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
     }
     const whole = leases.length === 0 ? txn : withLeases(txn, leases);
     const command =
-      requestBytes < largeTxnBytes ? whole : await readTurns.work(preparing(whole, member.state), ctx.peer);
+      requestBytes < largeTxnBytes
+        ? whole
+        : await readTurns.work(preparing(whole, requestBytes, member.state), ctx.peer);
     return promised((reply) => writeFor(reply, member, command, 'txn', ctx, requestBytes, answerTxn));
   };
   return {
@@ -174,14 +179,17 @@ function isLikeGrant({ state, options }: Member, leases: readonly NewLease[]): b
 function* readingTxn(flat: FlatTxnRequest, opsMax: number): Steps<ReadTxn> {
   const message = isUnfolded(flat) ? flat : yield* unfolding(flat);
   yield* checkingTxn(message, opsMax);
-  const txn = yield* convertingTxn(message);
+  return described(yield* convertingTxn(message), message);
+}
+
+function described(txn: Txn, message: TxnRequest): ReadTxn {
   const reads = isReadOnly(txn);
   return { txn, reads, serializable: reads && isSerializable(message) };
 }
 
 /** Does ahead, in steps, what the node would do with a large txn in one go. */
-function* preparing(txn: Txn, state: MemberState): Steps<Txn> {
-  return yield* measuringGrowth(yield* encodingAhead(txn), (key) => state.valueBytes(key));
+function* preparing(txn: Txn, bytes: number, state: MemberState): Steps<Txn> {
+  return yield* measuringGrowth(yield* encodingAhead(txn, bytes), (key) => state.valueBytes(key));
 }
 
 /**

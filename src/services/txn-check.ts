@@ -7,7 +7,7 @@ import { txnDepthMax } from '../base/limits.ts';
 import { Pauses, type Steps } from '../base/steps.ts';
 import { rpcError } from '../wire/errors.ts';
 import type { RequestOp, TxnRequest } from '../wire/messages.ts';
-import { txnOpsPerStep } from '../wire/txn-steps.ts';
+import { type FlatTxnRequest, isUnfolded, txnOpsPerStep } from '../wire/txn-steps.ts';
 import { type KeyRange, KeySet } from './key-set.ts';
 import { checkDeleteRange, checkPut, checkRange } from './validate.ts';
 
@@ -24,7 +24,19 @@ export function* checkingTxn(message: TxnRequest, opsMax: number): Steps<void> {
   }
 }
 
-function* checkingOps(message: TxnRequest, opsMax: number, depth: number, pauses: Pauses): Steps<void> {
+/** Whether a txn has one operation a branch at most, and no txn in it. Most do, and `checkSimpleTxn` needs no steps for them. */
+export function isSimple(flat: FlatTxnRequest): flat is FlatTxnRequest & TxnRequest {
+  return flat.success.length <= 1 && flat.failure.length <= 1 && isUnfolded(flat);
+}
+
+export function checkSimpleTxn(message: TxnRequest, opsMax: number): void {
+  checkLists(message, opsMax, 1);
+  for (const op of message.success) checkLeaf(op);
+  for (const op of message.failure) checkLeaf(op);
+}
+
+/** Checks their lengths, and the compares. Returns the longest length. */
+function checkLists(message: TxnRequest, opsMax: number, depth: number): number {
   const ops = Math.max(message.compare.length, message.success.length, message.failure.length);
   if (ops > opsMax || depth > txnDepthMax) throw rpcError('tooManyOps');
   for (const compare of message.compare) {
@@ -33,6 +45,11 @@ function* checkingOps(message: TxnRequest, opsMax: number, depth: number, pauses
       throw rpcError('invalidCompare');
     }
   }
+  return ops;
+}
+
+function* checkingOps(message: TxnRequest, opsMax: number, depth: number, pauses: Pauses): Steps<void> {
+  const ops = checkLists(message, opsMax, depth);
   for (const branch of [message.success, message.failure]) {
     for (const op of branch) {
       if (op.request === 'requestTxn' && op.requestTxn)

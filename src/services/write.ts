@@ -1,7 +1,7 @@
 /** A client's command on its way through the log, and its result. */
 import { unreachable } from '../base/assert.ts';
 import type { Command } from '../state/command.ts';
-import type { Outcome, Result } from '../state/outcome.ts';
+import { isPlainPut, type Outcome, type Result } from '../state/outcome.ts';
 import { refusalError, rpcError } from '../wire/errors.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext } from '../wire/transport.ts';
@@ -63,11 +63,12 @@ function isOf<Type extends Result['type']>(result: Result, type: Type): result i
 
 /** Whether the answer may contain keys and values of the store, or is long. */
 function tells(result: Result): boolean {
+  if (result.type === 'grant' || isPlainPut(result)) return false;
   let left = looksMax;
   const tellsEach = (each: Result): boolean => {
     switch (each.type) {
       case 'put':
-        return each.found !== undefined || each.prevKv !== undefined;
+        return !isPlainPut(each);
       case 'deleteRange':
         return each.deleted > 0;
       case 'range':

@@ -2,9 +2,11 @@
  * Reads and writes a socket past Node's streams, which cost up to a tenth of a small call's time (docs/decisions/0038).
  * Uses parts of Node that have no documentation. Where one is missing, and whenever bytes have to wait, the stream does the work.
  */
+
 import { writeSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { Viewed } from '../base/viewed.ts';
 
 /** libuv's side of a socket. */
 interface Handle {
@@ -24,7 +26,7 @@ export const readBytesPerTurnMax = 512 * 1024;
 export const largeChunkBytesMin = 16 * 1024;
 
 /** All sockets read into it. Node's own reads have this size too. */
-const room = Buffer.allocUnsafeSlow(64 * 1024);
+const room = new Viewed(Buffer.allocUnsafeSlow(64 * 1024));
 
 export class DirectSocket {
   readonly #socket: Socket;
@@ -51,15 +53,15 @@ export class DirectSocket {
     );
     if (roomField === undefined || takeField === undefined || insides._handle?.useUserBuffer === undefined)
       return false;
-    insides[roomField] = room;
+    insides[roomField] = room.bytes;
     insides[takeField] = (count: number): boolean => {
       const chunk = Buffer.allocUnsafe(count);
-      room.copy(chunk, 0, 0, count);
+      chunk.set(room.part(0, count));
       if (socket.readableFlowing !== true || socket.readableLength > 0) return socket.push(chunk);
       take(chunk);
       return true;
     };
-    insides._handle.useUserBuffer(room);
+    insides._handle.useUserBuffer(room.bytes);
     return true;
   }
 

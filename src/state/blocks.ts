@@ -3,7 +3,9 @@
  * Versions are freed one by one, and their memory with the whole block: once it is mostly freed, what is left moves to another one.
  * docs/decisions/0036 has the reasons.
  */
+
 import { assert } from '../base/assert.ts';
+import { Viewed, wordsBytesMax } from '../base/viewed.ts';
 import { apartWord, Block, FIRST_WORD, FLAG, flagsAt, roomFor, valueLengthAt, wordsAt } from './block.ts';
 import { type KeySlot, KeyVersion, type VersionContent } from './key-version.ts';
 import type { VersionRecord } from './version-record.ts';
@@ -31,6 +33,7 @@ export class Blocks {
   /** The one that is written to. */
   #open = -1;
   #bytes = 0;
+  readonly #joined = new Viewed(Buffer.alloc(wordsBytesMax));
   readonly #blockBytesMin: number;
   /** Memory given up so far, blocks and large values. It is free once V8 has collected it, and nobody reads it any more. */
   givenUpBytes = 0;
@@ -67,7 +70,7 @@ export class Blocks {
 
   add(slot: KeySlot, content: VersionContent): Place {
     const number = this.#roomFor(wordsOf(content));
-    return placeOf(number, writeVersion(this.#blocks[number] as Block, slot, content));
+    return placeOf(number, writeVersion(this.#blocks[number] as Block, slot, content, this.#joined));
   }
 
   /** The same for a record of an image. `hash` stands for its slot until that is known. */
@@ -152,7 +155,8 @@ export class Blocks {
 
   /** Number of a block with room for so many words at its end. */
   #roomFor(words: number): number {
-    const open = this.#blocks[this.#open];
+    // An index below 0 would make V8 give up on this access for good.
+    const open = this.#open < 0 ? undefined : this.#blocks[this.#open];
     if (open !== undefined && open.end + words <= open.words.length) return this.#open;
     const bytes = Math.min(blockBytesMax, Math.max(this.#blockBytesMin, 2 ** Math.floor(Math.log2(this.#bytes + 1))));
     // A large one gets a block of its own, so that none is left with hardly anything in it.

@@ -155,12 +155,19 @@ export class Fields {
 
   /** A tuple of tuples. */
   list<T>(read: (fields: Fields) => T): T[] {
-    return this.inner().rest((fields) => {
-      const inner = fields.inner();
-      const item = read(inner);
-      inner.end();
-      return item;
-    });
+    const list = this.inner();
+    if (list.done) return [];
+    // Mostly the only one, and an array that grows reserves room for 17.
+    const items = [list.#item(read)];
+    while (!list.done) items.push(list.#item(read));
+    return items;
+  }
+
+  #item<T>(read: (fields: Fields) => T): T {
+    const inner = this.inner();
+    const item = read(inner);
+    inner.end();
+    return item;
   }
 
   #bigint(): bigint {

@@ -24,7 +24,10 @@ import type {
 } from './command.ts';
 import { withLeases } from './command.ts';
 
-/** Reads the command whose tuple fills the cursor's bytes; a txn in steps. Raises `MalformedCommand`. */
+/** Such a txn has about as many operations as a step, at most. */
+const shortTxnBytes = 2_048;
+
+/** Reads the command whose tuple fills the cursor's bytes; a long txn in steps. Raises `MalformedCommand`. */
 export function readCommand(cursor: Cursor, pauses: Pauses): OriginatedCommand | Steps<OriginatedCommand> {
   const fields = new Fields(cursor);
   const origin = { member: fields.uint64(), boot: fields.count(), seq: fields.count() };
@@ -34,6 +37,9 @@ export function readCommand(cursor: Cursor, pauses: Pauses): OriginatedCommand |
     caller = { user: fields.text(), since: fields.count() };
     kind = fields.count();
   }
+  // Generators take as long as to read a short txn.
+  if (kind === KIND.txn && cursor.end - cursor.at <= shortTxnBytes)
+    return ended(cursor, fields, { origin, command: readTxn(fields, 1, pauses), caller });
   if (kind === KIND.txn || kind === KIND.txnWithLeases)
     return readingOutermost(cursor, fields, { origin, caller }, kind === KIND.txnWithLeases, pauses);
   return ended(cursor, fields, { origin, command: readFields(fields, kind), caller });
@@ -102,10 +108,25 @@ function readFields(fields: Fields, kind: number): Command {
   }
 }
 
-/** `depth`: 1 for an outermost txn. */
-function* readingTxn(fields: Fields, depth: number, pauses: Pauses): Steps<Txn> {
+/** `depth`: 1 for an outermost txn. Its operations count towards the next pause. */
+function readTxn(fields: Fields, depth: number, pauses: Pauses): Txn {
+  const compares = readCompares(fields, depth);
+  const read = (op: Fields): TxnOp => {
+    const kind = op.count();
+    pauses.count();
+    return kind === KIND.txn ? readTxn(op, depth + 1, pauses) : readOp(op, kind);
+  };
+  return { type: 'txn', compares, success: fields.list(read), failure: fields.list(read) };
+}
+
+function readCompares(fields: Fields, depth: number): Compare[] {
   if (depth > txnDepthMax) throw new MalformedCommand('a txn too deep');
-  const compares = fields.list(readCompare);
+  return fields.list(readCompare);
+}
+
+/** As `readTxn`, in steps. */
+function* readingTxn(fields: Fields, depth: number, pauses: Pauses): Steps<Txn> {
+  const compares = readCompares(fields, depth);
   const success = yield* readingOps(fields.inner(), depth, pauses);
   const otherwise = fields.inner();
   const failure = otherwise.done ? [] : yield* readingOps(otherwise, depth, pauses);
@@ -146,8 +167,13 @@ function readDeleteRange(fields: Fields): DeleteRange {
 }
 
 function readRange(fields: Fields): Range {
-  const [key, rangeEnd, limit, revision] = [fields.bytes(), fields.bytes(), fields.whole(), fields.whole()];
-  const [sortOrder, sortTarget, flags] = [fields.choice(sortOrders), fields.choice(sortTargets), fields.flags(2)];
+  const key = fields.bytes();
+  const rangeEnd = fields.bytes();
+  const limit = fields.whole();
+  const revision = fields.whole();
+  const sortOrder = fields.choice(sortOrders);
+  const sortTarget = fields.choice(sortTargets);
+  const flags = fields.flags(2);
   return {
     type: 'range',
     key,
@@ -166,9 +192,9 @@ function readRange(fields: Fields): Range {
 }
 
 function readCompare(fields: Fields): Compare {
-  const [target, result] = [fields.choice(targets), fields.choice(results)];
-  const [key, rangeEnd] = [fields.bytes(), fields.bytes()];
-  return { target, result, key, rangeEnd, operand: fields.scalar() };
+  const target = fields.choice(targets);
+  const result = fields.choice(results);
+  return { target, result, key: fields.bytes(), rangeEnd: fields.bytes(), operand: fields.scalar() };
 }
 
 function readNewLease(fields: Fields): NewLease {

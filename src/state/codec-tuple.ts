@@ -3,7 +3,7 @@
  * them bytes.
  */
 import { unreachable } from '../base/assert.ts';
-import { finish, Pauses, type Steps } from '../base/steps.ts';
+import type { Pauses, Steps } from '../base/steps.ts';
 import { writeAuthChange } from './auth/change.ts';
 import { BY, BY_ABOVE, fieldCount, KIND, kindOf } from './codec-kinds.ts';
 import { writeMemberFields } from './codec-members.ts';
@@ -83,24 +83,40 @@ export function writeCommand(writer: TupleWriter, { origin, command, caller }: O
 }
 
 /** Writes the fields of a large txn in steps, for the command that it will be part of. */
-export function* encodingTxn(txn: Txn, pauses: Pauses): Steps<Txn> {
-  const writer = new TupleWriter();
+export function* encodingTxn(txn: Txn, pauses: Pauses, bytes: number): Steps<Txn> {
+  const writer = new TupleWriter().begin(bytes);
   yield* writingTxn(writer, txn, pauses);
   return { ...txn, encoded: writer.end() };
 }
 
 function* writingTxn(writer: TupleWriter, txn: Txn, pauses: Pauses): Steps<void> {
-  writer.tuple(txn.compares.length);
-  for (const compare of txn.compares) writeCompare(writer, compare);
+  writeCompares(writer, txn);
   for (const branch of [txn.success, txn.failure]) {
     writer.tuple(branch.length);
     for (const op of branch) {
-      writer.tuple(fieldCount[op.type]).whole(KIND[op.type]);
+      writeOpHead(writer, op);
       if (op.type === 'txn') yield* writingTxn(writer, op, pauses);
       else writeOpFields(writer, op);
       if (pauses.due()) yield false;
     }
   }
+}
+
+function writeCompares(writer: TupleWriter, { compares }: Txn): void {
+  writer.tuple(compares.length);
+  for (const compare of compares) writeCompare(writer, compare);
+}
+
+function writeOps(writer: TupleWriter, ops: readonly TxnOp[]): void {
+  writer.tuple(ops.length);
+  for (const op of ops) {
+    writeOpHead(writer, op);
+    writeOpFields(writer, op);
+  }
+}
+
+function writeOpHead(writer: TupleWriter, { type }: TxnOp): void {
+  writer.tuple(fieldCount[type]).whole(KIND[type]);
 }
 
 function writeOpFields(writer: TupleWriter, op: TxnOp): void {
@@ -120,7 +136,11 @@ function writeOpFields(writer: TupleWriter, op: TxnOp): void {
       break;
     case 'txn':
       if (op.encoded !== undefined) writer.written(op.encoded);
-      else finish(writingTxn(writer, op, new Pauses(Number.POSITIVE_INFINITY)));
+      else {
+        writeCompares(writer, op);
+        writeOps(writer, op.success);
+        writeOps(writer, op.failure);
+      }
       break;
     default:
       unreachable(op);

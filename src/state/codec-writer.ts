@@ -5,6 +5,8 @@
 import { highOf, lowOf } from '../base/halves.ts';
 
 const ROOM_BYTES = 4096;
+/** The buffer of a single huge command is not kept. */
+const KEPT_BYTES_MAX = 64 * ROOM_BYTES;
 
 /** Writes one tuple at a time: `begin`, values, `end`. Reuses its buffer. */
 export class TupleWriter {
@@ -12,20 +14,23 @@ export class TupleWriter {
   #view = viewOf(this.#bytes);
   #at = 0;
 
-  begin(): this {
+  /** `bytes`: about how many will come, if that is known. */
+  begin(bytes = 0): this {
     this.#at = 0;
+    this.#room(bytes);
     return this;
   }
 
-  /** The bytes, a private copy. */
+  /** The bytes, which nobody else has. */
   end(): Uint8Array {
-    const copy = Buffer.allocUnsafe(this.#at);
-    copyShort(this.#bytes, copy);
-    // Drop the buffer of a single huge command.
-    if (this.#bytes.length > 64 * ROOM_BYTES) {
+    const bytes = this.#bytes;
+    if (bytes.length > KEPT_BYTES_MAX) {
       this.#bytes = Buffer.allocUnsafeSlow(ROOM_BYTES);
       this.#view = viewOf(this.#bytes);
+      if (bytes.length - this.#at <= 2 * ROOM_BYTES) return bytes.subarray(0, this.#at);
     }
+    const copy = Buffer.allocUnsafe(this.#at);
+    copyShort(bytes, copy);
     return copy;
   }
 
@@ -76,7 +81,7 @@ export class TupleWriter {
       this.#bytes[this.#at++] = length;
     } else if (length < 0x1_0000) this.#uint16(0xc5, length);
     else this.#uint32(0xc6, length);
-    this.#bytes.set(value, this.#at);
+    if (length > 0) this.#bytes.set(value, this.#at);
     this.#at += length;
     return this;
   }
@@ -137,7 +142,8 @@ export class TupleWriter {
   #room(bytes: number): void {
     const needed = this.#at + bytes;
     if (needed <= this.#bytes.length) return;
-    const wider = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytes.length * 2));
+    // Small fields follow a large value.
+    const wider = Buffer.allocUnsafeSlow(Math.max(needed + ROOM_BYTES, this.#bytes.length * 2));
     this.#bytes.copy(wider, 0, 0, this.#at);
     this.#bytes = wider;
     this.#view = viewOf(wider);

@@ -30,9 +30,9 @@ export function encodeCommand(command: OriginatedCommand): Uint8Array {
   return writer.end();
 }
 
-/** Encodes most of a large txn's command ahead, in steps. */
-export function encodingAhead(txn: Txn): Steps<Txn> {
-  return encodingTxn(txn, new Pauses(readsPerStep));
+/** Encodes most of a large txn's command ahead, in steps. `bytes`: about its size. */
+export function encodingAhead(txn: Txn, bytes = 0): Steps<Txn> {
+  return encodingTxn(txn, new Pauses(readsPerStep), bytes);
 }
 
 /** Decodes the bytes of `encodeCommand`. Returns an error value for any others; never throws. */

@@ -1,7 +1,8 @@
 /**
- * Executes a command on the state: finds who does, and which refusals come first. Commands that may concern many keys return steps.
+ * Executes commands on the state: finds who does, and which refusals come first. Commands that may concern many keys return steps.
  * `outcomeOf` closes the revision.
  */
+
 import { unreachable } from '../base/assert.ts';
 import { extrasDataFormat } from '../base/data-format.ts';
 import type { Steps } from '../base/steps.ts';
@@ -17,7 +18,8 @@ import type { Lessor } from './lessor.ts';
 import type { Members } from './members.ts';
 import type { Numbers } from './numbers.ts';
 import type { OpenRead } from './open-read.ts';
-import type { DoneResult, Outcome, Result } from './outcome.ts';
+import type { AppliedCommand, DoneResult, Outcome, Result } from './outcome.ts';
+import { prefetch } from './prefetch.ts';
 import { refusingAnswer } from './reads.ts';
 import type { Position } from './revision.ts';
 import { applyingTxn } from './txn.ts';
@@ -33,6 +35,31 @@ export interface StateParts {
   readonly permits: Permits;
   readonly numbers: Numbers;
   readonly openReads: ReadonlySet<OpenRead<unknown>>;
+}
+
+/** Executes the commands of an entry, in order. */
+export function* executingAll(
+  parts: StateParts,
+  commands: readonly OriginatedCommand[],
+  term: Term,
+  observer: LeaseObserver | undefined,
+): Steps<AppliedCommand[]> {
+  const { index, changesPerStep } = parts.kv;
+  const applied: AppliedCommand[] = [];
+  let pausedAt = index.work;
+  for (let at = 0, fetched = 0; at < commands.length; at++) {
+    // Commands that do not concern keys are work too.
+    if (++index.work - pausedAt > changesPerStep) {
+      pausedAt = index.work;
+      yield true;
+    }
+    if (at === fetched) fetched = prefetch(index, parts.lessor, commands, at);
+    const each = commands[at] as OriginatedCommand;
+    const result = executeFor(parts, each, term, observer);
+    const outcome = outcomeOf(parts, 'type' in result ? result : yield* result, observer);
+    applied.push({ origin: each.origin, command: each.command, outcome });
+  }
+  return applied;
 }
 
 function execute(
@@ -98,7 +125,7 @@ function raiseFormat(numbers: Numbers, format: number): boolean {
 }
 
 /** The same for somebody's command. Where users count the caller is judged first, so that a refusal tells nothing of the state (A2). */
-export function executeFor(
+function executeFor(
   parts: StateParts,
   asked: OriginatedCommand,
   term: Term,
@@ -133,7 +160,7 @@ function* deleting(kv: Kv, command: DeleteRange): Steps<Result | Refused> {
 }
 
 /** Completes a command that was executed. */
-export function outcomeOf({ lessor, kv }: StateParts, result: Result | Refused, observer?: LeaseObserver): Outcome {
+function outcomeOf({ lessor, kv }: StateParts, result: Result | Refused, observer?: LeaseObserver): Outcome {
   endWithoutKeys(lessor, observer);
   kv.revisions.close();
   const revision = kv.revisions.current;

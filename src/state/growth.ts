@@ -74,8 +74,13 @@ export function keptBytes(command: Command | TxnOp, valueBytes: (key: Uint8Array
   if (command.type === 'put') return command.ignoreValue ? valueBytes(command.key) : 0;
   if (command.type !== 'txn') return 0;
   if (command.growth !== undefined) return command.growth.keptBytes;
-  const ofBranch = (ops: readonly TxnOp[]): number => ops.reduce((sum, op) => sum + keptBytes(op, valueBytes), 0);
-  return Math.max(ofBranch(command.success), ofBranch(command.failure));
+  return Math.max(keptOfBranch(command.success, valueBytes), keptOfBranch(command.failure, valueBytes));
+}
+
+function keptOfBranch(ops: readonly TxnOp[], valueBytes: (key: Uint8Array) => number): number {
+  let bytes = 0;
+  for (const op of ops) bytes += keptBytes(op, valueBytes);
+  return bytes;
 }
 
 /** Does both for a large txn ahead, in steps. */

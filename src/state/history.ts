@@ -167,7 +167,7 @@ export class History {
     if (known !== undefined) return known;
     const changes = this.changesOf(revision);
     if (changes.length === 0) return [];
-    const events = Array.from(changes, (version) => new VersionEvent(version, this));
+    const events = [...changes].map((version) => new VersionEvent(version, this));
     for (const { keyLength, valueLength } of changes) this.#recentBytes += eventWeightBytes + keyLength + valueLength;
     if (this.#recentBytes > RECENT_BYTES_MAX) {
       this.#recent = new Map();

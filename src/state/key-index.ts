@@ -40,6 +40,12 @@ export interface Page {
   readonly rest: Interval | undefined;
 }
 
+/** What a search for a key has found; valid until that key changes. */
+export interface Sought {
+  readonly hash: number;
+  readonly newest: KeyVersion | undefined;
+}
+
 export class KeyIndex {
   readonly keys: KeyTable;
   readonly #all: HashedSlots;
@@ -70,12 +76,23 @@ export class KeyIndex {
 
   /** The newest version of a key, if it has any. */
   newest(key: Uint8Array): KeyVersion | undefined {
-    const slot = this.#all.find(key);
-    return slot < 0 ? undefined : this.keys.newest(slot);
+    return this.seek(key).newest;
   }
 
-  /** Adds the newest version of a key, after `before` if it has any. */
-  append(before: KeyVersion | undefined, content: VersionContent, compacted: number): Place {
+  /** The same for a key that is about to change. */
+  seek(key: Uint8Array): Sought {
+    const hash = this.#all.hashOf(key);
+    const slot = this.#all.find(key, hash);
+    return { hash, newest: slot < 0 ? undefined : this.keys.newest(slot) };
+  }
+
+  /** As `HashedSlots.prefetch`. */
+  prefetch(keys: readonly Uint8Array[]): void {
+    this.#all.prefetch(keys);
+  }
+
+  /** Adds the newest version of a key, after `before` if it has any. `hash`: that of `seek`, if it is known. */
+  append(before: KeyVersion | undefined, content: VersionContent, compacted: number, hash?: number): Place {
     this.work += workOfValue(content.value.length);
     assert(
       fits(before, content, compacted),
@@ -87,7 +104,7 @@ export class KeyIndex {
     const place = this.keys.add(slot, content);
     if (before !== undefined && wasLive === isLive) return place;
     const key = byteString(content.key);
-    if (before === undefined) this.#all.add(content.key, slot);
+    if (before === undefined) this.#all.add(content.key, slot, hash);
     else (wasLive ? this.#live : this.#dead).delete(key, slot);
     (isLive ? this.#live : this.#dead).add(key, slot);
     if (isLive) this.queues.born(key, slot, content.createRevision);

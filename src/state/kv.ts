@@ -107,15 +107,14 @@ export class Kv {
   // ── effects ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Executes a checked put: its lease is known, and its key exists if required. */
-  put(put: Put): PutResult {
-    const newest = this.index.newest(put.key);
+  put(put: Put, { newest, hash } = this.index.seek(put.key)): PutResult {
     const before = newest !== undefined && newest.version > 0 ? newest : undefined;
     assert(before !== undefined || !this.needsKey(put), 'K6: a put that keeps value or lease was checked');
     const lease = put.ignoreLease && before !== undefined ? before.lease : put.lease;
     const slot = lease === NO_LEASE ? NO_SLOT : this.#lessor.slotOf(lease);
     assert(lease === NO_LEASE || slot !== NO_SLOT, 'L9: a key is attached only to a lease that lives');
     const modRevision = this.revisions.writing;
-    const version = this.#add(newest, {
+    const content: VersionContent = {
       key: put.key,
       modRevision,
       sub: this.revisions.nextSub(),
@@ -123,7 +122,8 @@ export class Kv {
       version: before === undefined ? 1 : before.version + 1,
       value: put.ignoreValue && before !== undefined ? before.valueBytes : put.value,
       lease,
-    });
+    };
+    const version = this.#add(newest, content, hash);
     this.#lessor.move(version.slot, slot);
     this.#record(version);
     if (!put.prevKv || before === undefined) return { type: 'put', prevKv: undefined };
@@ -207,8 +207,8 @@ export class Kv {
   }
 
   /** Adds the newest version of a key, after `before` if it has any. */
-  #add(before: KeyVersion | undefined, content: VersionContent): KeyVersion {
-    const place = this.index.append(before, content, this.revisions.compacted);
+  #add(before: KeyVersion | undefined, content: VersionContent, hash?: number): KeyVersion {
+    const place = this.index.append(before, content, this.revisions.compacted, hash);
     this.history.append(content, place);
     const version = this.index.keys.blocks.at(place);
     this.#contentBytes += content.key.length + content.value.length;

@@ -1,5 +1,6 @@
 /** Lists of leases, and of a lease's keys, in steps between which both may change: a list shows one moment. */
 
+import { assert } from '../base/assert.ts';
 import type { ByteString } from '../base/bytes.ts';
 import { NO_SLOT } from '../base/id-table.ts';
 import { appended, type GrowingList, type Sequence } from '../base/pages.ts';
@@ -53,4 +54,13 @@ function* undisturbed<T>(lessor: Lessor, work: () => Steps<T>): Steps<T> {
     }
   }
   return finish(work());
+}
+
+/** All live leases at once, ascending. */
+export function allLeases(lessor: Lessor): LeaseId[] {
+  const ids = new BigInt64Array(lessor.count);
+  let at = 0;
+  for (let slot = 0; slot < lessor.slotCount; slot++) if (lessor.isLive(slot)) ids[at++] = lessor.idAt(slot);
+  assert(at === ids.length, 'L10: every id has a live slot');
+  return [...ids.sort()];
 }

@@ -81,6 +81,9 @@ export class Lessor {
     return this.#ids.find(id);
   }
 
+  /** As `IdTable.prefetch`. */
+  readonly prefetch = (ids: readonly LeaseId[]): void => this.#ids.prefetch(ids);
+
   isLive(slot: number): boolean {
     return this.stampAt(slot) !== 0;
   }
@@ -116,15 +119,6 @@ export class Lessor {
 
   keyCountAt(slot: number): number {
     return this.#attached.countAt(slot);
-  }
-
-  /** All live leases, ascending. */
-  leases(): LeaseId[] {
-    const ids = new BigInt64Array(this.count);
-    let at = 0;
-    for (let slot = 0; slot < this.slotCount; slot++) if (this.isLive(slot)) ids[at++] = this.idAt(slot);
-    assert(at === ids.length, 'L10: every id has a live slot');
-    return [...ids.sort()];
   }
 
   /** Keys attached to a lease, in byte order; empty for an unknown lease. */

@@ -18,7 +18,7 @@ import type { VersionPart } from './version-part.ts';
 
 /** So many bytes are as much work as a record of none. */
 const smallRecordBytes = 512;
-const keysMisfit = new ImageDamage('key records do not fit together');
+const keysMisfit: Readonly<ImageDamage> = new ImageDamage('key records do not fit together');
 
 /** Loads one image. Useless after it has reported damage. */
 export class MachineLoader {

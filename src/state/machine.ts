@@ -17,7 +17,7 @@ import { unpacking } from './codec.ts';
 import type { LeaseId, OriginatedCommand, Range, Txn } from './command.ts';
 import type { Compaction } from './compaction.ts';
 import { RecordSum } from './digest.ts';
-import { executeFor, outcomeOf, type StateParts } from './execute.ts';
+import { executingAll, type StateParts } from './execute.ts';
 import { hashingKv, type KvHash } from './hash-kv.ts';
 import type { History } from './history.ts';
 import { type ImageMeta, metaRecord } from './image-meta.ts';
@@ -26,7 +26,7 @@ import { firstKeyOf, sealed } from './image-records.ts';
 import type { KeyVersion } from './key-version.ts';
 import { Kv, type Refused } from './kv.ts';
 import type { LeaseObserver } from './lease.ts';
-import { readingLeaseKeys, readingLeases } from './lease-lists.ts';
+import { allLeases, readingLeaseKeys, readingLeases } from './lease-lists.ts';
 import { findingLeases, type LeaseSearch } from './lease-search.ts';
 import { Lessor } from './lessor.ts';
 import type { LoadedVersions } from './loaded-versions.ts';
@@ -196,7 +196,7 @@ export class Machine {
   readonly liveVersions = (): Iterable<KeyVersion> => this.#kv.index.liveVersions();
 
   /** All live leases, ascending. */
-  readonly leases = () => this.lessor.leases();
+  readonly leases = () => allLeases(this.lessor);
 
   /** Keys attached to a lease, in byte order. */
   readonly leaseKeys = (id: LeaseId): Uint8Array[] => this.lessor.keysOf(id);
@@ -273,23 +273,12 @@ export class Machine {
     assert(this.isWhole, 'D1: an entry is whole before the next one');
     assert(entry.index === this.#appliedIndex + 1, 'D1: entries are applied in order, each once');
     assert(entry.term >= this.#appliedTerm, 'R2: terms do not go back along the log');
-    const applied: AppliedCommand[] = [];
+    let applied: readonly AppliedCommand[] = [];
     if (entry.kind === 'configuration') this.#configuration = applyMemberList(this.#parts, entry.payload);
     else if (entry.kind === 'commands') {
       this.#underWay = commands ?? [];
-      const { index, changesPerStep } = this.#kv;
-      let pausedAt = index.work;
       if (commands === undefined) this.#underWay = yield* unpacking(entry.payload);
-      for (const each of this.#underWay) {
-        // Commands that do not concern keys are work too.
-        if (++index.work - pausedAt > changesPerStep) {
-          pausedAt = index.work;
-          yield true;
-        }
-        const result = executeFor(this.#parts, each, entry.term, observer);
-        const outcome = outcomeOf(this.#parts, 'type' in result ? result : yield* result, observer);
-        applied.push({ origin: each.origin, command: each.command, outcome });
-      }
+      applied = yield* executingAll(this.#parts, this.#underWay, entry.term, observer);
       this.#underWay = undefined;
     }
     this.#appliedIndex = entry.index;

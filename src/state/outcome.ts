@@ -116,3 +116,9 @@ export interface AppliedCommand {
   readonly command: Command;
   readonly outcome: Outcome;
 }
+
+/** Whether a put has no key or value to tell, or a txn has done only one such put. Most writes are so. */
+export function isPlainPut(result: Result): boolean {
+  const put = result.type === 'txn' && result.responses.length === 1 ? result.responses[0] : result;
+  return put?.type === 'put' && put.found === undefined && put.prevKv === undefined;
+}

@@ -5,7 +5,7 @@
  * Invariants: K6, L9, K2.
  */
 import { unreachable } from '../base/assert.ts';
-import { byteString, compareBytes } from '../base/bytes.ts';
+import { byteString, compareBytes, isSameBytes } from '../base/bytes.ts';
 import { Pauses, type Steps, workOfValue } from '../base/steps.ts';
 import { type Compare, type DeleteRange, NO_LEASE, type Put, type Range, type Txn, type TxnOp } from './command.ts';
 import { covers, type Interval, intervalOf, type Page } from './key-index.ts';
@@ -26,8 +26,24 @@ type ChosenOp = Leaf | Chosen;
 
 /** Executes the whole transaction or nothing, in steps if need be. `leases`: those that it makes. The caller closes the revision. */
 export function applyingTxn(kv: Kv, txn: Txn, leases?: TxnLeases): TxnResult | Refused | Steps<TxnResult | Refused> {
-  const execution = new Execution(kv, 0, leases);
-  return execution.putAtOnce(txn) ?? execution.run(txn);
+  return putAtOnce(kv, txn, leases) ?? new Execution(kv, 0, leases).run(txn);
+}
+
+/** Most txns look at one key at most, and put one: mostly that key. Undefined, with nothing done, for all others. */
+function putAtOnce(kv: Kv, { compares, success }: Txn, leases?: TxnLeases): TxnResult | Refused | undefined {
+  if (success.length !== 1 || compares.length > 1) return undefined;
+  const put = success[0] as TxnOp;
+  if (put.type !== 'put') return undefined;
+  const sought = kv.index.seek(put.key);
+  for (const compare of compares) {
+    if (compare.rangeEnd.length > 0) return undefined;
+    const newest = isSameBytes(compare.key, put.key) ? sought.newest : kv.index.newest(compare.key);
+    if (!satisfies(compare, newest?.version === 0 ? undefined : newest)) return undefined;
+  }
+  const refusal = leafRefusal(kv, put, [], leases);
+  if (refusal !== undefined) return refused(refusal);
+  leases?.make();
+  return { type: 'txn', succeeded: true, responses: [kv.put(put, sought)] };
 }
 
 /** Executes a transaction that only reads, on the state at the end of the current revision. */
@@ -66,18 +82,6 @@ class Execution {
     this.#leases = leases;
     this.#present = present;
     this.#pauses = new Pauses(kv.changesPerStep);
-  }
-
-  /** Most txns look at one key at most, and put one. Undefined, with nothing done, for all others. */
-  putAtOnce({ compares, success }: Txn): TxnResult | Refused | undefined {
-    if (success.length !== 1 || compares.length > 1) return undefined;
-    const put = success[0] as TxnOp;
-    if (put.type !== 'put' || !compares.every((each) => each.rangeEnd.length === 0 && this.#holds(each)))
-      return undefined;
-    const refusal = leafRefusal(this.#kv, put, [], this.#leases);
-    if (refusal !== undefined) return refused(refusal);
-    this.#leases?.make();
-    return { type: 'txn', succeeded: true, responses: [this.#kv.put(put)] };
   }
 
   *run(txn: Txn): Steps<TxnResult | Refused> {

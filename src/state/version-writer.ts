@@ -1,6 +1,6 @@
 /** Writes versions at the end of blocks. `block.ts` has the layout. */
 import { highOf, lowOf } from '../base/halves.ts';
-import { copyWords, wordsBytesMax } from '../base/viewed.ts';
+import { copyWords, type Viewed, wordsBytesMax } from '../base/viewed.ts';
 import {
   apartWord,
   Block,
@@ -10,6 +10,7 @@ import {
   FLAG,
   HEAD_WORDS,
   isWide,
+  loopBytesMax,
   narrowWord,
   roomFor,
 } from './block.ts';
@@ -34,8 +35,11 @@ export function wordsOfRecord(record: VersionRecord): number {
   return wordsFor(flagsOfRecord(record), record.keyLength, record.valueLength);
 }
 
-/** Writes a version at the end of a block, which has room for it. Returns its first word. */
-export function writeVersion(block: Block, slot: KeySlot, content: VersionContent): number {
+/**
+ * Writes a version at the end of a block, which has room for it. Returns its first word. `joined`: `wordsBytesMax` of room for key and
+ * value, as two copies through there are faster than one into shared memory.
+ */
+export function writeVersion(block: Block, slot: KeySlot, content: VersionContent, joined?: Viewed): number {
   const { words, bytes, end: at } = block;
   const { key, value, lease } = content;
   const flags = flagsOf(content, key.length, value.length, lease !== NO_LEASE);
@@ -51,6 +55,12 @@ export function writeVersion(block: Block, slot: KeySlot, content: VersionConten
     copyBytes(value, 0, value.length, copy, 0);
     block.apart.push(copy);
     block.usedBytes += value.length;
+  }
+  if (joined !== undefined && value.length > loopBytesMax && key.length + value.length <= wordsBytesMax) {
+    joined.bytes.set(key);
+    joined.bytes.set(value, key.length);
+    copyWords(joined.view, 0, key.length + value.length, block.view, next * 4);
+    return at;
   }
   const keyEnd = copyBytes(key, 0, key.length, bytes, next * 4);
   if ((flags & FLAG.apart) === 0) copyBytes(value, 0, value.length, bytes, keyEnd);

@@ -4,7 +4,14 @@
  * access, so it is read once.
  */
 import type { KeyVersion } from '../state/key-version.ts';
-import type { DeleteRangeResult, KeyValue, PutResult, RangeResult, TxnResult } from '../state/outcome.ts';
+import {
+  type DeleteRangeResult,
+  isPlainPut,
+  type KeyValue,
+  type PutResult,
+  type RangeResult,
+  type TxnResult,
+} from '../state/outcome.ts';
 import { keyValueSize, putKeyValue } from './key-value-encode.ts';
 import {
   halvesFieldSize,
@@ -24,7 +31,7 @@ interface Sized {
 }
 
 export function putAnswer(header: Uint8Array, result: PutResult): Uint8Array {
-  return result.found === undefined && result.prevKv === undefined ? header : written(sizedPut(header, result));
+  return isPlainPut(result) ? header : written(sizedPut(header, result));
 }
 
 export function rangeAnswer(header: Uint8Array, result: RangeResult): Uint8Array {
@@ -40,6 +47,7 @@ export function deleteRangeAnswer(header: Uint8Array, result: DeleteRangeResult)
  * protobufjs.
  */
 export function txnAnswer(header: Uint8Array, result: TxnResult, revision: number): Uint8Array | undefined {
+  if (isPlainPut(result)) return putTxnAnswer(header, result.succeeded, revision);
   const inner: { readonly field: number; readonly answer: Sized }[] = [];
   let size = header.length + numberFieldSize(result.succeeded ? 1 : 0);
   const writes = result.responses.some(
@@ -64,6 +72,18 @@ export function txnAnswer(header: Uint8Array, result: TxnResult, revision: numbe
     end = putLength(bytes, end, 3, lengthFieldSize(answer.size));
     end = answer.put(bytes, putLength(bytes, end, field, answer.size));
   }
+  return bytes;
+}
+
+/** The same for a result that `isPlainPut`. */
+function putTxnAnswer(header: Uint8Array, succeeded: boolean, revision: number): Uint8Array {
+  const headerSize = numberFieldSize(revision);
+  const putSize = lengthFieldSize(headerSize);
+  const opSize = lengthFieldSize(putSize);
+  const bytes = Buffer.allocUnsafe(header.length + numberFieldSize(succeeded ? 1 : 0) + lengthFieldSize(opSize));
+  let at = putNumberField(bytes, putCopy(bytes, 0, header), 2, succeeded ? 1 : 0);
+  at = putLength(bytes, putLength(bytes, at, 3, opSize), opFields.put, putSize);
+  putNumberField(bytes, putLength(bytes, at, 1, headerSize), 3, revision);
   return bytes;
 }
 

@@ -77,7 +77,12 @@ export function deleteRangeOf(message: DeleteRangeRequest): DeleteRange {
   };
 }
 
-/** Converts a validated txn in steps. */
+/** Converts a validated txn that has no txn in it. */
+export function flatTxnOf({ compare, success, failure }: TxnRequest): Txn {
+  return { type: 'txn', compares: compare.map(compareOf), success: success.map(leafOf), failure: failure.map(leafOf) };
+}
+
+/** Converts any validated txn, in steps. */
 export function* convertingTxn(message: TxnRequest, pauses = new Pauses(txnOpsPerStep)): Steps<Txn> {
   const compares = message.compare.map(compareOf);
   const success = yield* convertingOps(message.success, pauses);

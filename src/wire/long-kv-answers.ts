@@ -1,6 +1,14 @@
 /** Builds large answers of the KV service, which are encoded while they are sent. `answer-encode.ts` has the small ones. */
 import { finish, Pauses, type Steps } from '../base/steps.ts';
-import type { DeleteRangeResult, Found, PutResult, RangeResult, TxnOpResult, TxnResult } from '../state/outcome.ts';
+import {
+  type DeleteRangeResult,
+  type Found,
+  isPlainPut,
+  type PutResult,
+  type RangeResult,
+  type TxnOpResult,
+  type TxnResult,
+} from '../state/outcome.ts';
 import { deleteRangeAnswer, opFields, putAnswer, rangeAnswer, revisionHeader } from './answer-encode.ts';
 import { type Inner, type Listed, LongAnswer, type Piece } from './long-answer.ts';
 import { lengthFieldSize, numberFieldSize, putCopy, putLength, putNumberField } from './proto-fields.ts';
@@ -10,7 +18,7 @@ const answersPerStep = 512;
 
 /** `header` is a whole field. Returns undefined for a small result. */
 export function longAnswer(header: Uint8Array, result: TxnOpResult, revision: number): LongAnswer | undefined {
-  if (!isLong(result)) return undefined;
+  if (isPlainPut(result) || !isLong(result)) return undefined;
   return new LongAnswer(result.type === 'txn' ? txnPieces(header, result, revision) : piecesOf(header, result));
 }
 
@@ -67,7 +75,7 @@ function* txnPieces(header: Uint8Array, result: TxnResult, revision: number): St
     let next = 2;
     for (const each of responses) {
       if (each.type === 'txn') pieces[next++] = inner(3, [inner(opFields.txn, yield* ofTxn(emptyHeader, each))]);
-      else if (each.type === 'put' && each.found === undefined && each.prevKv === undefined) {
+      else if (isPlainPut(each)) {
         at = ownHeader;
         pieces[next++] = done;
       } else pieces[next++] = inner(3, [answerOf(each)]);

@@ -68,30 +68,36 @@ describe('SortedSlots', () => {
     );
   });
 
-  it.each(['ascending', 'descending', 'random'])('grows several levels and shrinks to nothing, %s', (order) => {
-    const prng = new Prng(7, order);
-    const count = 20_000;
-    const keys = Array.from({ length: count }, (_, i) => i.toString(36).padStart(5, '0'));
-    if (order === 'descending') keys.reverse();
-    if (order === 'random') keys.sort(() => (prng.chance(0.5) ? -1 : 1));
-    const slots = new Slots();
-    for (const each of keys) slots.add(each);
-    slots.sorted.check();
-    const all = [...keys].sort();
-    expect(slots.between('', undefined)).toEqual(all);
-    for (let i = 0; i < 200; i++) {
-      const [a, b] = [prng.below(count), prng.below(count)];
-      expect(slots.sorted.count(all[a] as string, all[b] as string)).toBe(Math.max(0, b - a));
-    }
-    for (let i = 0; i < count; i++) {
-      expect(slots.delete(keys[(i * 7919) % count] as string)).toBe(true);
-      if (i % 2500 !== 0) continue;
+  it.each(['ascending', 'descending', 'random', 'nearly ascending', 'from four writers'])(
+    'grows several levels and shrinks to nothing, %s',
+    (order) => {
+      const prng = new Prng(7, order);
+      const count = 20_000;
+      const keys = Array.from({ length: count }, (_, i) => i.toString(36).padStart(5, '0'));
+      if (order === 'descending') keys.reverse();
+      if (order === 'nearly ascending')
+        for (let at = 20; at < count; at++) keys.splice(at - prng.below(20), 0, ...keys.splice(at, 1));
+      if (order === 'from four writers') for (let at = 0; at < count; at++) keys[at] = `${(at >>> 3) % 4}${keys[at]}`;
+      if (order === 'random') keys.sort(() => (prng.chance(0.5) ? -1 : 1));
+      const slots = new Slots();
+      for (const each of keys) slots.add(each);
       slots.sorted.check();
-      expect(slots.sorted.size).toBe(count - i - 1);
-    }
-    expect(slots.between('', undefined)).toEqual([]);
-    expect(slots.delete('00000')).toBe(false);
-  });
+      const all = [...keys].sort();
+      expect(slots.between('', undefined)).toEqual(all);
+      for (let i = 0; i < 200; i++) {
+        const [a, b] = [prng.below(count), prng.below(count)];
+        expect(slots.sorted.count(all[a] as string, all[b] as string)).toBe(Math.max(0, b - a));
+      }
+      for (let i = 0; i < count; i++) {
+        expect(slots.delete(keys[(i * 7919) % count] as string)).toBe(true);
+        if (i % 2500 !== 0) continue;
+        slots.sorted.check();
+        expect(slots.sorted.size).toBe(count - i - 1);
+      }
+      expect(slots.between('', undefined)).toEqual([]);
+      expect(slots.delete('00000')).toBe(false);
+    },
+  );
 
   it('uses few leaves for keys that descend behind a full one, and the same again after they went', () => {
     const [take, giveBack] = [vi.spyOn(IntPieces.prototype, 'take'), vi.spyOn(IntPieces.prototype, 'giveBack')];

@@ -33,7 +33,7 @@ test('a page reads as prom-client itself would write it, but for the place of a 
   a.inc(3);
   b.inc({ kind: 'x', code: '1' }, 42);
   b.inc({ kind: 'y', code: '2' }, 0);
-  for (const value of observed) {
+  for (const value of [...observed, ...observed.toReversed()]) {
     single.observe(value);
     first.observe(value);
     c.observe(value);

@@ -1,10 +1,12 @@
 /** A restored state beside its source: keys, versions and leases are equal, and the revisions go on above. */
+
 import { describe, expect, test } from 'vitest';
 import { emptyBytes } from '../../src/base/bytes.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { MachineContents } from '../../src/restore/contents.ts';
 import { makeRestoredImage, type RestoredState } from '../../src/restore/restored-image.ts';
 import { ImageDamage } from '../../src/state/image-verifier.ts';
+import { allLeases } from '../../src/state/lease-lists.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { loadMachine } from '../../src/state/machine-loader.ts';
 import type { KeyValue } from '../../src/state/outcome.ts';
@@ -34,7 +36,7 @@ function keysOf(machine: Machine): readonly KeyValue[] {
 }
 
 const leasesOf = ({ lessor }: Machine): unknown =>
-  lessor.leases().map((id) => {
+  allLeases(lessor).map((id) => {
     const slot = lessor.slotOf(id);
     return [id, lessor.grantedMsAt(slot), lessor.remainingMsAt(slot), lessor.endsWithKeysAt(slot), lessor.keysOf(id)];
   });

@@ -1,0 +1,66 @@
+/** What usual commands skip, or read ahead, changes no result. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { HashedSlots } from '../../src/base/hashed-slots.ts';
+import { IdTable } from '../../src/base/id-table.ts';
+import { txnDepthMax } from '../../src/base/limits.ts';
+import { decodeCommand, encodeCommand, packCommands, readingCommands } from '../../src/state/codec.ts';
+import type { Command, Txn } from '../../src/state/command.ts';
+import { Machine } from '../../src/state/machine.ts';
+import { compare, del, Feeder, put, range, text, txn } from './commands.ts';
+
+const origin = { member: 1n, boot: 1, seq: 1 };
+const encoded = (command: Command): Uint8Array => encodeCommand({ origin, command });
+
+test('a txn of one put compares as any other: its own key or another, live, deleted or missing', () => {
+  const keys = ['live', 'dead', 'none', 'liv'];
+  for (const [compared, written] of keys.flatMap((a) => keys.map((b) => [a, b] as const))) {
+    for (const target of ['create', 'mod', 'version'] as const) {
+      const digests = [[], [range('x')]].map((more) => {
+        const feeder = new Feeder(new Machine());
+        feeder.entry(put('live', ''), put('dead', ''), del('dead'));
+        feeder.do(txn([compare(compared, target, 'equal', 0)], [put(written, 'new'), ...more]));
+        expect(feeder.machine.revision).toBe(compared === 'live' ? 4 : 5);
+        return feeder.machine.digest();
+      });
+      expect(digests[0]).toBe(digests[1]);
+    }
+  }
+});
+
+test.each([0, 5_000])('D1: a txn with a value of %i bytes is read up to the deepest one, and no further', (size) => {
+  let deepest: Txn = txn([compare('a', 'mod', 'less', 7)], [put('a', 'v'.repeat(size)), del('b')], [range('c')]);
+  for (let depth = 1; depth < txnDepthMax; depth++) deepest = txn([], [], [deepest]);
+  expect(decodeCommand(encoded(deepest))).toEqual({ origin, command: deepest });
+  expect(String(decodeCommand(encoded(txn([], [deepest]))))).toMatch('too deep');
+});
+
+test('the operations of short txns count towards the pauses of their entry', () => {
+  const short = encoded(
+    txn(
+      [],
+      Array.from({ length: 200 }, () => del('a')),
+    ),
+  );
+  expect([...readingCommands(packCommands(Array<Uint8Array>(20).fill(short)))]).toHaveLength(10);
+});
+
+test('a huge command keeps its bytes when the next ones are written', () => {
+  const commands = ['a', 'b', 'c'].map((letter) => put('k', letter.repeat(300_000)));
+  const values = commands.map(encoded).map((bytes) => /(.)\1{99}/.exec(text(bytes))?.[1]);
+  expect(values).toEqual(['a', 'b', 'c']);
+});
+
+test('a large state reads ahead each key and id of an entry once, some at a time; a small one none', () => {
+  const [keys, ids] = [vi.spyOn(HashedSlots.prototype, 'prefetch'), vi.spyOn(IdTable.prototype, 'prefetch')];
+  onTestFinished(() => void vi.restoreAllMocks());
+  const feeder = new Feeder(new Machine());
+  feeder.entry(...Array.from({ length: 17_000 }, (_, n) => put(`old${n}`, '')));
+  expect(keys).not.toHaveBeenCalled();
+  const names = Array.from({ length: 100 }, (_, n) => `${n + 1}`);
+  feeder.entry(
+    ...names.flatMap((name): Command[] => [txn([], [put(name, '')]), { type: 'grant', id: BigInt(name), ttlMs: 1 }]),
+  );
+  expect(keys.mock.calls.flat(2).map(text)).toEqual(names);
+  expect(ids.mock.calls.flat(2).map(String)).toEqual(names);
+  expect(keys).toHaveBeenCalledTimes(5);
+});
