@@ -1,6 +1,7 @@
 /**
  * A long row of whole numbers from 0 to 2^32 - 1 that grows at its end and is dropped from its start. Each keeps its index for ever.
- * Consists of pieces, so growth copies nothing, and a dropped piece is free at once.
+ * Consists of pieces, so growth copies nothing, and a dropped piece is free at once. A full piece whose numbers ascend in small steps, as
+ * places of versions mostly do, takes about half the memory.
  */
 import { stateMemory } from './bytes.ts';
 import type { List } from './pages.ts';
@@ -8,11 +9,16 @@ import type { List } from './pages.ts';
 const PIECE_BITS = 12;
 const PIECE_MASK = (1 << PIECE_BITS) - 1;
 const PIECE_LENGTH = 1 << PIECE_BITS;
+/** Numbers of a narrow piece that share a base. */
+const GROUP_BITS = 5;
+
+/** A narrow one has each number's distance from the first of its group, and then the two halves of each such base. */
+type Piece = Uint32Array | Uint16Array;
 
 export class NumberQueue {
-  #pieces: Uint32Array[] = [];
+  #pieces: Piece[] = [];
   /** Pieces that a slice may read: they are copied before a number in them changes. */
-  readonly #lent = new WeakSet<Uint32Array>();
+  readonly #lent = new WeakSet<Piece>();
   /** The last slice: thousands may ask for the same one. */
   #last: { readonly from: number; readonly slice: Slice } | undefined;
   /** Index of the first number in `#pieces`; a multiple of the length of a piece. */
@@ -32,25 +38,32 @@ export class NumberQueue {
 
   push(number: number): void {
     const at = this.#end - this.#origin;
-    if (at >>> PIECE_BITS === this.#pieces.length) this.#pieces.push(newPiece());
+    if (at >>> PIECE_BITS === this.#pieces.length) this.#addPiece();
     (this.#pieces[at >>> PIECE_BITS] as Uint32Array)[at & PIECE_MASK] = number;
     this.#end += 1;
+  }
+
+  /** The last piece is never narrow. Its memory serves the next one: V8 does not count it, and would leave it for long. */
+  #addPiece(): void {
+    const full = this.#pieces.at(-1) as Uint32Array | undefined;
+    const narrow = full === undefined || this.#lent.has(full) ? undefined : narrowed(full);
+    if (narrow === undefined) this.#pieces.push(newPiece());
+    else this.#pieces.splice(-1, 0, narrow);
   }
 
   /** The number at an index from `start` up to, not including, `end`. */
   at(index: number): number {
     const at = index - this.#origin;
-    return (this.#pieces[at >>> PIECE_BITS] as Uint32Array)[at & PIECE_MASK] as number;
+    return numberIn(this.#pieces, at);
   }
 
   set(index: number, number: number): void {
     const at = index - this.#origin;
-    let piece = this.#pieces[at >>> PIECE_BITS] as Uint32Array;
-    if (this.#lent.has(piece)) {
+    let piece = this.#pieces[at >>> PIECE_BITS] as Piece;
+    if (piece instanceof Uint16Array || this.#lent.has(piece)) {
       this.#last = undefined;
-      const lent = piece;
       piece = newPiece();
-      piece.set(lent);
+      for (let i = 0; i < PIECE_LENGTH; i++) piece[i] = numberIn(this.#pieces, (at & ~PIECE_MASK) + i);
       this.#pieces[at >>> PIECE_BITS] = piece;
     }
     piece[at & PIECE_MASK] = number;
@@ -78,23 +91,51 @@ export class NumberQueue {
 }
 
 class Slice implements List<number> {
-  readonly #pieces: readonly Uint32Array[];
+  readonly #pieces: readonly Piece[];
   readonly #first: number;
   readonly length: number;
 
   /** `first`: where it begins in the first piece. */
-  constructor(pieces: readonly Uint32Array[], first: number, length: number) {
+  constructor(pieces: readonly Piece[], first: number, length: number) {
     this.#pieces = pieces;
     this.#first = first;
     this.length = length;
   }
 
   at(index: number): number | undefined {
-    const at = this.#first + index;
-    return index < this.length ? this.#pieces[at >>> PIECE_BITS]?.[at & PIECE_MASK] : undefined;
+    return index >= 0 && index < this.length ? numberIn(this.#pieces, this.#first + index) : undefined;
   }
 }
 
 function newPiece(): Uint32Array {
   return new Uint32Array(stateMemory(4 * PIECE_LENGTH));
+}
+
+function numberIn(pieces: readonly Piece[], at: number): number {
+  const piece = pieces[at >>> PIECE_BITS] as Piece;
+  const i = at & PIECE_MASK;
+  if (piece instanceof Uint32Array) return piece[i] as number;
+  const base = baseOf(i);
+  return (((piece[base] as number) << 16) + (piece[base + 1] as number) + (piece[i] as number)) >>> 0;
+}
+
+/** Undefined if some number is too far from its base, or below it. */
+function narrowed(piece: Uint32Array): Uint16Array | undefined {
+  for (let i = 0; i < PIECE_LENGTH; i++) if (distanceAt(piece, i) > 0xffff) return undefined;
+  const narrow = new Uint16Array(stateMemory(2 * baseOf(PIECE_LENGTH)));
+  for (let i = 0; i < PIECE_LENGTH; i++) narrow[i] = distanceAt(piece, i);
+  for (let i = 0; i < PIECE_LENGTH; i += 1 << GROUP_BITS) {
+    narrow[baseOf(i)] = (piece[i] as number) >>> 16;
+    narrow[baseOf(i) + 1] = piece[i] as number;
+  }
+  return narrow;
+}
+
+function distanceAt(piece: Uint32Array, i: number): number {
+  return ((piece[i] as number) - (piece[(i >>> GROUP_BITS) << GROUP_BITS] as number)) >>> 0;
+}
+
+/** Where a narrow piece has the base of its number `i`. */
+function baseOf(i: number): number {
+  return PIECE_LENGTH + 2 * (i >>> GROUP_BITS);
 }

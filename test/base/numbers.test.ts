@@ -87,6 +87,23 @@ test.each([
   }
 });
 
+test.each([1, 2_114, 2_115, -1, 2 ** 31])('a row that goes in steps of %i, past 2^32, keeps every number', (step) => {
+  const numbers = Array.from({ length: 20_000 }, (_, i) => (step * (i - 9_001)) >>> 0);
+  const row = new NumberQueue();
+  for (const number of numbers.slice(0, 5_000)) row.push(number);
+  const early = row.slice(0, 5_000);
+  for (const number of numbers.slice(5_000)) row.push(number);
+  expect(numbers.findIndex((number, i) => row.at(i) !== number)).toBe(-1);
+  expect(numbers.findIndex((number, i) => early.at(i) !== number)).toBe(5_000);
+});
+
+test('a row that ascends in small steps takes little more than two bytes a number', () => {
+  const row = new NumberQueue();
+  const before = process.memoryUsage().arrayBuffers;
+  for (let i = 0; i < 4_000_000; i++) row.push(17 * i);
+  expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(2.5 * row.end);
+});
+
 test('slices copy no numbers: each watcher of a long revision takes one', () => {
   const row = new NumberQueue();
   for (let i = 0; i < 1_000_000; i++) row.push(i);

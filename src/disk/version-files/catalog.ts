@@ -70,11 +70,26 @@ export function fileRecord(file: VersionFile): ImageRecord {
   return sealed({ bytes, keyLength: KEY_BYTES });
 }
 
-/** A file's list number `n`, of the versions with these keys. */
-export function sweptRecord(file: VersionFile, n: number, keys: readonly Uint8Array[]): ImageRecord {
-  const bytes = withKey(file, n, keys.length * POSITION_BYTES + CRC_BYTES);
-  let at = KEY_BYTES;
-  for (const key of keys) for (let i = 1; i < VERSION_KEY_BYTES; i++) bytes[at++] = key[i] as number;
+/** Versions that a file loses in one write. Keeps no key: V8's young collections would copy tens of thousands. */
+export class SweptList {
+  #bytes = Buffer.alloc(0);
+  #length = 0;
+
+  get positions(): Buffer {
+    return this.#bytes.subarray(0, this.#length);
+  }
+
+  add(key: Uint8Array): void {
+    if (this.#length === this.#bytes.length)
+      this.#bytes = Buffer.concat([this.#bytes], 2 * this.#length + POSITION_BYTES);
+    for (let i = 1; i < VERSION_KEY_BYTES; i++) this.#bytes[this.#length++] = key[i] as number;
+  }
+}
+
+/** A file's list number `n`. */
+export function sweptRecord(file: VersionFile, n: number, positions: Uint8Array): ImageRecord {
+  const bytes = withKey(file, n, positions.length + CRC_BYTES);
+  bytes.set(positions, KEY_BYTES);
   return sealed({ bytes, keyLength: KEY_BYTES });
 }
 

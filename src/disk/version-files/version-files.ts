@@ -26,6 +26,7 @@ import {
   type ListedFile,
   rangeOf,
   removalOf,
+  SweptList,
   sweptRecord,
   type VersionFile,
 } from './catalog.ts';
@@ -96,8 +97,8 @@ export class VersionFiles {
 
   /** Writes a whole batch. Its new versions ascend, above all that the image has ever had. */
   async write(ops: ImageOps): Promise<void> {
-    /** The files that change, and the keys that each loses. */
-    const changes = new Map<VersionFile, Uint8Array[]>();
+    /** The files that change, and the versions that each loses. */
+    const changes = new Map<VersionFile, SweptList>();
     const others: ImageOp[] = [];
     const slice = new TimeSlice();
     for (const op of ops.packed?.() ?? ops) {
@@ -111,10 +112,10 @@ export class VersionFiles {
       if (slice.isOver(isPack ? op.count : 1)) await slice.next();
     }
     await this.#endRun();
-    for (const [file, swept] of changes) {
+    for (const [file, { positions }] of changes) {
       assert(file.liveBytes >= 0, 'K6: a version is swept once');
       if (file.liveBytes === 0) continue;
-      if (swept.length > 0) others.push(sweptRecord(file, file.listCount++, swept));
+      if (positions.length > 0) others.push(sweptRecord(file, file.listCount++, positions));
       others.push(fileRecord(file));
       if (slice.isOver()) await slice.next();
     }
@@ -187,12 +188,12 @@ export class VersionFiles {
   }
 
   /** Returns false for a version from before the first file: LevelDB has it. */
-  #sweep({ key, freedBytes }: ImageOp, changes: Map<VersionFile, Uint8Array[]>): boolean {
+  #sweep({ key, freedBytes }: ImageOp, changes: Map<VersionFile, SweptList>): boolean {
     const file = fileOf(this.#files, key);
     if (file === undefined) return false;
     assert(freedBytes !== undefined, 'image: the deletion of a version has its size');
     file.liveBytes -= freedBytes;
-    changeOf(changes, file).push(key);
+    changeOf(changes, file).add(key);
     return true;
   }
 
@@ -244,8 +245,8 @@ function isPut(op: ImageOp): op is ImageRecord {
   return op.value !== undefined;
 }
 
-function changeOf(changes: Map<VersionFile, Uint8Array[]>, file: VersionFile): Uint8Array[] {
-  const swept = changes.get(file) ?? [];
+function changeOf(changes: Map<VersionFile, SweptList>, file: VersionFile): SweptList {
+  const swept = changes.get(file) ?? new SweptList();
   changes.set(file, swept);
   return swept;
 }
