@@ -1,7 +1,7 @@
 /**
  * A long row of whole numbers from 0 to 2^32 - 1 that grows at its end and is dropped from its start. Each keeps its index for ever.
  * Consists of pieces, so growth copies nothing, and a dropped piece is free at once. A full piece whose numbers ascend in small steps, as
- * places of versions mostly do, takes about half the memory.
+ * places of versions mostly do, takes about half the memory, unless a slice has seen it before it was full.
  */
 import { stateMemory } from './bytes.ts';
 import type { List } from './pages.ts';

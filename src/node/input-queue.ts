@@ -9,8 +9,6 @@ import { isDigestMessage, isForward } from './peer-message.ts';
 /** A command or a read takes as long as so many renewals, and so does each operation of a txn. */
 const commandWork = 6;
 const operationWork = 6;
-/** So many bytes of a large command take as long as one: its turn copies and sums them several times. */
-const bytesPerWork = 256;
 /** Calls that waited for a long command count so many times, as all are answered together, by code that V8 has not run lately. */
 const waitedWeight = 5;
 
@@ -76,6 +74,7 @@ export class InputQueue {
   }
 }
 
+/** Bytes do not count: sockets would then bring more than a turn takes, and it would wait here, ahead of renewals and of every limit. */
 function workOf(input: Input): number {
   if (input.type === 'leaseQueries') return input.count;
   if (input.type === 'barrier') return commandWork;
@@ -83,10 +82,9 @@ function workOf(input: Input): number {
     return commandWork * input.message.commands.length;
   if (input.type !== 'propose') return 1;
   const { command } = input;
-  if (command.type === 'put') return commandWork + Math.floor(command.value.length / bytesPerWork);
-  if (command.type !== 'txn') return commandWork;
-  const operations = command.success.length + command.failure.length;
-  return commandWork + operationWork * operations + Math.floor((command.encoded?.length ?? 0) / bytesPerWork);
+  return command.type === 'txn'
+    ? commandWork + operationWork * (command.success.length + command.failure.length)
+    : commandWork;
 }
 
 /** Whether the input concerns only the log, other members, or what this member wrote. */

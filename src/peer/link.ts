@@ -17,10 +17,10 @@ import { Outbox } from './outbox.ts';
 import type { Place } from './place.ts';
 import { readRefusal } from './refusal.ts';
 
-/** A microtask costs less than `process.nextTick`. */
 /** Times that a turn of the event loop fills the socket again. */
 const drainsPerTurnMax = 2;
 
+/** A microtask costs less than `process.nextTick`. */
 const now = Promise.resolve();
 
 /** Totals since the link was created. */

@@ -1,3 +1,5 @@
+/** The common form of all image records: key and body, then a checksum; whole numbers have 64 bits. */
+
 /** Size of the checksum at the end of every record. */
 export const CRC_BYTES = 4;
 

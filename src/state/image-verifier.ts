@@ -74,7 +74,7 @@ export class ImageVerifier {
     return decoded;
   }
 
-  /** Checks the next records without decoding them. */
+  /** As `read`, also for a pack, and returns only the damage. */
   check(piece: ImagePiece): ImageDamage | undefined {
     if (!(piece instanceof RecordPack)) {
       const read = this.read(piece);

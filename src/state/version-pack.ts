@@ -8,7 +8,7 @@ import { CRC_BYTES } from './image-fields.ts';
 import { UnsealedRecord } from './unsealed-record.ts';
 import { isVersionAt, VERSION_KEY_BYTES } from './version-record.ts';
 
-/** A reader takes a pack in one step. It has so many records and bytes at most, unless it is a single record. */
+/** A pack that is read is taken in one step. It has so many records and bytes at most, unless it is a single record. */
 const packRecordsMax = 500;
 const packBytesMax = 128 * 1024;
 

@@ -1,11 +1,9 @@
 import { expect, test } from 'vitest';
 import { inputsPerTurnMax } from '../../src/base/limits.ts';
-import { finish } from '../../src/base/steps.ts';
 import type { Input } from '../../src/node/input.ts';
 import { InputQueue } from '../../src/node/input-queue.ts';
 import { ClientLeaseQuery, LeaseQueryBatch } from '../../src/node/lease-query.ts';
-import { encodingAhead } from '../../src/state/codec.ts';
-import { put, txn } from '../state/commands.ts';
+import { put } from '../state/commands.ts';
 import { LoneNode } from './lone-node.ts';
 
 const tick: Input = { type: 'tick' };
@@ -69,11 +67,10 @@ test('forwarded commands count like a member’s own', () => {
   expect([queue.take().length, queue.take().length]).toEqual([2, 1]);
 });
 
-test('large commands count by their bytes: a turn takes about half a mebibyte', () => {
-  const large = put('a', 'v'.repeat(128 * 1024));
-  for (const command of [large, finish(encodingAhead(txn([], [large])))]) {
-    const queue = new InputQueue();
-    for (let n = 0; n < 20; n++) queue.push({ type: 'propose', command, timeoutMs: 1_000, reply: () => {} });
-    expect(queue.take()).toHaveLength(4);
-  }
+test('V6: large puts of many connections leave no backlog before a renewal', () => {
+  const queue = new InputQueue();
+  const command = put('a', 'v'.repeat(60_000));
+  for (let n = 0; n < 200; n++) queue.push({ type: 'propose', command, timeoutMs: 1_000, reply: () => {} });
+  queue.push(leaseQueries(1));
+  expect(queue.take()).toHaveLength(201);
 });

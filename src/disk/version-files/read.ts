@@ -103,7 +103,7 @@ class LiveVersions {
   /** Returns whether all were taken. */
   pass(take: TakePack): boolean {
     for (let pack = this.#next(); pack !== undefined; pack = this.#next())
-      if (pack !== 'skipped' && !take(pack)) return false;
+      if (typeof pack !== 'number' && !take(pack)) return false;
     return true;
   }
 
@@ -113,10 +113,10 @@ class LiveVersions {
     for (let count = 0, bytes = 0; count < imageScanRecordsMax && bytes < chunkBytes; ) {
       const pack = this.#next();
       if (pack === undefined) return count === 0 ? undefined : chunk;
-      count += pack === 'skipped' ? 1 : pack.count;
-      if (pack === 'skipped') continue;
-      chunk.push(pack);
-      bytes += pack.end - pack.start;
+      const isSwept = typeof pack === 'number';
+      count += isSwept ? 1 : pack.count;
+      bytes += isSwept ? pack : pack.end - pack.start;
+      if (!isSwept) chunk.push(pack);
     }
     return chunk;
   }

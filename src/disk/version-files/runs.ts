@@ -87,14 +87,15 @@ export class RunReader {
     this.#file = new Viewed(file);
   }
 
-  /** The next versions as a view of the file; undefined behind the last one. `skips` as for `firstPack`: each of those is `skipped`. */
-  next(skips?: (keyStart: number) => boolean): RecordPack | 'skipped' | undefined {
+  /** The next versions as a view of the file; undefined behind the last one. `skips` as for `firstPack`: of each of those, its size. */
+  next(skips?: (keyStart: number) => boolean): RecordPack | number | undefined {
     if (this.#at === this.#end && !this.#nextRun()) return undefined;
     const pack = firstPack(this.#file, this.#at, this.#end, skips);
     const end = pack?.end ?? versionEnd(this.#file, this.#at, this.#end);
     if (end < 0) throw this.#damage('record', 'has the wrong size');
+    const size = end - this.#at;
     this.#at = end;
-    return pack ?? 'skipped';
+    return pack ?? size;
   }
 
   #nextRun(): boolean {
