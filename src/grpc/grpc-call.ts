@@ -44,13 +44,13 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
   /** Receives the requests of a `bidi` call. */
   #sink: Sink | undefined;
   #paused = false;
-  /** Bytes that arrived during a pause. */
-  readonly #held = new HeldBytes();
+  /** Bytes that arrived during a pause, if any. */
+  #held: HeldBytes | undefined;
   /** Buffered bytes of an incomplete message. */
   #partBytes = 0;
   #halfClosed = false;
   #endTold = false;
-  #waiters: (() => void)[] = [];
+  #waiters: (() => void)[] | undefined;
 
   constructor(stream: Stream, head: RequestHead, peer: Peer) {
     this.#stream = stream;
@@ -155,7 +155,9 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
   whenWritable(mark = this.connection.options.streamBufferBytesMax / 2): Promise<void> {
     if (this.#over || this.#stream.waitingBytes <= mark) return Promise.resolve();
     this.#stream.whenBelow(mark);
-    return new Promise((resolve) => this.#waiters.push(resolve));
+    return new Promise((resolve) => {
+      this.#waiters = [...(this.#waiters ?? []), resolve];
+    });
   }
 
   end(): void {
@@ -182,20 +184,20 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
   resume(): void {
     if (!this.#paused) return;
     this.#paused = false;
-    if (!this.#held.empty || this.#halfClosed) queueMicrotask(() => this.#readOn());
+    if (this.#held !== undefined || this.#halfClosed) queueMicrotask(() => this.#readOn());
   }
 
   // ── StreamUser, Deadlined, MessageSink ──────────────────────────────────────────────────────────────────────────────────
 
   body(bytes: Uint8Array, from: number, to: number): void {
-    const at = this.#over || this.#paused || !this.#held.empty ? from : this.#read(bytes, from, to);
+    const at = this.#over || this.#paused || this.#held !== undefined ? from : this.#read(bytes, from, to);
     if (this.#over) this.#stream.took(to - at);
-    else if (at < to) this.#held.add(bytes, at, to);
+    else if (at < to) this.#held = (this.#held ?? new HeldBytes()).add(bytes, at, to);
   }
 
   halfClosed(): void {
     this.#halfClosed = true;
-    if (this.#paused || !this.#held.empty) return;
+    if (this.#paused || this.#held !== undefined) return;
     if (this.#sink === undefined) this.#end();
     // Node's HTTP/2, and so grpc-js, half-closes a stream just before it resets it. This waits for both.
     else afterNextPoll(() => this.#end());
@@ -206,7 +208,7 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
   }
 
   drained(): void {
-    if (this.#waiters.length > 0) for (const wake of this.#waiters.splice(0)) wake();
+    if (this.#waiters !== undefined) for (const wake of this.#waiters.splice(0)) wake();
   }
 
   late(): void {
@@ -258,9 +260,9 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
 
   /** Reads held bytes up to the next pause. */
   #readOn(): void {
-    while (!this.#held.empty && !this.#paused && !this.#over)
-      this.#held.read((bytes, from, to) => this.#read(bytes, from, to));
-    if (this.#halfClosed && !this.#paused && this.#held.empty) this.#end();
+    while (this.#held !== undefined && !this.#paused && !this.#over)
+      if (this.#held.read((bytes, from, to) => this.#read(bytes, from, to))) this.#held = undefined;
+    if (this.#halfClosed && !this.#paused && this.#held === undefined) this.#end();
   }
 
   /** Handles the end of the client's messages. */
@@ -288,7 +290,7 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
     this.#deadline = noSlot;
     this.#abort?.abort(why ?? callEnded);
     if (this.#listeners !== undefined) for (const listener of this.#listeners) listener(why ?? callEnded);
-    this.#held.clear();
+    this.#held = undefined;
     this.#reader = undefined;
     this.connection.keepsPart(-this.#partBytes);
     this.#partBytes = 0;

@@ -10,11 +10,7 @@ export class HeldBytes {
   #from = 0;
   #to = 0;
 
-  get empty(): boolean {
-    return this.#from === this.#to;
-  }
-
-  add(bytes: Uint8Array, from: number, to: number): void {
+  add(bytes: Uint8Array, from: number, to: number): this {
     const end = this.#to + to - from;
     if (end > this.#bytes.length) {
       const larger = Buffer.allocUnsafe(2 * (end - this.#from));
@@ -25,19 +21,12 @@ export class HeldBytes {
     }
     this.#bytes.set(bytes.subarray(from, to), this.#to);
     this.#to += to - from;
+    return this;
   }
 
-  /** Passes all bytes to `reader`, which returns where it stopped. It may keep what it has read. */
-  read(reader: (bytes: Uint8Array, from: number, to: number) => number): void {
-    const at = reader(this.#bytes, this.#from, this.#to);
-    // Otherwise all was read, or `clear` was called meanwhile.
-    if (at < this.#to) this.#from = at;
-    else this.clear();
-  }
-
-  clear(): void {
-    this.#bytes = nothing;
-    this.#from = 0;
-    this.#to = 0;
+  /** Passes all bytes to `reader`, which returns where it stopped, and may keep what it has read. Returns whether none are left. */
+  read(reader: (bytes: Uint8Array, from: number, to: number) => number): boolean {
+    this.#from = reader(this.#bytes, this.#from, this.#to);
+    return this.#from === this.#to;
   }
 }

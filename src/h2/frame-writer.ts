@@ -4,8 +4,9 @@
  */
 import { frameHeadBytes, frameTypes } from './words.ts';
 
-/** Up to this size a loop copies faster than `set`. */
-const loopBytesMax = 40;
+/** Up to these sizes a loop copies faster than `set` does all of an array, or a view that is made for it. */
+const loopBytesMax = 12;
+const loopPartBytesMax = 40;
 
 export class FrameWriter {
   #bytes: Buffer;
@@ -92,7 +93,7 @@ export class FrameWriter {
 
   raw(source: Uint8Array, from: number, to: number): void {
     const count = to - from;
-    if (count <= loopBytesMax) {
+    if (count <= (count === source.length ? loopBytesMax : loopPartBytesMax)) {
       const bytes = this.#bytes;
       let at = this.length;
       for (let next = from; next < to; next++) bytes[at++] = source[next] as number;

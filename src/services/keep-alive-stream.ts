@@ -61,7 +61,8 @@ export function keepAliveStream(
   observer: LeaseObserver,
   unansweredMax = keepAlivesPerStreamMax,
 ): Method {
-  const shared = { messages, member, headers, observer, unansweredMax, turns: new RenewalTurns(member) };
+  const request = { header: undefined, judges: false, receivedMs: 0 };
+  const shared = { messages, member, headers, observer, unansweredMax, turns: new RenewalTurns(member), request };
   return { kind: 'bidi', call: (incoming, outgoing, ctx) => new KeepAliveStream(shared, incoming, outgoing, ctx) };
 }
 
@@ -73,7 +74,12 @@ interface Shared {
   readonly observer: LeaseObserver;
   readonly unansweredMax: number;
   readonly turns: RenewalTurns;
+  /** Of the request that is being read. Among a thousand streams, whatever one keeps for itself is not in the processor's cache. */
+  readonly request: { header: HeaderField | undefined; judges: boolean; receivedMs: number };
 }
+
+/** Never added to. */
+const noRenewals: Renewal[] = [];
 
 class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
   readonly #shared: Shared;
@@ -81,21 +87,15 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
   readonly #caller: LeaseCaller;
-  /** When the last request came. */
-  #receivedMs = 0;
   /** The batch with its last query, and the number of those that wait with it for a turn. */
   #batch: LeaseQueryBatch | undefined;
   #queued = 0;
-  /** Header from the last request. */
-  #header: HeaderField;
   /** Renewals without a sent answer, oldest first. */
-  #asked: Renewal[] = [];
+  #asked = noRenewals;
   /** Number of these that are answered. */
   #answered = 0;
   #unavailable: Unavailable | undefined;
   #flushing = false;
-  /** Users count, as of the last request. */
-  #judges = false;
   #halfClosed = false;
   #over = false;
   #blocked = false;
@@ -104,7 +104,6 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
 
   constructor(shared: Shared, incoming: Incoming, outgoing: Outgoing, ctx: CallContext) {
     this.#shared = shared;
-    this.#header = shared.headers.field();
     this.#caller = leaseCallerOf(ctx);
     this.#incoming = incoming;
     this.#outgoing = outgoing;
@@ -119,10 +118,10 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
 
   messageIn(bytes: Uint8Array, from: number, to: number): void {
     if (this.#over) return;
-    const { headers, member, messages } = this.#shared;
-    this.#header = headers.field();
-    this.#judges = member.state.permits.enabled;
-    this.#receivedMs = this.#caller.line?.heardMs ?? member.clock.nowMs();
+    const { headers, member, messages, request } = this.#shared;
+    request.header = headers.field();
+    request.judges = member.state.permits.enabled;
+    request.receivedMs = this.#caller.line?.heardMs ?? member.clock.nowMs();
     messages.read(bytes, from, to, this);
     if (this.#queued >= askedPerTurnMax) this.#rest();
     this.#adjustReading();
@@ -144,12 +143,13 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
   }
 
   takeId(hi: number, lo: number): void {
-    this.#shared.member.leaseCallers.renews(hi, lo, this.#caller, this.#receivedMs);
-    const renewal = new Renewal(hi, lo, this.#header, this);
+    const { member, request } = this.#shared;
+    member.leaseCallers.renews(hi, lo, this.#caller, request.receivedMs);
+    const renewal = new Renewal(hi, lo, request.header as HeaderField, this);
     // Mostly the only one, and an array that grows reserves room for 17.
     if (this.#asked.length === 0) this.#asked = [renewal];
     else this.#asked.push(renewal);
-    if (this.#judges) this.#judge(renewal);
+    if (request.judges) this.#judge(renewal);
     else this.#renew(renewal);
   }
 
@@ -220,7 +220,7 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
     while (front < asked.length && (asked[front] as Renewal).answered) front++;
     this.#answered -= front;
     if (this.#answered === 0) {
-      this.#asked = front === asked.length ? [] : asked.slice(front);
+      this.#asked = front === asked.length ? noRenewals : asked.slice(front);
       return front === asked.length ? asked : asked.slice(0, front);
     }
     // Other leases pass one that waits, but its own later renewals do not.
@@ -257,6 +257,6 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
 
   #close(): void {
     this.#over = true;
-    this.#asked = [];
+    this.#asked = noRenewals;
   }
 }

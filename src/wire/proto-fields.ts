@@ -93,7 +93,7 @@ export function putLength(bytes: Uint8Array, at: number, field: number, size: nu
 }
 
 /** Below this a loop is faster than a call into native code. */
-const copyBytesMin = 32;
+const copyBytesMin = 12;
 
 export function putCopy(bytes: Uint8Array, at: number, part: Uint8Array): number {
   const { length } = part;
