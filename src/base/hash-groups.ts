@@ -1,67 +1,77 @@
 /**
- * Groups slots by eight bits of their hashes, so that `hashed-slots.ts` fills one stretch of its memory after the other. In any other
- * order, the processor looks up a page for each slot.
+ * Groups slots by eight bits of their hashes, so that `hashed-slots.ts` fills one stretch of its memory after the other, each while it is
+ * in the processor's cache. Takes no memory for that but rooms that it is lent. Each step yields its work.
  */
-import { stateMemory, statePages } from './bytes.ts';
+import { assert } from './assert.ts';
 import type { Int32Column } from './columns.ts';
+import type { Pairs } from './pair-sort.ts';
 import { passing } from './passes.ts';
 
 const GROUP_BITS = 8;
 const GROUP_MASK = (1 << GROUP_BITS) - 1;
-/** Slots that are grouped at a time, in eight bytes each. */
-const slotsAtOnceMax = 2 ** 20;
-/** From so many on, their memory goes back to the system. */
-const pagedSlotsMin = 2 ** 14;
+
+/** Slots that follow each other, as `values`, with their hashes as `keys`. `ends`: by group. */
+interface Grouped {
+  readonly pairs: Pairs;
+  readonly ends: Int32Array;
+}
 
 export class HashGroups {
-  /** For one `grouping`. */
-  readonly slotsMax: number;
   readonly #hashes: Int32Column;
   readonly #shift: number;
-  readonly #pairs: Int32Array;
-  /** By group: its size, and then where its next pair goes. */
-  readonly #next = new Int32Array(GROUP_MASK + 1);
+  readonly #grouped: Grouped[] = [];
 
-  /** For the slots below `count`, by the bits below bit `end`. */
-  constructor(hashes: Int32Column, count: number, end: number) {
-    this.slotsMax = Math.min(count, slotsAtOnceMax);
+  /** By the bits below bit `end`. */
+  constructor(hashes: Int32Column, end: number) {
     this.#hashes = hashes;
     this.#shift = end - GROUP_BITS;
-    const memory = count < pagedSlotsMin ? stateMemory : statePages;
-    this.#pairs = new Int32Array(memory(8 * this.slotsMax), 0, 2 * this.slotsMax);
   }
 
-  /** Hash and slot of each slot in [from, to), group by group; valid until the next call. Each step yields its work. */
-  *grouping(from: number, to: number): Generator<number, Int32Array> {
-    const next = this.#next.fill(0);
-    yield* passing(from, to, (start, end) => this.#count(start, end));
-    for (let group = 0, end = 0; group <= GROUP_MASK; group++) {
-      const start = end;
-      end += next[group] as number;
-      next[group] = start;
+  /** Writes the slots below `count` into the rooms. */
+  *grouping(count: number, rooms: readonly Pairs[]): Generator<number, void> {
+    for (let from = 0; from < count; ) {
+      const pairs = rooms[this.#grouped.length];
+      assert(pairs !== undefined, 'hash-groups: the rooms hold all slots');
+      const to = Math.min(count, from + pairs.keys.length);
+      // By group: its size, and then where its next pair goes.
+      const next = new Int32Array(GROUP_MASK + 1);
+      yield* passing(from, to, (start, end) => this.#count(start, end, next));
+      for (let group = 0, end = 0; group <= GROUP_MASK; group++) {
+        const start = end;
+        end += next[group] as number;
+        next[group] = start;
+      }
+      yield* passing(from, to, (start, end) => this.#scatter(start, end, next, pairs));
+      this.#grouped.push({ pairs, ends: next });
+      from = to;
     }
-    yield* passing(from, to, (start, end) => this.#scatter(start, end));
-    return this.#pairs.subarray(0, 2 * (to - from));
   }
 
-  #count(from: number, to: number): void {
-    const next = this.#next;
+  /** All pairs, group by group, in stretches [from, to) of at most `countMax`. */
+  *stretches(countMax: number): Generator<{ readonly pairs: Pairs; readonly from: number; readonly to: number }> {
+    for (let group = 0; group <= GROUP_MASK; group++)
+      for (const { pairs, ends } of this.#grouped) {
+        const end = ends[group] as number;
+        for (let from = group === 0 ? 0 : (ends[group - 1] as number); from < end; from += countMax)
+          yield { pairs, from, to: Math.min(end, from + countMax) };
+      }
+  }
+
+  #count(from: number, to: number, next: Int32Array): void {
     for (let slot = from; slot < to; slot++) {
       const group = (this.#hashes.get(slot) >>> this.#shift) & GROUP_MASK;
-      next[group] = (next[group] as number) + 2;
+      next[group] = (next[group] as number) + 1;
     }
   }
 
-  #scatter(from: number, to: number): void {
-    const next = this.#next;
-    const pairs = this.#pairs;
+  #scatter(from: number, to: number, next: Int32Array, { keys, values }: Pairs): void {
     for (let slot = from; slot < to; slot++) {
       const hash = this.#hashes.get(slot);
       const group = (hash >>> this.#shift) & GROUP_MASK;
       const at = next[group] as number;
-      pairs[at] = hash;
-      pairs[at + 1] = slot;
-      next[group] = at + 2;
+      keys[at] = hash;
+      values[at] = slot;
+      next[group] = at + 1;
     }
   }
 }

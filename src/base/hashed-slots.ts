@@ -9,6 +9,7 @@ import { Int32Column } from './columns.ts';
 import { HashGroups } from './hash-groups.ts';
 import { IntPieces } from './int-pieces.ts';
 import { hashKey } from './key-hash.ts';
+import type { Pairs } from './pair-sort.ts';
 
 /** The upper half of a hash chooses the part, its lowest bits the cell. */
 const PART_SHIFT = 16;
@@ -18,8 +19,11 @@ const cellsMin = 8;
 const cellsMax = 2_048;
 /** Slots of a part when their number is known ahead: few parts then get so many more that they split. */
 const reservedSlots = 1_440;
-const slotsPerStep = 128;
+const slotsPerStep = 512;
 const slotsPerSearch = 8;
+const cellsPerPage = 1_024;
+/** To get a part's memory takes as long as so many searches. */
+const searchesPerPart = 16;
 /** The bits of a cell that hold the slot, counted from 1; the others are of the hash. 0 is an empty cell. */
 const SLOT_MASK = 0x0fff_ffff;
 /** Slots are below this. */
@@ -90,29 +94,31 @@ export class HashedSlots {
     this.#hashes.set(slot, hash);
   }
 
-  /** Adds the slots below `count`, all noted and of different keys, to an empty table. Each step yields its work, in searches of a key. */
-  *addingNoted(count: number): Generator<number, void> {
+  /**
+   * Adds the slots below `count`, all noted and of different keys, to an empty table. Overwrites `rooms`, which hold at least so many pairs
+   * together. Each step yields its work, in searches of a key.
+   */
+  *addingNoted(count: number, rooms: readonly Pairs[]): Generator<number, void> {
     let partCount = 1;
     while (partCount * reservedSlots < count && partCount < partsMax) partCount *= 2;
     if (partCount > 1) this.#directory = [];
     while (this.#directory.length < partCount) {
       // The system gives a page at its first use: here, and not for thousands of them in one step below.
-      this.#directory.push({ cells: this.#pieces.take().fill(0), size: 0, stride: partCount });
-      yield slotsPerStep / slotsPerSearch;
+      const cells = this.#pieces.take();
+      for (let at = 0; at < cellsMax; at += cellsPerPage) cells[at] = 0;
+      this.#directory.push({ cells, size: 0, stride: partCount });
+      yield searchesPerPart;
     }
-    const groups = new HashGroups(this.#hashes, count, PART_SHIFT + Math.log2(partCount));
-    for (let from = 0; from < count; from += groups.slotsMax) {
-      const pairs = yield* groups.grouping(from, Math.min(count, from + groups.slotsMax));
-      for (let at = 0; at < pairs.length; at += 2 * slotsPerStep) {
-        this.#addNoted(pairs, at, Math.min(pairs.length, at + 2 * slotsPerStep));
-        yield slotsPerStep / slotsPerSearch;
-      }
+    const groups = new HashGroups(this.#hashes, PART_SHIFT + Math.log2(partCount));
+    yield* groups.grouping(count, rooms);
+    for (const { pairs, from, to } of groups.stretches(slotsPerStep)) {
+      this.#addNoted(pairs, from, to);
+      yield (to - from) / slotsPerSearch;
     }
   }
 
-  #addNoted(pairs: Int32Array, from: number, to: number): void {
-    for (let at = from; at < to; at += 2) this.#fetch(pairs[at] as number);
-    for (let at = from; at < to; at += 2) this.#add(pairs[at] as number, pairs[at + 1] as number);
+  #addNoted({ keys, values }: Pairs, from: number, to: number): void {
+    for (let at = from; at < to; at++) this.#add(keys[at] as number, values[at] as number);
   }
 
   #add(hash: number, slot: number): void {

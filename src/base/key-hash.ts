@@ -1,17 +1,22 @@
 /** The hash by which `hashed-slots.ts` finds a key. It is not stored, and members have different seeds. */
 import { wordAt } from './bytes.ts';
 
-/** HalfSipHash-1-3: short keys are fast, and whoever does not know the seed finds no keys of equal hash. */
-export function hashKey(key: Uint8Array, start: number, length: number, seed: number): number {
+/**
+ * HalfSipHash-1-3: short keys are fast, and whoever does not know the seed finds no keys of equal hash.
+ * `view`, of the same bytes, makes it faster.
+ */
+export function hashKey(key: Uint8Array, start: number, length: number, seed: number, view?: DataView): number {
   const words = length >>> 2;
   let a = seed | 0;
   let b = ~seed;
   let c = 0x6c796765 ^ a;
   let d = 0x74656462 ^ b;
   for (let n = 0; n <= words + 3; n++) {
-    const word = n < words ? wordAt(key, start + n * 4) : n === words ? lastWord(key, start + n * 4, length) : 0;
+    let word = 0;
+    if (n < words) word = view === undefined ? wordAt(key, start + n * 4) : view.getInt32(start + n * 4, true);
+    else if (n === words) word = lastWord(key, start + n * 4, length);
+    else if (n === words + 1) c ^= 0xff;
     d ^= word;
-    if (n === words + 1) c ^= 0xff;
     a = (a + b) | 0;
     b = ((b << 5) | (b >>> 27)) ^ a;
     a = (a << 16) | (a >>> 16);

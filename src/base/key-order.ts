@@ -9,11 +9,24 @@ export function sharedBytes(a: DataView, aStart: number, b: DataView, bStart: nu
   return i;
 }
 
-/** Byte order of `a[aStart, +aLength)` and `b[0, bLength)`: negative, zero or positive. */
-export function compareViews(a: DataView, aStart: number, aLength: number, b: DataView, bLength: number): number {
+/** Byte order of `a[aStart, +aLength)` and `b[bStart, +bLength)`: negative, zero or positive. */
+export function compareViews(
+  a: DataView,
+  aStart: number,
+  aLength: number,
+  b: DataView,
+  bStart: number,
+  bLength: number,
+): number {
   const shortest = Math.min(aLength, bLength);
-  const shared = sharedBytes(a, aStart, b, 0, shortest);
-  return shared < shortest ? a.getUint8(aStart + shared) - b.getUint8(shared) : aLength - bLength;
+  let i = 0;
+  for (; i + 4 <= shortest; i += 4) {
+    const left = a.getUint32(aStart + i);
+    const right = b.getUint32(bStart + i);
+    if (left !== right) return left < right ? -1 : 1;
+  }
+  while (i < shortest && a.getUint8(aStart + i) === b.getUint8(bStart + i)) i++;
+  return i < shortest ? a.getUint8(aStart + i) - b.getUint8(bStart + i) : aLength - bLength;
 }
 
 /** A copy of the key before, for whoever reads keys in order. */
@@ -24,7 +37,7 @@ export class LastKey {
 
   /** Whether `key[start, +length)` is above it. Takes its place if so. */
   ascendsTo(key: DataView, start: number, length: number): boolean {
-    if (compareViews(key, start, length, this.#copy.view, this.#length) <= 0) return false;
+    if (compareViews(key, start, length, this.#copy.view, 0, this.#length) <= 0) return false;
     if (length > this.#copy.bytes.length) this.#copy = new Viewed(Buffer.alloc(2 * length));
     this.#length = copyWords(key, start, length, this.#copy.view, 0);
     return true;

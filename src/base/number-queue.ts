@@ -11,6 +11,7 @@ const PIECE_MASK = (1 << PIECE_BITS) - 1;
 const PIECE_LENGTH = 1 << PIECE_BITS;
 /** Numbers of a narrow piece that share a base. */
 const GROUP_BITS = 5;
+const GROUP_LENGTH = 1 << GROUP_BITS;
 
 /** A narrow one has each number's distance from the first of its group, and then the two halves of each such base. */
 type Piece = Uint32Array | Uint16Array;
@@ -41,6 +42,18 @@ export class NumberQueue {
     if (at >>> PIECE_BITS === this.#pieces.length) this.#addPiece();
     (this.#pieces[at >>> PIECE_BITS] as Uint32Array)[at & PIECE_MASK] = number;
     this.#end += 1;
+  }
+
+  /** Pushes `numbers[from, to)`, each with `more` added. */
+  pushAll(numbers: Uint32Array, from: number, to: number, more: number): void {
+    for (let next = from; next < to; ) {
+      this.push((numbers[next++] as number) + more);
+      const piece = this.#pieces.at(-1) as Uint32Array;
+      const start = ((this.#end - 1) & PIECE_MASK) + 1;
+      const end = Math.min(PIECE_LENGTH, start + to - next);
+      for (let at = start; at < end; at++) piece[at] = (numbers[next++] as number) + more;
+      this.#end += end - start;
+    }
   }
 
   /** The last piece is never narrow. Its memory serves the next one: V8 does not count it, and would leave it for long. */
@@ -121,18 +134,20 @@ function numberIn(pieces: readonly Piece[], at: number): number {
 
 /** Undefined if some number is too far from its base, or below it. */
 function narrowed(piece: Uint32Array): Uint16Array | undefined {
-  for (let i = 0; i < PIECE_LENGTH; i++) if (distanceAt(piece, i) > 0xffff) return undefined;
+  for (let first = 0; first < PIECE_LENGTH; first += GROUP_LENGTH) {
+    const base = piece[first] as number;
+    let distances = 0;
+    for (let i = first; i < first + GROUP_LENGTH; i++) distances |= (piece[i] as number) - base;
+    if (distances >>> 16 !== 0) return undefined;
+  }
   const narrow = new Uint16Array(stateMemory(2 * baseOf(PIECE_LENGTH)));
-  for (let i = 0; i < PIECE_LENGTH; i++) narrow[i] = distanceAt(piece, i);
-  for (let i = 0; i < PIECE_LENGTH; i += 1 << GROUP_BITS) {
-    narrow[baseOf(i)] = (piece[i] as number) >>> 16;
-    narrow[baseOf(i) + 1] = piece[i] as number;
+  for (let first = 0; first < PIECE_LENGTH; first += GROUP_LENGTH) {
+    const base = piece[first] as number;
+    for (let i = first; i < first + GROUP_LENGTH; i++) narrow[i] = (piece[i] as number) - base;
+    narrow[baseOf(first)] = base >>> 16;
+    narrow[baseOf(first) + 1] = base;
   }
   return narrow;
-}
-
-function distanceAt(piece: Uint32Array, i: number): number {
-  return ((piece[i] as number) - (piece[(i >>> GROUP_BITS) << GROUP_BITS] as number)) >>> 0;
 }
 
 /** Where a narrow piece has the base of its number `i`. */

@@ -15,6 +15,7 @@
  */
 
 import { type ByteString, stateMemory, statePages, wordAt } from '../base/bytes.ts';
+import { compareViews } from '../base/key-order.ts';
 
 /** Flags of a version. `lease` and `counted` are also the number of words that they add. */
 export const FLAG = { wide: 1, lease: 2, counted: 4, apart: 8, deletion: 16, freed: 128 } as const;
@@ -150,6 +151,13 @@ export function hasKeyAt(block: Block, at: number, key: Uint8Array): boolean {
   while (i + 4 <= length && block.view.getInt32(start + i, true) === wordAt(key, i)) i += 4;
   while (i < length && block.bytes[start + i] === key[i]) i++;
   return i === length;
+}
+
+/** Byte order of the keys of the versions at two words: negative, zero or positive. */
+export function compareKeysAt(block: Block, at: number, other: Block, otherAt: number): number {
+  const length = keyLengthAt(block.words, at);
+  const otherLength = keyLengthAt(other.words, otherAt);
+  return compareViews(block.view, keyStartAt(block, at), length, other.view, keyStartAt(other, otherAt), otherLength);
 }
 
 /** Whether the versions at two words have one key. Neighbours in the order of keys differ near their ends. */

@@ -93,10 +93,9 @@ export class History {
 
   /** The same for the changes in [from, to) of an image's run, which follow the one before them without a gap. */
   restore({ places, begins, base }: VersionRun, from: number, to: number): void {
-    for (let at = from; at < to; at++) {
-      if (begins[at] === 1) this.#starts.push(this.#places.end);
-      this.#places.push((places[at] as Place) + base);
-    }
+    const indexOfFirst = this.#places.end - from;
+    for (let at = from; at < to; at++) if (begins[at] === 1) this.#starts.push(indexOfFirst + at);
+    this.#places.pushAll(places, from, to, base);
   }
 
   /** A version has moved to another place. */

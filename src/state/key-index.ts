@@ -5,6 +5,7 @@
 import { assert } from '../base/assert.ts';
 import { type ByteString, byteString } from '../base/bytes.ts';
 import { HashedSlots } from '../base/hashed-slots.ts';
+import type { Pairs } from '../base/pair-sort.ts';
 import { SortedSlots } from '../base/sorted-slots.ts';
 import { workOfValue } from '../base/steps.ts';
 import type { Place } from './blocks.ts';
@@ -125,9 +126,9 @@ export class KeyIndex {
     this.#dead.append(dead);
   }
 
-  /** Steps as those of `KeyLoader`. */
-  restored(): Generator<number, void> {
-    return this.#all.addingNoted(this.#live.size + this.#dead.size);
+  /** Steps as those of `KeyLoader`; `rooms` as for `HashedSlots.addingNoted`. */
+  restored(rooms: readonly Pairs[]): Generator<number, void> {
+    return this.#all.addingNoted(this.#live.size + this.#dead.size, rooms);
   }
 
   /** Removes the oldest `count` versions of a key; a dead key disappears with its last one. */

@@ -12,13 +12,15 @@ import type { KeySlot } from './key-version.ts';
 import type { Lessor } from './lessor.ts';
 import type { LoadedVersions } from './loaded-versions.ts';
 import { isBefore, type Position } from './revision.ts';
-import { RunMerge } from './run-merge.ts';
-import { bytesOfRun, type VersionRun } from './version-run.ts';
+import { placeIn, RunMerge } from './run-merge.ts';
+import { bytesOfRun, roomOfRun, type VersionRun } from './version-run.ts';
 
 /** Work of one step, in small records. One is as much as so many bytes of a key, or versions that get their key. */
 const workPerStep = 100;
 const keyBytesPerRecord = 512;
 const versionsPerRecord = 2;
+/** The heads of so many versions stay in the processor's first cache. */
+const stretchMax = 256;
 
 export class KeyLoader {
   readonly #loaded: LoadedVersions;
@@ -27,6 +29,10 @@ export class KeyLoader {
   readonly #lessor: Lessor;
   /** Versions that have no key yet. */
   #left: number;
+  /** Index of the next one in the merge's stretch. */
+  #at = 0;
+  /** Takes what is read ahead. */
+  readonly #ahead = new Int32Array(1);
   /** Of the key that is being entered: its slot and hash, and its last version so far, with its flags. */
   #slot: KeySlot = NO_SLOT;
   #hash = 0;
@@ -53,7 +59,8 @@ export class KeyLoader {
       blocks.givenUpBytes += bytesOfRun(run);
       if (!(yield* this.#addingChanges(run, start))) return false;
     }
-    const merge = new RunMerge(blocks, runs);
+    const merge = new RunMerge(blocks);
+    for (const run of runs) merge.add(run);
     while (this.#left > 0) {
       const work = this.#addVersions(merge, start.revision);
       if (work === undefined || (this.#left === 0 && !this.#endKey())) return false;
@@ -62,7 +69,7 @@ export class KeyLoader {
       this.#dead = [];
       yield work;
     }
-    yield* this.#index.restored();
+    yield* this.#index.restored(runs.map(roomOfRun));
     return true;
   }
 
@@ -96,7 +103,12 @@ export class KeyLoader {
     const { keys } = this.#index;
     let bytes = 0;
     for (; bytes < workPerStep * keyBytesPerRecord && this.#left > 0; this.#left--) {
-      const place = merge.take();
+      if (this.#at === merge.to) {
+        merge.next(stretchMax);
+        this.#at = merge.from;
+        this.#readAhead(merge);
+      }
+      const place = placeIn(merge.list, this.#at++);
       const { words } = keys.blocks.blockAt(place);
       const hash = (words[wordOf(place)] as number) | 0;
       const flags = flagsAt(words, wordOf(place));
@@ -115,6 +127,15 @@ export class KeyLoader {
       bytes += keyBytesPerRecord / versionsPerRecord + keyLengthAt(words, wordOf(place));
     }
     return bytes / keyBytesPerRecord;
+  }
+
+  /** The processor waits for the heads of a whole stretch at once. */
+  #readAhead({ list, from, to }: RunMerge): void {
+    const { blocks } = this.#loaded;
+    let sum = 0;
+    for (let at = from + 1; at < to; at++)
+      sum ^= blocks.blockAt(placeIn(list, at)).words[wordOf(placeIn(list, at))] as number;
+    this.#ahead[0] = sum;
   }
 
   #hasKeyOf(place: Place): boolean {

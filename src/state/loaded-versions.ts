@@ -7,9 +7,9 @@ import { assert } from '../base/assert.ts';
 import { hashKey } from '../base/key-hash.ts';
 import { type RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
 import { Block, CAUSE_MAX } from './block.ts';
-import { type Blocks, placeOf } from './blocks.ts';
+import { type Blocks, placeOf, wordOf } from './blocks.ts';
 import { sortRoom } from './key-sort.ts';
-import { VersionRecord } from './version-record.ts';
+import { FIELD, VERSION_HEAD_BYTES, VersionRecord } from './version-record.ts';
 import { RunBuilder, type VersionRun } from './version-run.ts';
 
 /** The same versions as plain data. Blocks are shared memory, so a thread that gets this copies none. */
@@ -48,12 +48,8 @@ export class LoadedVersions {
   add(record: VersionRecord): boolean {
     if (record.version === 0 && record.createRevision > CAUSE_MAX) return false;
     if (record.modRevision > Number.MAX_SAFE_INTEGER) return false;
-    if (this.#open === undefined || this.#open.count === this.#runVersionsMax) {
-      this.#open = new RunBuilder();
-      this.#runs.push(this.#open);
-    }
-    const hash = hashKey(record.room.bytes, record.keyStart, record.keyLength, this.seed);
-    this.#open.add(this.blocks.addRecord(hash, record), record);
+    const hash = hashKey(record.room.bytes, record.keyStart, record.keyLength, this.seed, record.room.view);
+    this.#openRun().add(this.blocks.addRecord(hash, record), record.modRevision, record.sub);
     this.count += 1;
     this.contentBytes += record.keyLength + record.valueLength;
     return true;
@@ -61,9 +57,35 @@ export class LoadedVersions {
 
   /** The same for all versions of a pack. */
   addPack(pack: RecordPack): boolean {
-    for (let at = pack.start; at < pack.end; at = pack.after(at))
+    for (let at = this.#addUsual(pack, pack.start); at < pack.end; at = this.#addUsual(pack, pack.after(at)))
       if (!this.add(new VersionRecord(pack.room, at + SIZE_BYTES, pack.after(at)))) return false;
     return true;
+  }
+
+  /** Adds versions from this byte of a pack on, as long as `Blocks.addUsualRecord` takes them. Returns where it has stopped. */
+  #addUsual(pack: RecordPack, from: number): number {
+    const { bytes, view } = pack.room;
+    const run = this.#open;
+    let at = from;
+    for (; at < pack.end && run !== undefined && run.count < this.#runVersionsMax; at = pack.after(at)) {
+      const start = at + SIZE_BYTES;
+      const place = this.blocks.addUsualRecord(view, start, pack.after(at));
+      if (place === 0) break;
+      const hash = hashKey(bytes, start + VERSION_HEAD_BYTES, view.getUint32(start + FIELD.keyLength), this.seed, view);
+      this.blocks.blockAt(place).words[wordOf(place)] = hash;
+      run.add(place, view.getUint32(start + FIELD.modRevision + 4), view.getUint32(start + FIELD.sub));
+      this.count += 1;
+      this.contentBytes += pack.after(at) - start - VERSION_HEAD_BYTES;
+    }
+    return at;
+  }
+
+  #openRun(): RunBuilder {
+    if (this.#open === undefined || this.#open.count === this.#runVersionsMax) {
+      this.#open = new RunBuilder();
+      this.#runs.push(this.#open);
+    }
+    return this.#open;
   }
 
   /** Takes all runs out, in the order of history. Nothing may be added afterwards. Each step yields its work, counted in small records. */

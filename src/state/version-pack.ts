@@ -1,5 +1,5 @@
 /** Packs of versions (`store/record-pack.ts`): finds them in bytes, checks and sums them, and takes them apart. Keeps S2. */
-import type { LastKey } from '../base/key-order.ts';
+import { compareViews, type LastKey } from '../base/key-order.ts';
 import type { Viewed } from '../base/viewed.ts';
 import type { ImagePiece, ImageRecord } from '../store/image.ts';
 import { RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
@@ -42,13 +42,22 @@ export function versionEnd({ view }: Viewed, at: number, end: number): number {
 /** Adds the records to a sum, as long as their keys ascend from `lastKey`. Returns whether all do. */
 export function sumsInOrder(pack: RecordPack, sum: RecordSum, lastKey: LastKey): boolean {
   const { bytes, view } = pack.room;
+  const first = pack.start + SIZE_BYTES;
+  if (!lastKey.ascendsTo(view, first, VERSION_KEY_BYTES)) return false;
+  let before = first;
   for (let at = pack.start; at < pack.end; ) {
     const start = at + SIZE_BYTES;
     at = pack.after(at);
-    if (!lastKey.ascendsTo(view, start, VERSION_KEY_BYTES)) return false;
+    if (start > first && !isAbove(view, start, before)) return false;
     sum.add(bytes, start, at, view);
+    before = start;
   }
-  return true;
+  return before === first || lastKey.ascendsTo(view, before, VERSION_KEY_BYTES);
+}
+
+/** Compares the record keys of two versions, behind their family. */
+function isAbove(view: DataView, start: number, otherStart: number): boolean {
+  return compareViews(view, start + 1, VERSION_KEY_BYTES - 1, view, otherStart + 1, VERSION_KEY_BYTES - 1) > 0;
 }
 
 /** A view of the key of the first record. */

@@ -10,6 +10,8 @@ export const VERSION_FAMILY = 2;
 /** Size of a version's key, and of all before the key that a client gave. */
 export const VERSION_KEY_BYTES = 13;
 export const VERSION_HEAD_BYTES = VERSION_KEY_BYTES + 28;
+/** Where a record's numbers begin. */
+export const FIELD = { modRevision: 1, sub: 9, createRevision: 13, version: 21, lease: 29, keyLength: 37 } as const;
 
 /** Key and value are valid until the next record is opened. */
 export class VersionRecord implements VersionContent {
@@ -29,15 +31,15 @@ export class VersionRecord implements VersionContent {
   /** The record is `room.bytes[start, end)`, without its checksum. */
   constructor(room: Viewed, start: number, end: number) {
     const { view } = room;
-    this.modRevision = getUint64(view, start + 1);
-    this.sub = view.getUint32(start + 9);
-    this.createRevision = getUint64(view, start + 13);
-    this.version = getUint64(view, start + 21);
-    this.leaseHigh = view.getInt32(start + 29);
-    this.leaseLow = view.getInt32(start + 33);
+    this.modRevision = getUint64(view, start + FIELD.modRevision);
+    this.sub = view.getUint32(start + FIELD.sub);
+    this.createRevision = getUint64(view, start + FIELD.createRevision);
+    this.version = getUint64(view, start + FIELD.version);
+    this.leaseHigh = view.getInt32(start + FIELD.lease);
+    this.leaseLow = view.getInt32(start + FIELD.lease + 4);
     this.room = room;
     this.keyStart = start + VERSION_HEAD_BYTES;
-    this.keyLength = view.getUint32(start + 37);
+    this.keyLength = view.getUint32(start + FIELD.keyLength);
     this.valueLength = end - this.keyStart - this.keyLength;
   }
 
@@ -64,5 +66,9 @@ export function readVersion({ room, start, end, keyLength }: Opened): VersionRec
 /** Whether the bytes in [start, end) are a version's record without its checksum. */
 export function isVersionAt(view: DataView, start: number, end: number): boolean {
   const contentBytes = end - start - VERSION_HEAD_BYTES;
-  return contentBytes >= 0 && view.getUint8(start) === VERSION_FAMILY && view.getUint32(start + 37) <= contentBytes;
+  return (
+    contentBytes >= 0 &&
+    view.getUint8(start) === VERSION_FAMILY &&
+    view.getUint32(start + FIELD.keyLength) <= contentBytes
+  );
 }

@@ -2,24 +2,22 @@
  * Versions that follow each other in an image, with what a load must know of them before any key does: their order in history, and that of
  * their keys. Both are found on the thread that has just read them. `run-merge.ts` joins the runs.
  */
+import type { Pairs } from '../base/pair-sort.ts';
 import { passing } from '../base/passes.ts';
 import { roomFor } from './block.ts';
 import type { Blocks, Place } from './blocks.ts';
 import { KeySort } from './key-sort.ts';
-import type { VersionContent } from './key-version.ts';
+import type { SortedPlaces } from './run-merge.ts';
+import { StretchSort } from './stretch-sort.ts';
 
 /** Plain data, in shared memory: a thread that gets it copies none. */
-export interface VersionRun {
-  /** In the order of history. */
+export interface VersionRun extends SortedPlaces {
+  /** In the order of history; `base` is added to these too. */
   readonly places: Uint32Array;
   /** By the same indexes: 1 for the first change of a revision. */
   readonly begins: Uint8Array;
   /** From this index on, no change is missing between two versions. */
   readonly wholeFrom: number;
-  /** In the order of keys, and for one key in that of history. */
-  readonly sorted: Uint32Array;
-  /** Added to each place, as the blocks may have other numbers by now. */
-  readonly base: Place;
 }
 
 /** Room grows in few steps, as V8 leaves what is given up for long. Untouched memory costs nothing. */
@@ -38,7 +36,7 @@ export class RunBuilder {
     return this.#count;
   }
 
-  add(place: Place, { modRevision, sub }: Pick<VersionContent, 'modRevision' | 'sub'>): void {
+  add(place: Place, modRevision: number, sub: number): void {
     const at = this.#count++;
     if (at === this.#places.length) this.#grow();
     this.#places[at] = place;
@@ -55,8 +53,10 @@ export class RunBuilder {
     const count = this.#count;
     const places = this.#places.subarray(0, count);
     const sorted = new Uint32Array(roomFor(4 * count), 0, count);
-    yield* passing(0, count, (from, to) => sorted.set(places.subarray(from, to), from));
-    yield* new KeySort(blocks, sorted, room).sorting();
+    if (!(yield* new StretchSort(blocks, places).sorting(sorted))) {
+      yield* passing(0, count, (from, to) => sorted.set(places.subarray(from, to), from));
+      yield* new KeySort(blocks, sorted, room).sorting();
+    }
     return { places, begins: this.#begins.subarray(0, count), wholeFrom: this.#wholeFrom, sorted, base: 0 };
   }
 
@@ -69,6 +69,13 @@ export class RunBuilder {
     this.#places = places;
     this.#begins = begins;
   }
+}
+
+/** The memory of a run that is used up, as room for a pair of numbers for each version. */
+export function roomOfRun({ places, sorted }: VersionRun): Pairs {
+  const signed = ({ buffer, byteOffset, length }: Uint32Array): Int32Array =>
+    new Int32Array(buffer, byteOffset, length);
+  return { keys: signed(places), values: signed(sorted) };
 }
 
 /** Memory that is free when nobody holds the run any more. */

@@ -172,7 +172,8 @@ test.each([1, 5_000, 2 ** 20 + 5])('HashedSlots finds each of %i keys that are n
   const keyOf = (slot: number): Buffer => key.subarray(0, key.writeInt32LE(slot));
   const slots = new HashedSlots({ hasKey: (slot) => key.readInt32LE() === slot }, 7);
   for (let slot = 0; slot < count; slot++) slots.note(hashKey(keyOf(slot), 0, 4, 7), slot);
-  finish(slots.addingNoted(count));
+  const rooms = [3, 1_000, 2 ** 20].map((size) => ({ keys: new Int32Array(size), values: new Int32Array(size) }));
+  finish(slots.addingNoted(count, rooms));
   let found = 0;
   while (slots.find(keyOf(found)) === found) found++;
   expect(found).toBe(count);

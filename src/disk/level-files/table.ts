@@ -81,7 +81,7 @@ export class TableCursor {
 
   /** Order of its key and the first `length` bytes of `other`. */
   compare(other: Viewed, length: number): number {
-    return compareViews(this.key.view, 0, this.keyLength, other.view, length);
+    return compareViews(this.key.view, 0, this.keyLength, other.view, 0, length);
   }
 
   /** Moves to the next entry; false if there is none. */

@@ -1,0 +1,93 @@
+/**
+ * Sorts versions whose keys mostly ascend, as those of an import do, or keys with a time or a counter: finds the stretches in which they
+ * do, and merges those. Gives up early where `key-sort.ts` would be faster. Each step yields its work, counted in small records.
+ */
+import { itemsPerRecord, itemsPerStep } from '../base/passes.ts';
+import { compareKeysAt, keyLengthAt } from './block.ts';
+import { type Blocks, type Place, wordOf } from './blocks.ts';
+import { RunMerge } from './run-merge.ts';
+
+/** Versions of an average stretch, as found and as merged; and so many stretches may be shorter. */
+const stretchMin = 16;
+const shortStretchesMax = 16;
+/** With longer keys a step would be long. */
+const keyBytesMax = 256;
+/** To find a stretch's place among the others is as much work as so many versions. */
+const stretchItems = 32;
+
+export class StretchSort {
+  readonly #blocks: Blocks;
+  readonly #places: Uint32Array;
+  readonly #merge: RunMerge;
+  #stretchCount = 0;
+  /** Where the stretch begins whose end is not found yet. */
+  #start = 0;
+
+  /** `places`: in the order of history, not empty. */
+  constructor(blocks: Blocks, places: Uint32Array) {
+    this.#blocks = blocks;
+    this.#places = places;
+    this.#merge = new RunMerge(blocks);
+  }
+
+  /** Returns whether it has filled `sorted`. */
+  *sorting(sorted: Uint32Array): Generator<number, boolean> {
+    const { length } = sorted;
+    for (let at = 0; at < length; ) {
+      const from = at;
+      at = this.#find(from, Math.min(length, from + itemsPerStep));
+      if (at < 0) return false;
+      yield itemsPerStep / itemsPerRecord;
+    }
+    this.#endStretch(length);
+    this.#stretchCount = 0;
+    for (let at = 0; at < length; ) {
+      at = this.#copy(sorted, at);
+      if (this.#areShort(at)) return false;
+      yield itemsPerStep / itemsPerRecord;
+    }
+    return true;
+  }
+
+  /** Finds the stretches that end before one of the versions in [from, to). Returns where it has stopped; -1 to give up. */
+  #find(from: number, to: number): number {
+    const [blocks, places] = [this.#blocks, this.#places];
+    let before = places[Math.max(0, from - 1)] as Place;
+    let at = from;
+    for (let end = to; at < end; at++) {
+      const place = places[at] as Place;
+      const block = blocks.blockAt(place);
+      if (keyLengthAt(block.words, wordOf(place)) > keyBytesMax) return -1;
+      if (compareKeysAt(block, wordOf(place), blocks.blockAt(before), wordOf(before)) < 0) {
+        this.#endStretch(at);
+        if (this.#areShort(at)) return -1;
+        end -= stretchItems;
+      }
+      before = place;
+    }
+    return at;
+  }
+
+  #endStretch(end: number): void {
+    this.#merge.add({ sorted: this.#places.subarray(this.#start, end), base: 0 });
+    this.#start = end;
+    this.#stretchCount++;
+  }
+
+  /** Writes a step's versions from index `from` on. Returns their end. */
+  #copy(sorted: Uint32Array, from: number): number {
+    const merge = this.#merge;
+    let at = from;
+    for (let left = itemsPerStep; left > 0 && merge.next(itemsPerStep); this.#stretchCount++) {
+      const { list, to } = merge;
+      for (let i = merge.from; i < to; i++) sorted[at++] = list.sorted[i] as Place;
+      left -= stretchItems + to - merge.from;
+    }
+    return at;
+  }
+
+  /** Of the stretches counted among so many versions. */
+  #areShort(versionCount: number): boolean {
+    return this.#stretchCount > shortStretchesMax + versionCount / stretchMin;
+  }
+}

@@ -1,0 +1,78 @@
+/** Keys that mostly ascend are sorted by a merge of their stretches; any others are left to the radix sort. */
+import fc from 'fast-check';
+import { expect, test, vi } from 'vitest';
+import { snapshotStepsPerTurnMax } from '../../src/base/limits.ts';
+import { Blocks } from '../../src/state/blocks.ts';
+import { placeIn, RunMerge } from '../../src/state/run-merge.ts';
+import { StretchSort } from '../../src/state/stretch-sort.ts';
+import { bytes } from './commands.ts';
+
+/** Each version has its index for a slot. */
+function written(keys: readonly string[]): { blocks: Blocks; places: Uint32Array } {
+  const blocks = new Blocks();
+  const content = { modRevision: 2, sub: 0, createRevision: 2, version: 1, value: bytes('\xff\0'), lease: 0n };
+  return { blocks, places: Uint32Array.from(keys, (key, i) => blocks.add(i, { ...content, key: bytes(key) })) };
+}
+
+const wanted = (keys: readonly string[]): number[] =>
+  [...keys.entries()].sort(([, a], [, b]) => Number(a > b) - Number(a < b)).map(([i]) => i);
+
+/** Indexes of the keys in their order, unless the sort gives up; and how often it has looked at a version. */
+function sorted(keys: readonly string[]): { order: number[] | undefined; looks: number } {
+  const { blocks, places } = written(keys);
+  const blockAt = vi.spyOn(blocks, 'blockAt');
+  const into = new Uint32Array(keys.length);
+  const steps = new StretchSort(blocks, places).sorting(into);
+  let step = steps.next();
+  for (; step.done !== true; step = steps.next())
+    if (!(step.value > 0 && step.value <= snapshotStepsPerTurnMax)) throw new Error(`a step of ${step.value}`);
+  const looks = blockAt.mock.calls.length;
+  return { order: step.value ? Array.from(into, (place) => blocks.at(place).slot) : undefined, looks };
+}
+
+const numbered = (numberAt: (i: number) => number): string[] =>
+  Array.from({ length: 8_192 }, (_, i) => `/shared/${String(numberAt(i)).padStart(5, '0')}`);
+
+test('a merge gives byte order, and equal keys in the order of their lists', () => {
+  const key = fc.string({ unit: fc.constantFrom('\0', 'a', '\x80', '\xff', 'pppp'), maxLength: 4 });
+  const list = fc.array(key, { minLength: 1, maxLength: 60, size: 'max' }).map((keys) => keys.sort());
+  const trial = fc.property(fc.array(list, { maxLength: 12 }), fc.integer({ min: 1, max: 70 }), (lists, countMax) => {
+    const { blocks, places } = written(lists.flat());
+    const merge = new RunMerge(blocks);
+    let from = 0;
+    for (const { length } of lists) {
+      merge.add({ sorted: places.slice(from, from + length).map((place) => place - length), base: length });
+      from += length;
+    }
+    const order: number[] = [];
+    while (merge.next(countMax)) {
+      expect(merge.to > merge.from && merge.to - merge.from <= countMax).toBe(true);
+      for (let at = merge.from; at < merge.to; at++) order.push(blocks.at(placeIn(merge.list, at)).slot);
+    }
+    expect(order).toEqual(wanted(lists.flat()));
+  });
+  fc.assert(trial, { numRuns: 300 });
+});
+
+test.each([
+  ['ascend', (i: number) => i],
+  ['are all one', () => 7],
+  ['ascend in batches that overtake each other', (i: number) => (((i >> 6) * 37) % 128) * 64 + (i % 64)],
+  ['ascend twice, each many times in a row', (i: number) => (i % 4_096) >> 7],
+])('keys that %s are sorted with about one comparison each', (_, numberAt) => {
+  const keys = numbered(numberAt);
+  const { order, looks } = sorted(keys);
+  expect(order).toEqual(wanted(keys));
+  expect(looks).toBeLessThan(4 * keys.length);
+});
+
+test.each([
+  ['are scattered', numbered((i) => (i * 7_919) % 3_000), 0.1],
+  ['descend', numbered((i) => 9_999 - i), 0.1],
+  ['are too long for a step', ['a', 'b'.repeat(257)], 2],
+  ['ascend in stretches that alternate at each key', numbered((i) => i % 1_024), 3],
+])('the sort soon gives up on keys that %s', (_, keys, looksPerKeyMax) => {
+  const { order, looks } = sorted(keys);
+  expect(order).toBeUndefined();
+  expect(looks).toBeLessThan(looksPerKeyMax * keys.length);
+});
