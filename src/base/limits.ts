@@ -107,7 +107,7 @@ export const imageOpsPerStepMax = 250;
 
 /** Requests of a member's own clients that wait for an outcome, a round or a leader. */
 export const waitingRequestsMax = 100_000;
-/** Bytes of commands among them; one never counts more than a quarter of it, so that others may wait beside large ones. */
+/** Bytes of commands among them, and of txns that wait to be read. One counts a quarter of it at most, so that others may wait too. */
 export const waitingBytesMax = 64 * 1024 * 1024;
 /** Bytes queued to one peer before messages are dropped; one message never counts more than half of it. */
 export const peerQueueBytesMax = 64 * 1024 * 1024;

@@ -34,6 +34,7 @@ import { encodingUnary, hotUnary, unary, weighed } from './method.ts';
 import type { Served } from './needs.ts';
 import { rangeStreamMethod } from './range-stream.ts';
 import { openFor, steppedRead } from './stepped-reads.ts';
+import { TxnBacklog } from './txn-backlog.ts';
 import { checkingTxn, checkSimpleTxn, isSimple } from './txn-check.ts';
 import { checkDeleteRange, checkPut, checkRange } from './validate.ts';
 import { type Written, write, writeFor } from './write.ts';
@@ -89,17 +90,21 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
       wire.TxnResponse.encode(txnResponse(result, headers.at(revision), revision));
     return weighed(answer, ctx);
   };
-  const readTxn = (flat: FlatTxnRequest, ctx: CallContext): Soon<ReadTxn> => {
-    if (!isSimple(flat)) return readTurns.workSoon(readingTxn(flat, member.options.maxTxnOps), ctx.peer);
+  const backlog = new TxnBacklog();
+  const readTxn = (flat: FlatTxnRequest, ctx: CallContext, requestBytes: number): Soon<ReadTxn> => {
+    const takesSteps = !isSimple(flat);
+    if (takesSteps || requestBytes >= largeTxnBytes) backlog.mustTake(requestBytes);
+    if (takesSteps) return readTurns.workSoon(readingTxn(flat, member.options.maxTxnOps), ctx.peer);
     checkSimpleTxn(flat, member.options.maxTxnOps);
     return described(flatTxnOf(flat), flat);
   };
-  const runTxn = async (
+  /** Answers a txn that only reads, and makes the command of any other. */
+  const prepareTxn = async (
     read: Soon<ReadTxn>,
     leases: readonly NewLease[],
     ctx: CallContext,
     requestBytes: number,
-  ): Promise<Answer> => {
+  ): Promise<{ readonly answer: Answer } | { readonly command: Txn }> => {
     const { txn, reads, serializable } = await read;
     if (reads) {
       await mayRead(member, ctx, serializable);
@@ -108,14 +113,21 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
         return state.openTxn(txn);
       });
       if (result.type === 'refused') throw refusalError(result.refusal);
-      return answerTxn({ result, revision }, ctx);
+      return { answer: await answerTxn({ result, revision }, ctx) };
     }
     const whole = leases.length === 0 ? txn : withLeases(txn, leases);
-    const command =
-      requestBytes < largeTxnBytes
-        ? whole
-        : await readTurns.work(preparing(whole, requestBytes, member.state), ctx.peer);
-    return promised((reply) => writeFor(reply, member, command, 'txn', ctx, requestBytes, answerTxn));
+    if (requestBytes < largeTxnBytes) return { command: whole };
+    return { command: await readTurns.work(preparing(whole, requestBytes, member.state), ctx.peer) };
+  };
+  const runTxn: (...txn: Parameters<typeof prepareTxn>) => Promise<Answer> = async (
+    read,
+    leases,
+    ctx,
+    requestBytes,
+  ) => {
+    const made = await backlog.during(requestBytes, prepareTxn(read, leases, ctx, requestBytes));
+    if ('answer' in made) return made.answer;
+    return promised((reply) => writeFor(reply, member, made.command, 'txn', ctx, requestBytes, answerTxn));
   };
   return {
     '/etcdserverpb.KV/Range': hotUnary(wire.RangeRequest, (message, ctx, reply) => {
@@ -137,7 +149,7 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
       writeFor(reply, member, deleteRangeOf(message), 'deleteRange', ctx, requestBytes, answerDelete);
     }),
     '/etcdserverpb.KV/Txn': hotUnary(flatTxnRequest, (flat, ctx, reply, requestBytes) => {
-      const read = readTxn(flat, ctx);
+      const read = readTxn(flat, ctx, requestBytes);
       const isShortWrite = !(read instanceof Promise) && !read.reads && requestBytes < largeTxnBytes;
       if (isShortWrite) writeFor(reply, member, read.txn, 'txn', ctx, requestBytes, answerTxn);
       else settle(reply, runTxn(read, [], ctx, requestBytes));
@@ -149,7 +161,7 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
         ttlMs: Math.max(numberOf(ttlMs), member.options.minTtlMs),
       }));
       if (shortcut && !isLikeGrant(member, made)) throw rpcError('noShortcut');
-      const answer = await runTxn(readTxn(flatTxnRequest.decode(txn), ctx), made, ctx, requestBytes);
+      const answer = await runTxn(readTxn(flatTxnRequest.decode(txn), ctx, requestBytes), made, ctx, requestBytes);
       for (const { id } of made)
         if (shortcut && member.state.lessor.slotOf(id) >= 0)
           member.leaseCallers.granted(id, leaseCallerOf(ctx, true), member.clock.nowMs());
