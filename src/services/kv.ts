@@ -20,7 +20,6 @@ import { refusalError, rpcError } from '../wire/errors.ts';
 import { bigintOf, type Int, numberOf } from '../wire/int64.ts';
 import { longAnswer } from '../wire/long-kv-answers.ts';
 import { type TxnRequest, wire } from '../wire/messages.ts';
-import { readTurns } from '../wire/read-turns.ts';
 import type { Answer, CallContext } from '../wire/transport.ts';
 import { type FlatTxnRequest, flatTxnRequest, isUnfolded, unfolding } from '../wire/txn-steps.ts';
 import { keyAnswer } from '../wire/version-encode.ts';
@@ -92,19 +91,16 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
   };
   const backlog = new TxnBacklog();
   const readTxn = (flat: FlatTxnRequest, ctx: CallContext, requestBytes: number): Soon<ReadTxn> => {
-    const takesSteps = !isSimple(flat);
-    if (takesSteps || requestBytes >= largeTxnBytes) backlog.mustTake(requestBytes);
-    if (takesSteps) return readTurns.workSoon(readingTxn(flat, member.options.maxTxnOps), ctx.peer);
+    if (!isSimple(flat)) return backlog.work(readingTxn(flat, member.options.maxTxnOps), ctx, requestBytes);
     checkSimpleTxn(flat, member.options.maxTxnOps);
     return described(flatTxnOf(flat), flat);
   };
-  /** Answers a txn that only reads, and makes the command of any other. */
-  const prepareTxn = async (
+  const runTxn = async (
     read: Soon<ReadTxn>,
     leases: readonly NewLease[],
     ctx: CallContext,
     requestBytes: number,
-  ): Promise<{ readonly answer: Answer } | { readonly command: Txn }> => {
+  ): Promise<Answer> => {
     const { txn, reads, serializable } = await read;
     if (reads) {
       await mayRead(member, ctx, serializable);
@@ -113,21 +109,14 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
         return state.openTxn(txn);
       });
       if (result.type === 'refused') throw refusalError(result.refusal);
-      return { answer: await answerTxn({ result, revision }, ctx) };
+      return answerTxn({ result, revision }, ctx);
     }
     const whole = leases.length === 0 ? txn : withLeases(txn, leases);
-    if (requestBytes < largeTxnBytes) return { command: whole };
-    return { command: await readTurns.work(preparing(whole, requestBytes, member.state), ctx.peer) };
-  };
-  const runTxn: (...txn: Parameters<typeof prepareTxn>) => Promise<Answer> = async (
-    read,
-    leases,
-    ctx,
-    requestBytes,
-  ) => {
-    const made = await backlog.during(requestBytes, prepareTxn(read, leases, ctx, requestBytes));
-    if ('answer' in made) return made.answer;
-    return promised((reply) => writeFor(reply, member, made.command, 'txn', ctx, requestBytes, answerTxn));
+    const command =
+      requestBytes < largeTxnBytes
+        ? whole
+        : await backlog.work(preparing(whole, requestBytes, member.state), ctx, requestBytes);
+    return promised((reply) => writeFor(reply, member, command, 'txn', ctx, requestBytes, answerTxn));
   };
   return {
     '/etcdserverpb.KV/Range': hotUnary(wire.RangeRequest, (message, ctx, reply) => {

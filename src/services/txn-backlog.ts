@@ -1,29 +1,50 @@
 /**
- * Limits the txns that a member has taken from their sockets, but not yet proposed or answered. To read and prepare a long txn takes many
- * turns, in which sockets bring more, and each takes several times the memory of its request.
+ * Runs the steps in which long txns are read and prepared, and limits those that wait for their next one. Sockets bring requests faster
+ * than that, and each takes up to twenty times its size.
  */
 import { waitingBytesMax } from '../base/limits.ts';
+import type { Steps } from '../base/steps.ts';
 import { rpcError } from '../wire/errors.ts';
+import { readTurns } from '../wire/read-turns.ts';
+import type { CallContext } from '../wire/transport.ts';
+import type { Soon } from '../wire/waiter.ts';
 
-/** Smaller requests are never refused here: the limit of streams bounds them. */
-const refusedBytesMin = 1024;
+/** A connection with less than this waiting is refused only at twice the limit, so that one client cannot shut others out. */
+export const modestBytesMax = 1024 * 1024;
 
 export class TxnBacklog {
   #bytes = 0;
+  /** By the address of a connection, while some of its txns wait. */
+  readonly #bytesOf = new Map<string, number>();
 
-  /** Throws unless there is room for another long txn. */
-  mustTake(requestBytes: number): void {
-    if (requestBytes >= refusedBytesMin && this.#bytes >= waitingBytesMax) throw rpcError('tooManyRequests');
+  /** Work of one step always passes. Any other throws if there is no room for it, and ends with its call. */
+  work<T>(steps: Steps<T>, ctx: CallContext, requestBytes: number): Soon<T> {
+    const first = steps.next();
+    if (first.done === true) return first.value;
+    const isModest = (this.#bytesOf.get(ctx.peer) ?? 0) < modestBytesMax;
+    if (this.#bytes >= (isModest ? 2 : 1) * waitingBytesMax) throw rpcError('tooManyRequests');
+    return this.#goOn(steps, ctx, Math.min(requestBytes, waitingBytesMax / 4));
   }
 
-  /** Counts a txn while `work` lasts, also if its caller has left. */
-  async during<T>(requestBytes: number, work: Promise<T>): Promise<T> {
-    const bytes = Math.min(requestBytes, waitingBytesMax / 4);
-    this.#bytes += bytes;
+  async #goOn<T>(steps: Steps<T>, ctx: CallContext, bytes: number): Promise<T> {
+    const { peer } = ctx;
+    this.#count(peer, bytes);
     try {
-      return await work;
+      for (;;) {
+        await readTurns.step(peer);
+        if (ctx.over ?? ctx.signal.aborted) throw rpcError('callOver');
+        const step = steps.next();
+        if (step.done === true) return step.value;
+      }
     } finally {
-      this.#bytes -= bytes;
+      this.#count(peer, -bytes);
     }
+  }
+
+  #count(peer: string, more: number): void {
+    const bytes = (this.#bytesOf.get(peer) ?? 0) + more;
+    if (bytes === 0) this.#bytesOf.delete(peer);
+    else this.#bytesOf.set(peer, bytes);
+    this.#bytes += more;
   }
 }

@@ -64,20 +64,10 @@ export class ReadTurns {
 
   /** Does long work, in turns with other callers. */
   async work<T>(steps: Steps<T>, caller: string): Promise<T> {
-    return this.workSoon(steps, caller);
-  }
-
-  /** The same without a promise for work of one step. */
-  workSoon<T>(steps: Steps<T>, caller: string): Soon<T> {
-    const step = steps.next();
-    return step.done === true ? step.value : this.#goOnWith(steps, caller);
-  }
-
-  async #goOnWith<T>(steps: Steps<T>, caller: string): Promise<T> {
     for (;;) {
-      await this.step(caller);
       const step = steps.next();
       if (step.done === true) return step.value;
+      await this.step(caller);
     }
   }
 

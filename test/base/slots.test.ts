@@ -7,7 +7,6 @@ import { hashKey } from '../../src/base/key-hash.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { type KeysOfSlots, LEAF_MAX } from '../../src/base/slot-leaf.ts';
 import { SortedSlots } from '../../src/base/sorted-slots.ts';
-import { finish } from '../../src/base/steps.ts';
 
 /** Slots whose keys stand in an array. */
 class Slots {
@@ -173,7 +172,7 @@ test.each([1, 5_000, 2 ** 20 + 5])('HashedSlots finds each of %i keys that are n
   const slots = new HashedSlots({ hasKey: (slot) => key.readInt32LE() === slot }, 7);
   for (let slot = 0; slot < count; slot++) slots.note(hashKey(keyOf(slot), 0, 4, 7), slot);
   const rooms = [3, 1_000, 2 ** 20].map((size) => ({ keys: new Int32Array(size), values: new Int32Array(size) }));
-  finish(slots.addingNoted(count, rooms));
+  expect([...slots.addingNoted(count, rooms)].filter((work) => work > 64)).toEqual([]);
   let found = 0;
   while (slots.find(keyOf(found)) === found) found++;
   expect(found).toBe(count);

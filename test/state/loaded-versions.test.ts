@@ -1,6 +1,6 @@
 /** The short way for usual versions of a pack writes what the general one does. */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { finish } from '../../src/base/steps.ts';
 import { Viewed } from '../../src/base/viewed.ts';
 import { Blocks } from '../../src/state/blocks.ts';
@@ -10,7 +10,7 @@ import type { VersionContent } from '../../src/state/key-version.ts';
 import { LoadedVersions } from '../../src/state/loaded-versions.ts';
 import { VERSION_KEY_BYTES, VersionRecord } from '../../src/state/version-record.ts';
 import { loneVersion } from '../../src/state/version-writer.ts';
-import { packBytesOf, packsIn } from './packs.ts';
+import { imageWith, packBytesOf, packsIn } from './packs.ts';
 
 const count = fc.constantFrom(1, 1, 1, 2, 2, 2 ** 31, 2 ** 32 - 1, 2 ** 32 + 1);
 /** All bits set make a NaN, which a copy of doubles would change. */
@@ -36,6 +36,13 @@ function recordOf(of: VersionContent): Viewed {
   writeVersionRecord(room, 0, version);
   return room;
 }
+
+test('usual versions of a pack need no object, but for the first of a block', () => {
+  const loaded = new LoadedVersions(new Blocks(true), 9);
+  const add = vi.spyOn(loaded, 'add');
+  for (const pack of packsIn(packBytesOf(imageWith(Array<number>(600).fill(100)).versions))) loaded.addPack(pack);
+  expect([loaded.count, add.mock.calls.length]).toEqual([600, 1]);
+});
 
 test('D3: versions of packs give the blocks and runs that they give one by one', () => {
   const all = (loaded: LoadedVersions): unknown[] => {

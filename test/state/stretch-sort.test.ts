@@ -1,7 +1,7 @@
 /** Keys that mostly ascend are sorted by a merge of their stretches; any others are left to the radix sort. */
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
-import { snapshotStepsPerTurnMax } from '../../src/base/limits.ts';
+import { itemsPerStep } from '../../src/base/passes.ts';
 import { Blocks } from '../../src/state/blocks.ts';
 import { placeIn, RunMerge } from '../../src/state/run-merge.ts';
 import { StretchSort } from '../../src/state/stretch-sort.ts';
@@ -24,9 +24,12 @@ function sorted(keys: readonly string[]): { order: number[] | undefined; looks: 
   const into = new Uint32Array(keys.length);
   const steps = new StretchSort(blocks, places).sorting(into);
   let step = steps.next();
-  for (; step.done !== true; step = steps.next())
-    if (!(step.value > 0 && step.value <= snapshotStepsPerTurnMax)) throw new Error(`a step of ${step.value}`);
-  const looks = blockAt.mock.calls.length;
+  let looks = 0;
+  for (; ; step = steps.next()) {
+    expect(blockAt.mock.calls.length - looks, 'looks of a step').toBeLessThan(2.1 * itemsPerStep);
+    looks = blockAt.mock.calls.length;
+    if (step.done === true) break;
+  }
   return { order: step.value ? Array.from(into, (place) => blocks.at(place).slot) : undefined, looks };
 }
 
