@@ -2,7 +2,7 @@
  * Joins lists of versions that are each in the order of their keys; those of one key come in the order of the lists. Gives a stretch of one
  * list at a time: while keys come in order, most are never compared.
  */
-import { compareKeysAt } from './block.ts';
+import { compareKeysAt, keyLengthAt } from './block.ts';
 import { type Blocks, type Place, wordOf } from './blocks.ts';
 
 export interface SortedPlaces {
@@ -13,6 +13,8 @@ export interface SortedPlaces {
 
 /** Keys that a list reads ahead, so that the processor waits for all of them at once. */
 const keysAhead = 32;
+/** Beside a longer key versions are taken one by one, as a search would make a long step. */
+const searchedKeyBytesMax = 4_096;
 
 /** A list, and its first version that is not taken yet. */
 class Head implements SortedPlaces {
@@ -29,6 +31,11 @@ class Head implements SortedPlaces {
     this.base = base;
     this.#blocks = blocks;
     this.#number = number;
+  }
+
+  get keyLength(): number {
+    const place = placeIn(this, this.at);
+    return keyLengthAt(this.#blocks.blockAt(place).words, wordOf(place));
   }
 
   /** Whether the version at an index comes before the first one of another list. */
@@ -99,7 +106,8 @@ export class RunMerge {
     if (heap.length === 0) return false;
     const lowest = heap[0] as Head;
     const second = this.#lowerChild(0);
-    const end = Math.min(lowest.sorted.length, lowest.at + countMax);
+    const isLong = second >= 0 && (heap[second] as Head).keyLength > searchedKeyBytesMax;
+    const end = Math.min(lowest.sorted.length, lowest.at + (isLong ? 1 : countMax));
     this.list = lowest;
     this.from = lowest.at;
     this.to = second < 0 ? end : lowest.endBefore(heap[second] as Head, end);

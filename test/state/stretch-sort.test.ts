@@ -58,6 +58,17 @@ test('a merge gives byte order, and equal keys in the order of their lists', () 
 });
 
 test.each([
+  [4_096, 3],
+  [4_097, 1],
+])('beside a key of %i bytes a merge takes %i versions at a time', (length, count) => {
+  const { blocks, places } = written(['a', 'b', 'c', 'z'.repeat(length)]);
+  const merge = new RunMerge(blocks);
+  for (const sorted of [places.subarray(0, 3), places.subarray(3)]) merge.add({ sorted, base: 0 });
+  merge.next(256);
+  expect(merge.to - merge.from).toBe(count);
+});
+
+test.each([
   ['ascend', (i: number) => i],
   ['are all one', () => 7],
   ['ascend in batches that overtake each other', (i: number) => (((i >> 6) * 37) % 128) * 64 + (i % 64)],
