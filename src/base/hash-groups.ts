@@ -47,8 +47,8 @@ export class HashGroups {
     }
   }
 
-  /** All pairs, group by group, in stretches [from, to) of at most `countMax`. */
-  *stretches(countMax: number): Generator<{ readonly pairs: Pairs; readonly from: number; readonly to: number }> {
+  /** All pairs, group by group, in portions [from, to) of at most `countMax`. */
+  *portions(countMax: number): Generator<{ readonly pairs: Pairs; readonly from: number; readonly to: number }> {
     for (let group = 0; group <= GROUP_MASK; group++)
       for (const { pairs, ends } of this.#grouped) {
         const end = ends[group] as number;

@@ -8,13 +8,7 @@ import { wordAt } from './bytes.ts';
 const viewedMin = 512;
 
 /** Hashes `bytes[start, end)` into `lanes`, four 32-bit words, and overwrites their old contents. `known`: a view of the same bytes. */
-export function hashBytes(
-  bytes: Uint8Array,
-  start: number,
-  end: number,
-  lanes: Int32Array | Uint32Array,
-  known?: DataView,
-): void {
+export function hashBytes(bytes: Uint8Array, start: number, end: number, lanes: Uint32Array, known?: DataView): void {
   const length = end - start;
   let a = 0x2545f491 ^ length;
   let b = 0x9e3779b9 | 0;

@@ -111,7 +111,7 @@ export class HashedSlots {
     }
     const groups = new HashGroups(this.#hashes, PART_SHIFT + Math.log2(partCount));
     yield* groups.grouping(count, rooms);
-    for (const { pairs, from, to } of groups.stretches(slotsPerStep)) {
+    for (const { pairs, from, to } of groups.portions(slotsPerStep)) {
       this.#addNoted(pairs, from, to);
       yield (to - from) / slotsPerSearch;
     }

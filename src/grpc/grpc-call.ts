@@ -50,7 +50,7 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
   #partBytes = 0;
   #halfClosed = false;
   #endTold = false;
-  #waiters: (() => void)[] | undefined;
+  #waiters: (() => void)[] = [];
 
   constructor(stream: Stream, head: RequestHead, peer: Peer) {
     this.#stream = stream;
@@ -155,9 +155,7 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
   whenWritable(mark = this.connection.options.streamBufferBytesMax / 2): Promise<void> {
     if (this.#over || this.#stream.waitingBytes <= mark) return Promise.resolve();
     this.#stream.whenBelow(mark);
-    return new Promise((resolve) => {
-      this.#waiters = [...(this.#waiters ?? []), resolve];
-    });
+    return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
   end(): void {
@@ -208,7 +206,7 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
   }
 
   drained(): void {
-    if (this.#waiters !== undefined) for (const wake of this.#waiters.splice(0)) wake();
+    if (this.#waiters.length > 0) for (const wake of this.#waiters.splice(0)) wake();
   }
 
   late(): void {

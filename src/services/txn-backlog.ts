@@ -1,6 +1,6 @@
 /**
  * Runs the steps in which long txns are read and prepared, and limits those that wait for their next one. Sockets bring requests faster
- * than that, and each takes up to twenty times its size.
+ * than that, and one of tiny operations takes over twenty times its size.
  */
 import { waitingBytesMax } from '../base/limits.ts';
 import type { Steps } from '../base/steps.ts';

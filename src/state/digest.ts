@@ -6,30 +6,32 @@ import { hashBytes } from '../base/hash.ts';
 
 /** A multiset of records as four 32-bit sums. */
 export class RecordSum {
-  readonly lanes = new Int32Array(4);
-  readonly #hash = new Int32Array(4);
+  readonly lanes = new Uint32Array(4);
+  readonly #hash = new Uint32Array(4);
 
   /** Adds a record: `bytes[start, end)` is its key and body, without the checksum. `view`, of the same bytes, makes it faster. */
   add(bytes: Uint8Array, start: number, end: number, view?: DataView): void {
     hashBytes(bytes, start, end, this.#hash, view);
-    addTo(this.lanes, this.#hash, 1);
+    for (let lane = 0; lane < 4; lane++) this.lanes[lane] = (this.lanes[lane] as number) + (this.#hash[lane] as number);
   }
 
   /** Subtracts a record that was added with exactly these bytes. */
   subtract(bytes: Uint8Array, start: number, end: number, view?: DataView): void {
     hashBytes(bytes, start, end, this.#hash, view);
-    addTo(this.lanes, this.#hash, -1);
+    for (let lane = 0; lane < 4; lane++) this.lanes[lane] = (this.lanes[lane] as number) - (this.#hash[lane] as number);
   }
 
   /** Moves a record from this sum to `other`. */
   moveTo(other: RecordSum, bytes: Uint8Array, start: number, end: number, view?: DataView): void {
     this.subtract(bytes, start, end, view);
-    addTo(other.lanes, this.#hash, 1);
+    for (let lane = 0; lane < 4; lane++)
+      other.lanes[lane] = (other.lanes[lane] as number) + (this.#hash[lane] as number);
   }
 
   /** Adds all records of `other`. */
   addSum(other: RecordSum): void {
-    addTo(this.lanes, other.lanes, 1);
+    for (let lane = 0; lane < 4; lane++)
+      this.lanes[lane] = (this.lanes[lane] as number) + (other.lanes[lane] as number);
   }
 
   /** Parses the result of `hex`. */
@@ -47,14 +49,6 @@ export class RecordSum {
 
   /** 32 hexadecimal digits. */
   hex(): string {
-    return [...this.lanes].map((lane) => (lane >>> 0).toString(16).padStart(8, '0')).join('');
+    return [...this.lanes].map((lane) => lane.toString(16).padStart(8, '0')).join('');
   }
-}
-
-/** Written out: a loop over four takes twice as long. */
-function addTo(sum: Int32Array, lanes: Int32Array, sign: 1 | -1): void {
-  sum[0] = (sum[0] as number) + Math.imul(lanes[0] as number, sign);
-  sum[1] = (sum[1] as number) + Math.imul(lanes[1] as number, sign);
-  sum[2] = (sum[2] as number) + Math.imul(lanes[2] as number, sign);
-  sum[3] = (sum[3] as number) + Math.imul(lanes[3] as number, sign);
 }

@@ -47,5 +47,5 @@ export function* hashingKv(kv: Kv, revision: number): Steps<KvHash | Refused> {
       if (at < kv.revisions.compacted) return refused('compacted');
     }
   }
-  return { type: 'hash', hash: (sum.lanes[0] as number) >>> 0 || emptyHash, revision: at, compactRevision: compacted };
+  return { type: 'hash', hash: (sum.lanes[0] as number) || emptyHash, revision: at, compactRevision: compacted };
 }

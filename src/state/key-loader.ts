@@ -8,11 +8,11 @@ import { FLAG, flagsAt, haveOneKey, keyLengthAt } from './block.ts';
 import { type Place, wordOf } from './blocks.ts';
 import type { History } from './history.ts';
 import { fits, type KeyIndex } from './key-index.ts';
+import { KeyMerge, placeIn } from './key-merge.ts';
 import type { KeySlot } from './key-version.ts';
 import type { Lessor } from './lessor.ts';
 import type { LoadedVersions } from './loaded-versions.ts';
 import { isBefore, type Position } from './revision.ts';
-import { placeIn, RunMerge } from './run-merge.ts';
 import { bytesOfRun, roomOfRun, type VersionRun } from './version-run.ts';
 
 /** Work of one step, in small records. One is as much as so many bytes of a key, or versions that get their key. */
@@ -59,7 +59,7 @@ export class KeyLoader {
       blocks.givenUpBytes += bytesOfRun(run);
       if (!(yield* this.#addingChanges(run, start))) return false;
     }
-    const merge = new RunMerge(blocks);
+    const merge = new KeyMerge(blocks);
     for (const run of runs) merge.add(run);
     while (this.#left > 0) {
       const work = this.#addVersions(merge, start.revision);
@@ -99,7 +99,7 @@ export class KeyLoader {
   }
 
   /** Gives the next versions to their keys. Returns the work; undefined if one does not fit. */
-  #addVersions(merge: RunMerge, firstRevision: number): number | undefined {
+  #addVersions(merge: KeyMerge, firstRevision: number): number | undefined {
     const { keys } = this.#index;
     let bytes = 0;
     for (; bytes < workPerStep * keyBytesPerRecord && this.#left > 0; this.#left--) {
@@ -130,7 +130,7 @@ export class KeyLoader {
   }
 
   /** The processor waits for the heads of a whole stretch at once. */
-  #readAhead({ list, from, to }: RunMerge): void {
+  #readAhead({ list, from, to }: KeyMerge): void {
     const { blocks } = this.#loaded;
     let sum = 0;
     for (let at = from + 1; at < to; at++)

@@ -48,8 +48,12 @@ export class LoadedVersions {
   add(record: VersionRecord): boolean {
     if (record.version === 0 && record.createRevision > CAUSE_MAX) return false;
     if (record.modRevision > Number.MAX_SAFE_INTEGER) return false;
+    if (this.#open === undefined || this.#open.count === this.#runVersionsMax) {
+      this.#open = new RunBuilder();
+      this.#runs.push(this.#open);
+    }
     const hash = hashKey(record.room.bytes, record.keyStart, record.keyLength, this.seed, record.room.view);
-    this.#openRun().add(this.blocks.addRecord(hash, record), record.modRevision, record.sub);
+    this.#open.add(this.blocks.addRecord(hash, record), record.modRevision, record.sub);
     this.count += 1;
     this.contentBytes += record.keyLength + record.valueLength;
     return true;
@@ -78,14 +82,6 @@ export class LoadedVersions {
       this.contentBytes += pack.after(at) - start - VERSION_HEAD_BYTES;
     }
     return at;
-  }
-
-  #openRun(): RunBuilder {
-    if (this.#open === undefined || this.#open.count === this.#runVersionsMax) {
-      this.#open = new RunBuilder();
-      this.#runs.push(this.#open);
-    }
-    return this.#open;
   }
 
   /** Takes all runs out, in the order of history. Nothing may be added afterwards. Each step yields its work, counted in small records. */

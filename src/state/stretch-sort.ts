@@ -5,7 +5,7 @@
 import { itemsPerRecord, itemsPerStep } from '../base/passes.ts';
 import { compareKeysAt, keyLengthAt } from './block.ts';
 import { type Blocks, type Place, wordOf } from './blocks.ts';
-import { RunMerge } from './run-merge.ts';
+import { KeyMerge } from './key-merge.ts';
 
 /** Versions of an average stretch, as found and as merged; and so many stretches may be shorter. */
 const stretchMin = 16;
@@ -18,7 +18,7 @@ const stretchItems = 32;
 export class StretchSort {
   readonly #blocks: Blocks;
   readonly #places: Uint32Array;
-  readonly #merge: RunMerge;
+  readonly #merge: KeyMerge;
   #stretchCount = 0;
   /** Where the stretch begins whose end is not found yet. */
   #start = 0;
@@ -27,7 +27,7 @@ export class StretchSort {
   constructor(blocks: Blocks, places: Uint32Array) {
     this.#blocks = blocks;
     this.#places = places;
-    this.#merge = new RunMerge(blocks);
+    this.#merge = new KeyMerge(blocks);
   }
 
   /** Returns whether it has filled `sorted`. */

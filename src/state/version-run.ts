@@ -1,13 +1,13 @@
 /**
  * Versions that follow each other in an image, with what a load must know of them before any key does: their order in history, and that of
- * their keys. Both are found on the thread that has just read them. `run-merge.ts` joins the runs.
+ * their keys. Both are found on the thread that has just read them. `key-merge.ts` joins the runs.
  */
 import type { Pairs } from '../base/pair-sort.ts';
 import { passing } from '../base/passes.ts';
 import { roomFor } from './block.ts';
 import type { Blocks, Place } from './blocks.ts';
+import type { SortedPlaces } from './key-merge.ts';
 import { KeySort } from './key-sort.ts';
-import type { SortedPlaces } from './run-merge.ts';
 import { StretchSort } from './stretch-sort.ts';
 
 /** Plain data, in shared memory: a thread that gets it copies none. */

@@ -88,7 +88,7 @@ export function writeRecord(block: Block, slot: KeySlot, record: VersionRecord):
 
 /**
  * The same for the record in `view[start, end)`, without its slot, if it is a usual one and the block has room: a short put whose numbers
- * have 32 bits. Else returns 0. Takes half the time.
+ * have 32 bits. Else returns 0. A load has millions, and this makes no object of one.
  */
 export function writeUsualRecord(block: Block, view: DataView, start: number, end: number): number {
   const { words, end: at } = block;
@@ -118,7 +118,7 @@ export function writeUsualRecord(block: Block, view: DataView, start: number, en
     words[next++] = leaseLow;
     words[next++] = leaseHigh;
   }
-  // A block is cleared, so the high words are.
+  // The high words stay 0: a block is cleared, and no part of it is written twice.
   if ((flags & FLAG.counted) !== 0) {
     words[next] = createRevision;
     words[next + 2] = version;

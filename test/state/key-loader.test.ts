@@ -4,7 +4,6 @@ import { describe, expect, it } from 'vitest';
 import { snapshotStepsPerTurnMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { finish } from '../../src/base/steps.ts';
-import { Blocks } from '../../src/state/blocks.ts';
 import { writeUint64, writeWord } from '../../src/state/image-fields.ts';
 import { type MetaRecord, metaRecord } from '../../src/state/image-meta.ts';
 import { sealed } from '../../src/state/image-records.ts';
@@ -18,6 +17,7 @@ import { VERSION_KEY_BYTES } from '../../src/state/version-record.ts';
 import type { ImageRecord } from '../../src/store/image.ts';
 import { bytes, del, Feeder, put, range, txn } from './commands.ts';
 import { ImageDouble } from './image-double.ts';
+import { wanted, written } from './written-keys.ts';
 
 function recordsOf(machine: Machine): ImageRecord[] {
   const [image, batch] = [new ImageDouble(), machine.takeImageBatch()];
@@ -28,16 +28,12 @@ function recordsOf(machine: Machine): ImageRecord[] {
 describe('the sort', () => {
   /** Indexes of the keys in the order that the sort gives them. */
   function sorted(keys: readonly string[]): number[] {
-    const blocks = new Blocks();
-    const content = { modRevision: 2, sub: 0, createRevision: 2, version: 1, value: bytes('\xff\0'), lease: 0n };
-    const places = Uint32Array.from(keys, (key, i) => blocks.add(i, { ...content, key: bytes(key) }));
+    const { blocks, places } = written(keys);
     expect([...new KeySort(blocks, places, sortRoom(places.length)).sorting()].filter((work) => !(work > 0))).toEqual(
       [],
     );
     return Array.from(places, (place) => blocks.at(place).slot);
   }
-  const wanted = (keys: readonly string[]): number[] =>
-    [...keys.entries()].sort(([, a], [, b]) => Number(a > b) - Number(a < b)).map(([i]) => i);
 
   it('gives byte order, and equal keys as they came', () => {
     const part = fc.constantFrom('\0', 'a', 'b', '\x80', '\xff', 'p'.repeat(255), 'p'.repeat(600));
@@ -76,8 +72,8 @@ describe('a loaded state', () => {
     machine.range(range('/', '0', { revision: 9_000, countOnly: true })),
   ];
 
-  function inShortSteps(written: Machine, run?: number): Machine {
-    const steps = loadingMachine(recordsOf(written), 99, run);
+  function inShortSteps(writer: Machine, run?: number): Machine {
+    const steps = loadingMachine(recordsOf(writer), 99, run);
     let step = steps.next();
     for (; step.done !== true; step = steps.next())
       if (!(step.value > 0 && step.value <= snapshotStepsPerTurnMax)) throw new Error(`a step of ${step.value}`);

@@ -2,20 +2,12 @@
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { itemsPerStep } from '../../src/base/passes.ts';
-import { Blocks } from '../../src/state/blocks.ts';
-import { placeIn, RunMerge } from '../../src/state/run-merge.ts';
+import { finish } from '../../src/base/steps.ts';
+import { KeyMerge, placeIn } from '../../src/state/key-merge.ts';
+import { sortRoom } from '../../src/state/key-sort.ts';
 import { StretchSort } from '../../src/state/stretch-sort.ts';
-import { bytes } from './commands.ts';
-
-/** Each version has its index for a slot. */
-function written(keys: readonly string[]): { blocks: Blocks; places: Uint32Array } {
-  const blocks = new Blocks();
-  const content = { modRevision: 2, sub: 0, createRevision: 2, version: 1, value: bytes('\xff\0'), lease: 0n };
-  return { blocks, places: Uint32Array.from(keys, (key, i) => blocks.add(i, { ...content, key: bytes(key) })) };
-}
-
-const wanted = (keys: readonly string[]): number[] =>
-  [...keys.entries()].sort(([, a], [, b]) => Number(a > b) - Number(a < b)).map(([i]) => i);
+import { RunBuilder } from '../../src/state/version-run.ts';
+import { wanted, written } from './written-keys.ts';
 
 /** Indexes of the keys in their order, unless the sort gives up; and how often it has looked at a version. */
 function sorted(keys: readonly string[]): { order: number[] | undefined; looks: number } {
@@ -41,7 +33,7 @@ test('a merge gives byte order, and equal keys in the order of their lists', () 
   const list = fc.array(key, { minLength: 1, maxLength: 60, size: 'max' }).map((keys) => keys.sort());
   const trial = fc.property(fc.array(list, { maxLength: 12 }), fc.integer({ min: 1, max: 70 }), (lists, countMax) => {
     const { blocks, places } = written(lists.flat());
-    const merge = new RunMerge(blocks);
+    const merge = new KeyMerge(blocks);
     let from = 0;
     for (const { length } of lists) {
       merge.add({ sorted: places.slice(from, from + length).map((place) => place - length), base: length });
@@ -62,7 +54,7 @@ test.each([
   [4_097, 1],
 ])('beside a key of %i bytes a merge takes %i versions at a time', (length, count) => {
   const { blocks, places } = written(['a', 'b', 'c', 'z'.repeat(length)]);
-  const merge = new RunMerge(blocks);
+  const merge = new KeyMerge(blocks);
   for (const sorted of [places.subarray(0, 3), places.subarray(3)]) merge.add({ sorted, base: 0 });
   merge.next(256);
   expect(merge.to - merge.from).toBe(count);
@@ -89,4 +81,16 @@ test.each([
   const { order, looks } = sorted(keys);
   expect(order).toBeUndefined();
   expect(looks).toBeLessThan(looksPerKeyMax * keys.length);
+});
+
+test.each([
+  ['ascend', (i: number) => i, false],
+  ['descend', (i: number) => 9_999 - i, true],
+])('a run whose keys %s comes sorted, and only the radix sort writes into its room', (_, numberAt, usesRoom) => {
+  const keys = numbered(numberAt);
+  const { blocks, places } = written(keys);
+  const [run, room] = [new RunBuilder(), sortRoom(keys.length)];
+  for (const [at, place] of places.entries()) run.add(place, 2, at);
+  expect(Array.from(finish(run.sorting(blocks, room)).sorted, (place) => blocks.at(place).slot)).toEqual(wanted(keys));
+  expect(new Uint8Array(room).some((byte) => byte !== 0)).toBe(usesRoom);
 });

@@ -75,7 +75,7 @@ class Head implements SortedPlaces {
   }
 }
 
-export class RunMerge {
+export class KeyMerge {
   /** What `next` has taken: the versions in [from, to) of this list. */
   list: SortedPlaces = { sorted: new Uint32Array(0), base: 0 };
   from = 0;
