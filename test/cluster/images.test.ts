@@ -53,16 +53,16 @@ test('compose.yaml starts three members', { timeout }, ({ skip }) => {
   const [, ...made] = services['certificates']?.entrypoint ?? [];
   const certificates = `node dist/bin/leasectl.js ${made.join(' ').replace('/etc/leasehold', 'certs')}`;
   const health = /n1 (leasectl endpoint health.*)/.exec(blocksOf('cluster/containers/README.md').join(''))?.[1];
-  const said = start(
-    containers,
-    certificates,
-    'certs',
-    '/etc/leasehold',
-    `ssh root@10.0.0.1 'container variables leasectl endpoint health --command-timeout=60s
-      container variables ${health}'`,
+  // As `up --wait` does: two members are healthy without the third, which is not listed before it has published its URL.
+  const waits = [1, 2, 3].map(
+    (n) => `ssh root@10.0.0.${n} 'container variables leasectl endpoint health --command-timeout=60s'`,
   );
+  const after = [...waits, `ssh root@10.0.0.1 'container variables ${health}'`].join('\n');
+  const said = start(containers, certificates, 'certs', '/etc/leasehold', after);
   const healthy = said.match(/\S+(?= is healthy)/g);
-  expect(healthy?.sort()).toEqual(['127.0.0.1', 'n1', 'n2', 'n3'].map((host) => `https://${host}:2379`));
+  expect(healthy?.sort()).toEqual(
+    [...waits.map(() => '127.0.0.1'), 'n1', 'n2', 'n3'].map((host) => `https://${host}:2379`),
+  );
 });
 
 interface Variable {
