@@ -28,6 +28,13 @@ export class InputQueue {
     return this.#inputs.length;
   }
 
+  /** The same without a sync of the log that came first: that is no sign of more to come. */
+  get arrivals(): number {
+    return this.#inputs.length > 0 && this.#inputs[0]?.type === 'persisted'
+      ? this.#inputs.length - 1
+      : this.#inputs.length;
+  }
+
   get hasMoreThanTicks(): boolean {
     return this.#inputs.some(({ type }) => type !== 'tick');
   }

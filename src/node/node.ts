@@ -101,15 +101,15 @@ export class Node {
     return this.options.electionTicks * this.options.ticksPerRaftTick * this.options.tickMs;
   }
 
-  /** Queues an input for the next turn. */
+  /** Queues an input for the next turn. A leader's own sync mostly comes before any follower's, and needs no turn of its own. */
   enqueue(input: Input): void {
     this.#queue.push(input);
-    this.#wake();
+    if (input.type !== 'persisted' || !this.raft.persistedMayWait) this.#wake();
   }
 
-  /** Inputs waiting for a turn. */
+  /** Inputs from outside that wait for a turn. */
   get queued(): number {
-    return this.#queue.length;
+    return this.#queue.arrivals;
   }
 
   /** Whether clients wait for the log or for other members, or input for a turn: a message may be part of another member's call. */

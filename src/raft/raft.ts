@@ -28,6 +28,7 @@ import {
   followerLinkLost,
   onAppendReply,
   onHeartbeatReply,
+  onlyFollowersHelp,
   propose,
   snapshotSent,
   takeSnapshotsWanted,
@@ -158,6 +159,10 @@ export class Raft {
     core.writeDone();
     ownVoteDurable(core);
     if (core.leading !== undefined) commitByCounting(core, core.leading);
+  }
+
+  get persistedMayWait(): boolean {
+    return onlyFollowersHelp(this.#core);
   }
 
   /** Drops entries up to `upTo` from memory: they are applied, and an image on disk covers them. */

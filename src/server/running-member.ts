@@ -90,6 +90,7 @@ export class RunningMember {
     const pace = new Pace(config, log.part('pace'));
     this.#loop = new TurnLoop(tickMs, fatal, (node, beganMs) => {
       pace.turned(node.raft.role === 'leader', beganMs);
+      readTurns.rightOfWay.turned();
       return catchingUp.restMs(node, beganMs);
     });
     const { disks, knownBoots, machine, hardState, base, entries, needsSnapshot } = booted;

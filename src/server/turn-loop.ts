@@ -31,6 +31,8 @@ export class TurnLoop {
   #alarm: NodeJS.Timeout | undefined;
   /** Due time of `#alarm`. */
   #alarmAtMs = Number.POSITIVE_INFINITY;
+  /** When the latest turn wants the next one. Under load most wishes are outdated before their alarm. */
+  #wantedAtMs = Number.POSITIVE_INFINITY;
 
   /** `restMs`: the pause after a turn that began at `beganMs`. */
   constructor(
@@ -59,16 +61,22 @@ export class TurnLoop {
 
   /** The node's timed wake port. */
   wakeIn(delayMs: number): void {
-    // Timers have whole milliseconds.
     const atMs = performance.now() + delayMs;
+    this.#wantedAtMs = Math.min(this.#wantedAtMs, atMs);
+    // Timers have whole milliseconds.
     if (atMs >= this.#alarmAtMs - 1) return;
     clearTimeout(this.#alarm);
     this.#alarmAtMs = atMs;
-    this.#alarm = setTimeout(() => {
-      this.#alarmAtMs = Number.POSITIVE_INFINITY;
-      this.wake();
-    }, Math.ceil(delayMs));
+    this.#alarm = setTimeout(this.#ring, Math.ceil(delayMs));
   }
+
+  readonly #ring = (): void => {
+    const isWanted = this.#wantedAtMs <= this.#alarmAtMs;
+    const leftMs = this.#wantedAtMs - performance.now();
+    this.#alarmAtMs = Number.POSITIVE_INFINITY;
+    if (isWanted || leftMs <= 0) this.wake();
+    else if (Number.isFinite(leftMs)) this.wakeIn(leftMs);
+  };
 
   /** The node's port. */
   turnIsLong(): boolean {
@@ -98,6 +106,7 @@ export class TurnLoop {
     const node = this.#node;
     if (node === undefined) return;
     this.#beganMs = nowMs;
+    this.#wantedAtMs = Number.POSITIVE_INFINITY;
     try {
       node.turn(nowMs);
       const restMs = this.#restMs(node, nowMs);

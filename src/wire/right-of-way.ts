@@ -6,7 +6,6 @@
 
 /** A pause ends after this long. */
 const pauseMsMax = 8;
-const lookEveryMs = 1;
 
 export class RightOfWay {
   /** Whether calls wait for the disk or for other members. */
@@ -17,6 +16,7 @@ export class RightOfWay {
   /** Those that wait now have had their pause. */
   #hasPaused = false;
   #pause: Promise<void> | undefined;
+  #end: (() => void) | undefined;
 
   /** Returns the pause that a long answer has to make now, if any. */
   pause(): Promise<void> | undefined {
@@ -26,20 +26,26 @@ export class RightOfWay {
     return this.#pause;
   }
 
+  /** Call after each turn of the node. A pause ends once the turn's answers have left, unless other calls wait by then. */
+  turned(): void {
+    if (this.#pause !== undefined && !this.callsWait()) setImmediate(() => this.callsWait() || this.#end?.());
+  }
+
   #begin(nowMs: number): void {
     this.#earnedMs = Math.min(4 * pauseMsMax, this.#earnedMs + nowMs - this.#countedMs);
     this.#countedMs = nowMs;
     if (this.#earnedMs < pauseMsMax) return;
     this.#pause = new Promise((resolve) => {
-      const looking = setInterval(() => {
+      const limit = setTimeout(() => this.#end?.(), pauseMsMax);
+      this.#end = () => {
+        clearTimeout(limit);
         this.#countedMs = performance.now();
         this.#hasPaused = this.callsWait();
-        if (this.#hasPaused && this.#countedMs - nowMs < pauseMsMax) return;
-        clearInterval(looking);
         this.#earnedMs -= this.#countedMs - nowMs;
         this.#pause = undefined;
+        this.#end = undefined;
         resolve();
-      }, lookEveryMs);
+      };
     });
   }
 }

@@ -41,7 +41,7 @@ export class LoneNode {
   nowMs = 0;
   /** Turns taken so far. */
   turns = 0;
-  #wantsTurn = false;
+  wantsTurn = false;
   #writing = false;
   #imageIndex: Index | undefined;
 
@@ -54,7 +54,7 @@ export class LoneNode {
       { ...options, ...extra },
       { raft, machine },
       {
-        wake: () => (this.#wantsTurn = true),
+        wake: () => (this.wantsTurn = true),
         wakeIn: (delayMs) => this.alarms.push(delayMs),
         wal: { write: () => (this.#writing = true), dropUpTo: () => {} },
         image: { write: ({ appliedIndex }) => (this.#imageIndex = appliedIndex) },
@@ -78,11 +78,11 @@ export class LoneNode {
   /** Turns until nothing is left to do. */
   turn(): this {
     do {
-      this.#wantsTurn = false;
+      this.wantsTurn = false;
       this.turns += 1;
       this.node.turn(this.nowMs);
       if (this.syncing) this.sync();
-    } while (this.#wantsTurn);
+    } while (this.wantsTurn);
     return this;
   }
 

@@ -166,7 +166,7 @@ describe('after an apply', () => {
     const lone = leader();
     const before = lone.turns;
     lone.propose(grant(1n)).ack();
-    // The proposal, the sync, the answer of a follower.
-    expect(lone.turns - before).toBe(3);
+    // The proposal, and the answer of a follower with the leader's own sync.
+    expect(lone.turns - before).toBe(2);
   });
 });

@@ -10,14 +10,17 @@ const checkMs = 1;
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-/** A loop whose node notes when it takes turns; a tick wakes it, as the real one. */
-function started(): { readonly loop: TurnLoop; readonly turns: number[] } {
+/** A loop whose node notes when it takes turns; a tick wakes it, as the real one. `inTurn` runs in the first one. */
+function started(inTurn = (_loop: TurnLoop): void => {}): { readonly loop: TurnLoop; readonly turns: number[] } {
   const turns: number[] = [];
   const loop: TurnLoop = new TurnLoop(tickMs, (error) => {
     throw error;
   });
   const startMs = performance.now();
-  const node = { turn: () => turns.push(performance.now() - startMs), enqueue: () => loop.wake(), queued: 0 };
+  const turn = (): void => {
+    if (turns.push(performance.now() - startMs) === 1) inTurn(loop);
+  };
+  const node = { turn, enqueue: () => loop.wake(), queued: 0 };
   loop.start(node as unknown as Node);
   return { loop, turns };
 }
@@ -42,6 +45,20 @@ test('alarms come to whole milliseconds, never early; after the end there is non
   loop.stop();
   await vi.advanceTimersByTimeAsync(100);
   expect(turns).toEqual([4 + checkMs]);
+});
+
+test.each([
+  ['nothing', undefined, []],
+  ['a later time', 9, [9 + checkMs]],
+  ['the same time', 5, [5 + checkMs]],
+  ['an earlier time', 2, [2 + checkMs]],
+])('a turn before an alarm that asks for %s decides', async (_what, delayMs, later) => {
+  const { loop, turns } = started((same) => delayMs === undefined || same.wakeIn(delayMs));
+  loop.wakeIn(5);
+  loop.wake();
+  await vi.advanceTimersByTimeAsync(tickMs - 1);
+  expect(turns).toEqual([0, ...later]);
+  loop.stop();
 });
 
 /** Each look at the sockets takes so long and brings as many inputs as `brings` says, from the first one on; when is the turn? */

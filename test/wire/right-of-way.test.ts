@@ -4,7 +4,7 @@ import { ReadTurns } from '../../src/wire/read-turns.ts';
 import { RightOfWay } from '../../src/wire/right-of-way.ts';
 
 beforeEach(() => {
-  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] });
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'performance'] });
   vi.advanceTimersByTime(1_000);
 });
 afterEach(() => void vi.useRealTimers());
@@ -19,6 +19,8 @@ function pausedMs(waitAt: (ms: number) => boolean): number {
     if (way.pause() !== undefined) paused++;
     ms++;
     vi.advanceTimersByTime(1);
+    way.turned();
+    vi.advanceTimersByTime(0);
   }
   return paused;
 }
@@ -48,10 +50,27 @@ test('only long work pauses, and goes on after the call', async () => {
   const went: string[] = [];
   const long = [turns.goOn('a').then(() => went.push('part')), turns.step('b').then(() => went.push('step'))];
   await turns.take('c').then(() => went.push('read'));
-  await new Promise((resolve) => setTimeout(resolve, 5));
+  await vi.advanceTimersByTimeAsync(5);
   expect(went).toEqual(['read']);
   waits = false;
-  vi.advanceTimersByTime(1);
+  turns.rightOfWay.turned();
+  await vi.advanceTimersByTimeAsync(0);
   await Promise.all(long);
   expect(went).toEqual(['read', 'part', 'step']);
+});
+
+test('a pause ends behind the answers of the turn, without a timer, unless the next call is there by then', () => {
+  const way = new RightOfWay();
+  let waits = true;
+  way.callsWait = () => waits;
+  const pause = way.pause();
+  for (const waitsAgain of [true, false]) {
+    waits = false;
+    way.turned();
+    expect(way.pause()).toBe(pause);
+    waits = waitsAgain;
+    vi.advanceTimersByTime(0);
+    expect(way.pause()).toBe(waitsAgain ? pause : undefined);
+  }
+  expect(pause).toBeDefined();
 });
