@@ -1,9 +1,11 @@
 /**
  * Joins lists of versions that are each in the order of their keys; those of one key come in the order of the lists. Gives a stretch of one
- * list at a time: while keys come in order, most are never compared.
+ * list at a time: while keys come in order, most are never compared. Otherwise the first keys of the lists are compared by their ranks
+ * (`key-rank.ts`), whose base follows the merge.
  */
 import { compareKeysAt, keyLengthAt } from './block.ts';
 import { type Blocks, type Place, wordOf } from './blocks.ts';
+import { KeyRanks } from './key-rank.ts';
 
 export interface SortedPlaces {
   readonly sorted: Uint32Array;
@@ -15,12 +17,16 @@ export interface SortedPlaces {
 const keysAhead = 32;
 /** Beside a longer key versions are taken one by one, as a search would make a long step. */
 const searchedKeyBytesMax = 4_096;
+/** To rank more lists anew would make a long step. */
+const rankedListsMax = 1_024;
 
 /** A list, and its first version that is not taken yet. */
 class Head implements SortedPlaces {
   readonly sorted: Uint32Array;
   readonly base: Place;
   at = 0;
+  /** Of its key. */
+  rank = 0;
   readonly #blocks: Blocks;
   readonly #number: number;
   /** Keys up to this index are read ahead. */
@@ -38,6 +44,11 @@ class Head implements SortedPlaces {
     return keyLengthAt(this.#blocks.blockAt(place).words, wordOf(place));
   }
 
+  rankBy(ranks: KeyRanks): void {
+    const place = placeIn(this, this.at);
+    this.rank = ranks.of(this.#blocks.blockAt(place), wordOf(place));
+  }
+
   /** Whether the version at an index comes before the first one of another list. */
   isBefore(index: number, other: Head): boolean {
     const blocks = this.#blocks;
@@ -46,9 +57,9 @@ class Head implements SortedPlaces {
     return (order || this.#number - other.#number) < 0;
   }
 
-  /** Index of the first version that does not, at most `end`. The one at `at` does. Searches in steps that double. */
+  /** Index of the first version that does not, at most `end`. The one before `at` does. Searches in steps that double. */
   endBefore(other: Head, end: number): number {
-    let low = this.at + 1;
+    let low = this.at;
     let high = low;
     for (let step = 1; high < end && this.isBefore(high, other); step *= 2) {
       low = high + 1;
@@ -85,6 +96,9 @@ export class KeyMerge {
   readonly #heap: Head[] = [];
   #listCount = 0;
   readonly #ahead = new Uint8Array(1);
+  readonly #ranks = new KeyRanks();
+  /** Comparisons that the ranks have not decided, since their base was set. */
+  #ties = 0;
 
   constructor(blocks: Blocks) {
     this.#blocks = blocks;
@@ -94,8 +108,9 @@ export class KeyMerge {
   add(list: SortedPlaces): void {
     const heap = this.#heap;
     const head = new Head(this.#blocks, list, this.#listCount++);
+    head.rankBy(this.#ranks);
     let at = heap.length;
-    for (; at > 0 && head.isBefore(0, heap[(at - 1) >>> 1] as Head); at = (at - 1) >>> 1)
+    for (; at > 0 && this.#isBefore(head, heap[(at - 1) >>> 1] as Head); at = (at - 1) >>> 1)
       heap[at] = heap[(at - 1) >>> 1] as Head;
     heap[at] = head;
   }
@@ -104,23 +119,55 @@ export class KeyMerge {
   next(countMax: number): boolean {
     const heap = this.#heap;
     if (heap.length === 0) return false;
+    if (this.#ties > heap.length && heap.length <= rankedListsMax) this.#rankAll();
     const lowest = heap[0] as Head;
-    const second = this.#lowerChild(0);
-    const isLong = second >= 0 && (heap[second] as Head).keyLength > searchedKeyBytesMax;
-    const end = Math.min(lowest.sorted.length, lowest.at + (isLong ? 1 : countMax));
     this.list = lowest;
     this.from = lowest.at;
-    this.to = second < 0 ? end : lowest.endBefore(heap[second] as Head, end);
-    lowest.at = this.to;
-    if (this.to === lowest.sorted.length) {
-      const last = heap.pop() as Head;
-      if (last !== lowest) this.#sink(last, 0);
-    } else if (this.to < end) {
-      if (this.to === this.from + 1) lowest.readAhead(this.#ahead);
-      heap[0] = heap[second] as Head;
-      this.#sink(lowest, second);
-    } else this.#sink(lowest, 0);
+    if (this.#moveTo(lowest, lowest.at + 1)) {
+      const second = this.#lowerChild(0);
+      if (second >= 0 && !this.#isBefore(lowest, heap[second] as Head)) {
+        lowest.readAhead(this.#ahead);
+        heap[0] = heap[second] as Head;
+        this.#sink(lowest, second);
+      } else if (this.#moveTo(lowest, this.#endOfStretch(second, countMax))) this.#sink(lowest, 0);
+    }
+    this.to = lowest.at;
     return true;
+  }
+
+  /** Of the lowest list, which has given its first version. `second`: the index of the next list in the heap, or -1. */
+  #endOfStretch(second: number, countMax: number): number {
+    const lowest = this.#heap[0] as Head;
+    const end = Math.min(lowest.sorted.length, this.from + countMax);
+    if (second < 0) return end;
+    const other = this.#heap[second] as Head;
+    return other.keyLength > searchedKeyBytesMax ? lowest.at : lowest.endBefore(other, end);
+  }
+
+  /** Takes the versions of the lowest list up to an index. Returns whether it has more; if not, it leaves the heap. */
+  #moveTo(lowest: Head, at: number): boolean {
+    lowest.at = at;
+    if (at < lowest.sorted.length) lowest.rankBy(this.#ranks);
+    else {
+      const last = this.#heap.pop() as Head;
+      if (last !== lowest) this.#sink(last, 0);
+    }
+    return at < lowest.sorted.length;
+  }
+
+  /** Makes the lowest key the base of the ranks. */
+  #rankAll(): void {
+    const lowest = this.#heap[0] as Head;
+    const place = placeIn(lowest, lowest.at);
+    this.#ranks.baseOn(this.#blocks.blockAt(place), wordOf(place));
+    for (const head of this.#heap) head.rankBy(this.#ranks);
+    this.#ties = 0;
+  }
+
+  #isBefore(head: Head, other: Head): boolean {
+    if (head.rank !== other.rank) return head.rank < other.rank;
+    this.#ties++;
+    return head.isBefore(head.at, other);
   }
 
   /** Puts a list at this index of the heap, or further down. */
@@ -128,7 +175,7 @@ export class KeyMerge {
     const heap = this.#heap;
     let at = from;
     for (let child = this.#lowerChild(at); child >= 0; child = this.#lowerChild(at)) {
-      if (head.isBefore(head.at, heap[child] as Head)) break;
+      if (this.#isBefore(head, heap[child] as Head)) break;
       heap[at] = heap[child] as Head;
       at = child;
     }
@@ -140,8 +187,7 @@ export class KeyMerge {
     const heap = this.#heap;
     const left = 2 * parent + 1;
     if (left + 1 >= heap.length) return left < heap.length ? left : -1;
-    const right = heap[left + 1] as Head;
-    return right.isBefore(right.at, heap[left] as Head) ? left + 1 : left;
+    return this.#isBefore(heap[left + 1] as Head, heap[left] as Head) ? left + 1 : left;
   }
 }
 

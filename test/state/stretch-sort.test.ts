@@ -4,6 +4,7 @@ import { expect, test, vi } from 'vitest';
 import { itemsPerStep } from '../../src/base/passes.ts';
 import { finish } from '../../src/base/steps.ts';
 import { KeyMerge, placeIn } from '../../src/state/key-merge.ts';
+import { rankedBytesMax } from '../../src/state/key-rank.ts';
 import { sortRoom } from '../../src/state/key-sort.ts';
 import { StretchSort } from '../../src/state/stretch-sort.ts';
 import { RunBuilder } from '../../src/state/version-run.ts';
@@ -29,7 +30,8 @@ const numbered = (numberAt: (i: number) => number): string[] =>
   Array.from({ length: 8_192 }, (_, i) => `/shared/${String(numberAt(i)).padStart(5, '0')}`);
 
 test('a merge gives byte order, and equal keys in the order of their lists', () => {
-  const key = fc.string({ unit: fc.constantFrom('\0', 'a', '\x80', '\xff', 'pppp'), maxLength: 4 });
+  const unit = fc.constantFrom('\0', 'a', '\x80', '\xff', 'pppp', 'p'.repeat(rankedBytesMax - 2));
+  const key = fc.string({ unit, maxLength: 4 });
   const list = fc.array(key, { minLength: 1, maxLength: 60, size: 'max' }).map((keys) => keys.sort());
   const trial = fc.property(fc.array(list, { maxLength: 12 }), fc.integer({ min: 1, max: 70 }), (lists, countMax) => {
     const { blocks, places } = written(lists.flat());
@@ -47,6 +49,20 @@ test('a merge gives byte order, and equal keys in the order of their lists', () 
     expect(order).toEqual(wanted(lists.flat()));
   });
   fc.assert(trial, { numRuns: 300 });
+});
+
+test('a merge of lists that take turns looks at each key a few times, however many lists there are', () => {
+  const keys = numbered((i) => (i * 7_919) % 100_000).map((key) => `/long/shared/beginning${key}`);
+  const lists = Array.from({ length: 64 }, (_, n) => keys.slice(128 * n, 128 * (n + 1)).sort());
+  const { blocks, places } = written(lists.flat());
+  const merge = new KeyMerge(blocks);
+  for (const n of lists.keys()) merge.add({ sorted: places.subarray(128 * n, 128 * (n + 1)), base: 0 });
+  const blockAt = vi.spyOn(blocks, 'blockAt');
+  let count = 0;
+  while (merge.next(256)) count += merge.to - merge.from;
+  expect(count).toBe(keys.length);
+  // One look reads ahead and one ranks. To compare in a heap of 64 would take twenty.
+  expect(blockAt.mock.calls.length).toBeLessThan(3 * keys.length);
 });
 
 test.each([
