@@ -96,8 +96,7 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
     this.#request = undefined;
     if (this.timeoutMs !== undefined && performance.now() - this.#arrivedMs >= this.timeoutMs)
       this.fail(rpcError('deadlineExceeded'));
-    else if (method.kind === 'serverStream') this.#guarded(() => method.call(request, this, this));
-    else if (method.kind === 'unary') this.#guarded(() => method.call(request, this, this));
+    else if (method.kind !== 'bidi') this.#guarded(() => method.call(request, this, this));
   }
 
   done(answer: Answer): void {
@@ -133,6 +132,10 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
   writeFramed(pieces: readonly Uint8Array[]): boolean {
     if (this.#mayWrite(lengthOf(pieces), pieces.length)) for (const piece of pieces) this.#stream.framed(piece);
     return this.#hasRoom();
+  }
+
+  writeNow(framed: DataView, bytes: number): boolean {
+    return this.#stream.framedNow(framed, bytes);
   }
 
   writeSlowly(message: Answer): Promise<void> {
@@ -285,7 +288,6 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
     if (this.#over) return;
     this.#over = true;
     if (this.#deadline !== noSlot) this.connection.deadlines.remove(this.#deadline);
-    this.#deadline = noSlot;
     this.#abort?.abort(why ?? callEnded);
     if (this.#listeners !== undefined) for (const listener of this.#listeners) listener(why ?? callEnded);
     this.#held = undefined;

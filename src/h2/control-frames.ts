@@ -1,5 +1,6 @@
 /**
  * Queue of a connection's control frames: settings, pings, window updates, resets and GOAWAY. They leave in order, ahead of all answers.
+ * A few short messages may join them: among a thousand streams, their way through the send queue costs more than they do.
  */
 import { connectionWindowBytes, controlBytesMax, headerListBytesMax, streamWindowBytes } from '../base/limits.ts';
 import { FrameWriter } from './frame-writer.ts';
@@ -13,6 +14,8 @@ const settingBytes = 6;
 const goAwayBytes = 8;
 /** Longer than any frame here but our first SETTINGS. */
 const frameBytesMax = 32;
+/** No message joins beyond this size of the queue, which no budget counts. */
+export const joinedBytesMax = 4_096;
 
 export class ControlFrames {
   readonly #frames = new FrameWriter(2 * frameBytesMax);
@@ -48,6 +51,15 @@ export class ControlFrames {
       this.#frames.uint32(value);
     }
     this.windowUpdate(0, connectionWindowBytes - windowBytesDefault);
+  }
+
+  /** Adds a data frame with the first bytes of a view, unless many frames wait. Returns whether it has. */
+  data(stream: number, view: DataView, bytes: number): boolean {
+    if (this.#frames.length + frameHeadBytes + bytes > joinedBytesMax) return false;
+    this.#frames.reserve(frameHeadBytes + bytes);
+    this.#frames.head(bytes, frameTypes.data, 0, stream);
+    this.#frames.viewed(view, bytes);
+    return true;
   }
 
   settingsAck(): void {

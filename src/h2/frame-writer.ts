@@ -2,6 +2,7 @@
  * Writes frames into one reused buffer, so that all output of a turn leaves in one write. Owns the buffer until `part` leaves it to a
  * socket that has not taken all of it. Callers check `room` or `reserve` first.
  */
+import { copyWords } from '../base/viewed.ts';
 import { frameHeadBytes, frameTypes } from './words.ts';
 
 /** Up to these sizes a loop copies faster than `set` does all of an array, or a view that is made for it. */
@@ -10,10 +11,13 @@ const loopPartBytesMax = 40;
 
 export class FrameWriter {
   #bytes: Buffer;
+  /** Of the same bytes. */
+  #view: DataView;
   length = 0;
 
   constructor(bytes: number) {
     this.#bytes = Buffer.allocUnsafe(bytes);
+    this.#view = viewOf(this.#bytes);
   }
 
   get room(): number {
@@ -26,6 +30,7 @@ export class FrameWriter {
     const larger = Buffer.allocUnsafe(2 * (this.length + bytes));
     this.#bytes.copy(larger, 0, 0, this.length);
     this.#bytes = larger;
+    this.#view = viewOf(larger);
   }
 
   /** Moves all frames to the end of `other`, which must have room. */
@@ -53,6 +58,7 @@ export class FrameWriter {
   part(): number {
     const bytes = this.#bytes.length;
     this.#bytes = Buffer.allocUnsafeSlow(bytes);
+    this.#view = viewOf(this.#bytes);
     this.length = 0;
     return bytes;
   }
@@ -66,15 +72,12 @@ export class FrameWriter {
   }
 
   head(payloadBytes: number, type: number, flags: number, stream: number): void {
-    const bytes = this.#bytes;
+    const view = this.#view;
     const at = this.length;
-    bytes[at] = payloadBytes >>> 16;
-    bytes[at + 1] = payloadBytes >>> 8;
-    bytes[at + 2] = payloadBytes;
-    bytes[at + 3] = type;
-    bytes[at + 4] = flags;
-    this.length = at + 5;
-    this.uint32(stream);
+    view.setInt32(at, (payloadBytes << 8) | type);
+    view.setUint8(at + 4, flags);
+    view.setInt32(at + 5, stream);
+    this.length = at + frameHeadBytes;
   }
 
   byte(value: number): void {
@@ -82,13 +85,8 @@ export class FrameWriter {
   }
 
   uint32(value: number): void {
-    const bytes = this.#bytes;
-    const at = this.length;
-    bytes[at] = value >>> 24;
-    bytes[at + 1] = value >>> 16;
-    bytes[at + 2] = value >>> 8;
-    bytes[at + 3] = value;
-    this.length = at + 4;
+    this.#view.setInt32(this.length, value);
+    this.length += 4;
   }
 
   raw(source: Uint8Array, from: number, to: number): void {
@@ -99,6 +97,11 @@ export class FrameWriter {
       for (let next = from; next < to; next++) bytes[at++] = source[next] as number;
     } else this.#bytes.set(count === source.length ? source : source.subarray(from, to), this.length);
     this.length += count;
+  }
+
+  /** The same for the first bytes of a view. */
+  viewed(source: DataView, count: number): void {
+    this.length = copyWords(source, 0, count, this.#view, this.length);
   }
 
   /** Fills in the length of the frame that starts at `headAt`, once its payload is written. */
@@ -118,4 +121,8 @@ export class FrameWriter {
     this.head(4, frameTypes.windowUpdate, 0, stream);
     this.uint32(bytes);
   }
+}
+
+function viewOf({ buffer, byteOffset, length }: Buffer): DataView {
+  return new DataView(buffer, byteOffset, length);
 }

@@ -175,6 +175,14 @@ export class Streams implements StreamHome {
     this.#host.sendable();
   }
 
+  sendNow(stream: Stream, view: DataView, bytes: number): boolean {
+    if (bytes > this.sendWindow || !this.#control.data(stream.id, view, bytes)) return false;
+    this.sendWindow -= bytes;
+    this.#floods.used();
+    this.#host.sendable();
+    return true;
+  }
+
   kept(bytes: number): void {
     this.keptBytes += bytes;
   }

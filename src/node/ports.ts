@@ -19,7 +19,7 @@ export interface Ports {
   found(finding: Finding): void;
   /** Work is waiting: schedule a turn soon. Called at most once between two turns. */
   wake(): void;
-  /** Requests a turn after this delay, unless one comes before: that asks again if it needs to. If no turn comes, the work waits for the next tick. */
+  /** Requests a turn after this delay; an earlier turn asks anew. If no turn comes, the work waits for the next tick. */
   wakeIn(delayMs: number): void;
   /** Whether work in steps should leave the rest to the next turn. Without this method only their number counts. */
   turnIsLong?(): boolean;

@@ -184,6 +184,12 @@ class CountedOutgoing implements Outgoing {
     return sendFramed(this.#outgoing, pieces, count);
   }
 
+  writeNow(framed: DataView, bytes: number): boolean {
+    if (this.#outgoing.writeNow?.(framed, bytes) !== true) return false;
+    this.#meter.sent(bytes - grpcHeadBytes);
+    return true;
+  }
+
   writeSlowly(message: LongAnswer): Promise<void> {
     this.#meter.sent(message.length);
     return sendLong(this.#outgoing, message);

@@ -6,7 +6,6 @@
 import { leasesPerKeepAliveMax } from '../base/limits.ts';
 import { wireType } from '../wire/codec.ts';
 import { rpcError } from '../wire/errors.ts';
-import type { FramedMessages } from '../wire/framed-messages.ts';
 import { bigintOf } from '../wire/int64.ts';
 import { keepAliveBatchResponse, readKeepAliveBatch } from '../wire/keep-alive-codec.ts';
 import type { Message } from '../wire/messages.ts';
@@ -43,13 +42,13 @@ const batches: KeepAliveMessages = {
     }
   },
   ttlOf: (ttlMs) => ttlMs,
-  responses: (renewals) => {
-    const responses: FramedMessages[] = [];
+  send: (renewals, outgoing) => {
+    let taken = true;
     for (let from = 0; from < renewals.length; from += leasesPerKeepAliveMax) {
       const some = renewals.slice(from, from + leasesPerKeepAliveMax);
-      responses.push(keepAliveBatchResponse(some, earliest(some).bytes));
+      taken = keepAliveBatchResponse(some, earliest(some).bytes).send(outgoing) && taken;
     }
-    return responses;
+    return taken;
   },
 };
 

@@ -11,7 +11,6 @@ import { ClientLeaseQuery, type LeaseQueryBatch, type QuerySource } from '../nod
 import type { Denial } from '../state/auth/caller.ts';
 import { onceOver } from '../wire/call-end.ts';
 import { rpcError, unavailableError } from '../wire/errors.ts';
-import type { FramedMessages } from '../wire/framed-messages.ts';
 import type { IdTaker } from '../wire/keep-alive-codec.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext, Incoming, Method, Outgoing, Sink } from '../wire/transport.ts';
@@ -49,8 +48,8 @@ export interface KeepAliveMessages {
   read(bytes: Uint8Array, from: number, to: number, taker: IdTaker): void;
   /** Converts a TTL into the answer's unit. */
   ttlOf(ttlMs: number): number;
-  /** Responses for at least one renewal, in the same order. */
-  responses(renewals: readonly Renewal[]): readonly FramedMessages[];
+  /** Sends responses for at least one renewal, in the same order. Returns false as `Outgoing.write` does. */
+  send(renewals: readonly Renewal[], outgoing: Outgoing): boolean;
 }
 
 /** `unansweredMax`: unanswered leases of one stream at which reading pauses. */
@@ -196,7 +195,7 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
       let alive = 0;
       for (const { ttl } of renewals) if (ttl > 0) alive++;
       this.#shared.observer.leaseRenewed(alive);
-      for (const response of this.#shared.messages.responses(renewals)) taken = response.send(this.#outgoing) && taken;
+      taken = this.#shared.messages.send(renewals, this.#outgoing);
     }
     if (this.#unavailable !== undefined) {
       this.#outgoing.fail(unavailableError(this.#unavailable));

@@ -1,7 +1,7 @@
 /** etcd's keep-alive stream (LeaseKeepAlive): one lease a message, whole seconds. */
-import { keepAliveResponses, readKeepAlive } from '../wire/keep-alive-codec.ts';
+import { keepAliveResponses, readKeepAlive, sentKeepAliveNow } from '../wire/keep-alive-codec.ts';
 import { wire } from '../wire/messages.ts';
-import type { KeepAliveMessages } from './keep-alive-stream.ts';
+import type { KeepAliveMessages, Renewal } from './keep-alive-stream.ts';
 import { wholeSeconds } from './lease-wire.ts';
 
 const byProtobufjs = (request: Uint8Array) => wire.LeaseKeepAliveRequest.decode(request).ID;
@@ -9,5 +9,7 @@ const byProtobufjs = (request: Uint8Array) => wire.LeaseKeepAliveRequest.decode(
 export const keepAlives: KeepAliveMessages = {
   read: (bytes, from, to, taker) => readKeepAlive(bytes, from, to, taker, byProtobufjs),
   ttlOf: wholeSeconds,
-  responses: (renewals) => [keepAliveResponses(renewals)],
+  send: (renewals, outgoing) =>
+    (renewals.length === 1 && sentKeepAliveNow(renewals[0] as Renewal, outgoing)) ||
+    keepAliveResponses(renewals).send(outgoing),
 };

@@ -2,6 +2,7 @@
  * Reads and writes the messages of keep-alive streams by hand: etcd's with one lease each, and ours with many. Unusual encodings are left
  * to protobufjs, so that all are read alike; a property test compares both.
  */
+import { Viewed } from '../base/viewed.ts';
 import { FramedMessages } from './framed-messages.ts';
 import type { Int } from './int64.ts';
 import {
@@ -20,7 +21,7 @@ import {
   varintSizeMax,
   varintType,
 } from './proto-fields.ts';
-import { grpcHeadBytes } from './transport.ts';
+import { grpcHeadBytes, type Outgoing } from './transport.ts';
 
 /** Takes the id of a lease, as int32 halves. */
 export interface IdTaker {
@@ -111,12 +112,27 @@ export function keepAliveResponses(answers: readonly Answered[]): FramedMessages
   for (const { hi, lo, header, ttl } of answers)
     bytes += grpcHeadBytes + header.bytes.length + halvesFieldSize(hi, lo) + numberFieldSize(ttl);
   const messages = new FramedMessages(bytes);
-  for (const { hi, lo, header, ttl } of answers) {
-    let at = putCopy(messages.bytes, messages.at, header.bytes);
-    at = putHalvesField(messages.bytes, at, 2, hi, lo);
-    messages.close(putNumberField(messages.bytes, at, 3, ttl));
-  }
+  for (const answer of answers)
+    messages.close(putLease(messages.bytes, putCopy(messages.bytes, messages.at, answer.header.bytes), answer));
   return messages;
+}
+
+function putLease(bytes: Uint8Array, at: number, { hi, lo, ttl }: Answered): number {
+  return putNumberField(bytes, putHalvesField(bytes, at, 2, hi, lo), 3, ttl);
+}
+
+/** Room for one response, of six numbers at most, and the header that stands in it. */
+const lone = new Viewed(Buffer.alloc(grpcHeadBytes + 2 + 6 * (1 + varintSizeMax)));
+let loneHeader: Uint8Array | undefined;
+
+/** Sends the same for one answer without new memory, if `Outgoing.writeNow` takes it. Returns whether it has. */
+export function sentKeepAliveNow(answer: Answered, outgoing: Outgoing): boolean {
+  const header = answer.header.bytes;
+  if (header !== loneHeader) putCopy(lone.bytes, grpcHeadBytes, header);
+  loneHeader = header;
+  const end = putLease(lone.bytes, grpcHeadBytes + header.length, answer);
+  lone.view.setUint32(1, end - grpcHeadBytes);
+  return outgoing.writeNow?.(lone.view, end) === true;
 }
 
 /** One leasehold.v1.KeepAliveResponse for all answers; `ttl` is in milliseconds. */

@@ -1,7 +1,7 @@
 /** Keep-alive messages by hand against protobufjs: the same ids, the same refusals, the same bytes. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Headers } from '../../src/services/header.ts';
+import { Headers, headerField } from '../../src/services/header.ts';
 import { batchWire } from '../../src/services/keep-alive-batches.ts';
 import { bigintOf, int64Of } from '../../src/wire/int64.ts';
 import {
@@ -10,9 +10,11 @@ import {
   keepAliveResponses,
   readKeepAlive,
   readKeepAliveBatch,
+  sentKeepAliveNow,
 } from '../../src/wire/keep-alive-codec.ts';
 import { wire } from '../../src/wire/messages.ts';
 import { halvesOf } from '../../src/wire/proto-fields.ts';
+import type { Outgoing } from '../../src/wire/transport.ts';
 import { FakeMember } from '../services/fake-member.ts';
 import { sent } from '../services/framed.ts';
 
@@ -91,6 +93,27 @@ function expectBatchLikeProtobufjs(bytes: Uint8Array): void {
   if (ours !== undefined) expect(ours).toEqual(batchWire.KeepAliveRequest.decode(bytes).ids.map(bigintOf));
 }
 
+/** The message that a transport copies at once. */
+function sentNow(answer: Answered): Buffer {
+  let framed = Buffer.alloc(0);
+  const writeNow = ({ buffer, byteOffset }: DataView, bytes: number): boolean => {
+    framed = Buffer.from(new Uint8Array(buffer, byteOffset, bytes));
+    return true;
+  };
+  expect(sentKeepAliveNow(answer, { writeNow } as Outgoing)).toBe(true);
+  expect([framed[0], framed.readUInt32BE(1)]).toEqual([0, framed.length - 5]);
+  return framed.subarray(5);
+}
+
+test('the longest answer fits the room for one, and a transport may refuse it', () => {
+  const most = Number.MAX_SAFE_INTEGER;
+  const bytes = headerField(halvesOf(-1n), halvesOf(-1n), most, most);
+  const answer = { ...halvesOf(-1n), ttl: most, header: { bytes } };
+  expect([sentNow(answer)]).toEqual(sent(keepAliveResponses([answer])));
+  expect(sentKeepAliveNow(answer, { writeNow: () => false } as unknown as Outgoing)).toBe(false);
+  expect(sentKeepAliveNow(answer, {} as Outgoing)).toBe(false);
+});
+
 test('answers are the bytes of protobufjs', () => {
   const member = new FakeMember();
   const headers = new Headers(member);
@@ -106,6 +129,7 @@ test('answers are the bytes of protobufjs', () => {
         wire.LeaseKeepAliveResponse.encode({ header: headers.at(revision), ID: int64Of(id), TTL }),
       );
       expect(sent(keepAliveResponses(answered))).toEqual(theirs.map((bytes) => Buffer.from(bytes)));
+      expect(answered.map(sentNow)).toEqual(theirs.map((bytes) => Buffer.from(bytes)));
       const [, , revision] = drawn[0] as (typeof drawn)[number];
       const together = batchWire.KeepAliveResponse.encode({
         header: headers.at(revision),

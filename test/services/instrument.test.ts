@@ -1,0 +1,29 @@
+import { expect, test } from 'vitest';
+import { Metrics } from '../../src/ops/metrics.ts';
+import { instrument } from '../../src/services/instrument.ts';
+import type { BidiStream, CallContext, Incoming, Outgoing } from '../../src/wire/transport.ts';
+
+const name = '/etcdserverpb.Lease/LeaseKeepAlive';
+
+test.each([
+  ['takes', () => true, 1],
+  ['refuses', () => false, 0],
+  ['has no way for', undefined, 0],
+])('a short message that the transport %s counts only if it is sent', async (_what, writeNow, count) => {
+  const metrics = new Metrics();
+  const taken: unknown[] = [];
+  const call: BidiStream = (_incoming, outgoing) =>
+    taken.push(outgoing.writeNow?.(new DataView(new ArrayBuffer(12)), 12));
+  const method = instrument({ [name]: { kind: 'bidi', call } }, metrics, () => {})[name]?.call as BidiStream;
+  const ctx: CallContext = {
+    peer: '',
+    metadata: new Map(),
+    signal: new AbortController().signal,
+    timeoutMs: undefined,
+  };
+  method({} as Incoming, { writeNow } as unknown as Outgoing, ctx);
+  expect(taken).toEqual([count === 1]);
+  const { text } = await metrics.page();
+  expect(text).toMatch(new RegExp(`^grpc_server_msg_sent_total\\{grpc_method="LeaseKeepAlive".* ${count}$`, 'm'));
+  expect(text).toContain(`\netcd_network_client_grpc_sent_bytes_total ${7 * count}\n`);
+});
