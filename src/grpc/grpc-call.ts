@@ -134,8 +134,8 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
     return this.#hasRoom();
   }
 
-  writeNow(framed: DataView, bytes: number): boolean {
-    return this.#stream.framedNow(framed, bytes);
+  trySend(framed: DataView, bytes: number): boolean {
+    return this.#mayWrite(bytes) && this.#stream.trySend(framed, bytes);
   }
 
   writeSlowly(message: Answer): Promise<void> {

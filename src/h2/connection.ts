@@ -41,7 +41,7 @@ export class Connection implements FrameSink, StreamsHost {
   /** Latest INITIAL_WINDOW_SIZE. One frame may set it thousands of times; streams see only the last value. */
   #firstWindow = windowBytesDefault;
   #leaving = false;
-  /** Reading has stopped. Only control frames are still sent. */
+  /** Reading has stopped. Only the queue of control frames is still sent. */
   ended = false;
   /** The client has answered our last ping. */
   alive = true;

@@ -54,7 +54,7 @@ export class ControlFrames {
   }
 
   /** Adds a data frame with the first bytes of a view, unless many frames wait. Returns whether it has. */
-  data(stream: number, view: DataView, bytes: number): boolean {
+  tryData(stream: number, view: DataView, bytes: number): boolean {
     if (this.#frames.length + frameHeadBytes + bytes > joinedBytesMax) return false;
     this.#frames.reserve(frameHeadBytes + bytes);
     this.#frames.head(bytes, frameTypes.data, 0, stream);

@@ -27,8 +27,8 @@ export interface StreamHome {
   sendWindow: number;
   /** The stream has something to send. */
   ready(stream: Stream): void;
-  /** Sends the first bytes of a view past the queue, if there is room and the shared window allows. Returns whether it has. */
-  sendNow(stream: Stream, view: DataView, bytes: number): boolean;
+  /** Sends the first bytes of a view past the queue, if no message waits there and the shared window allows. Returns whether it has. */
+  trySend(stream: Stream, view: DataView, bytes: number): boolean;
   /** Adds to the bytes kept for the client, or subtracts. */
   kept(bytes: number): void;
   /** The user has processed `bytes` of the stream's body. */
@@ -114,9 +114,9 @@ export class Stream {
   }
 
   /** Sends a copy of the first bytes of a view, with their prefixes, if nothing is in their way. Returns whether it has. */
-  framedNow(view: DataView, bytes: number): boolean {
-    const isFree = this.#headSent && this.unsentMessages === 0 && !this.closed && !this.ending;
-    if (!isFree || bytes > this.sendWindow || !this.#home.sendNow(this, view, bytes)) return false;
+  trySend(view: DataView, bytes: number): boolean {
+    const isOpen = this.#headSent && !this.closed && !this.ending;
+    if (!isOpen || bytes > this.sendWindow || !this.#home.trySend(this, view, bytes)) return false;
     this.sendWindow -= bytes;
     return true;
   }

@@ -175,10 +175,10 @@ export class Streams implements StreamHome {
     this.#host.sendable();
   }
 
-  sendNow(stream: Stream, view: DataView, bytes: number): boolean {
-    if (bytes > this.sendWindow || !this.#control.data(stream.id, view, bytes)) return false;
+  trySend(stream: Stream, view: DataView, bytes: number): boolean {
+    // Queued streams have the first claim on the window.
+    if (this.keptBytes > 0 || bytes > this.sendWindow || !this.#control.tryData(stream.id, view, bytes)) return false;
     this.sendWindow -= bytes;
-    this.#floods.used();
     this.#host.sendable();
     return true;
   }

@@ -28,8 +28,8 @@ export class InputQueue {
     return this.#inputs.length;
   }
 
-  /** The same without a sync of the log that came first: that is no sign of more to come. */
-  get arrivals(): number {
+  /** The same without a first input that is a sync of the log. */
+  get lengthBehindSync(): number {
     return this.#inputs.length > 0 && this.#inputs[0]?.type === 'persisted'
       ? this.#inputs.length - 1
       : this.#inputs.length;

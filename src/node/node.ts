@@ -104,12 +104,12 @@ export class Node {
   /** Queues an input for the next turn. A leader's own sync mostly comes before any follower's, and needs no turn of its own. */
   enqueue(input: Input): void {
     this.#queue.push(input);
-    if (input.type !== 'persisted' || !this.raft.persistedMayWait) this.#wake();
+    if (input.type !== 'persisted' || !this.raft.syncMayWait) this.#wake();
   }
 
-  /** Inputs from outside that wait for a turn. */
+  /** Inputs that wait for a turn, but for a sync of the log that came first: that is no sign of more to come. */
   get queued(): number {
-    return this.#queue.arrivals;
+    return this.#queue.lengthBehindSync;
   }
 
   /** Whether clients wait for the log or for other members, or input for a turn: a message may be part of another member's call. */

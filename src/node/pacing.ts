@@ -35,7 +35,7 @@ export class Pacing {
     const { owesCommit, owesSpares, servedSpares } = this.#raft.fed;
     if (servedSpares) this.#sparesFromMs = Math.max(this.#sparesFromMs, nowMs - this.#burstMs) + spareWaitMsMax;
     this.#owedSinceMs = owesCommit ? (this.#owedSinceMs ?? nowMs) : undefined;
-    if (owesCommit) this.#ports.wakeIn(commitNoticeMsMax);
+    if (this.#owedSinceMs !== undefined) this.#ports.wakeIn(commitNoticeMsMax - (nowMs - this.#owedSinceMs));
     else if (owesSpares) this.#ports.wakeIn(this.#sparesFromMs - nowMs);
     return ready;
   }

@@ -185,10 +185,9 @@ export function commitByCounting(core: Core, leading: Leading): void {
 }
 
 /** Whether the end of the current write is of no use before a follower answers: it commits nothing, and nothing else waits for it. */
-export function onlyFollowersHelp(core: Core): boolean {
+export function syncMayWait(core: Core): boolean {
   const { leading, log, commit } = core;
   if (leading === undefined || log.written < log.lastIndex || commit > log.persisted) return false;
-  if (core.held > 0 || core.diskStuck) return false;
   const hasMore = (voter: MemberId): boolean =>
     voter === core.id || (leading.followers.get(voter)?.match ?? 0) > commit;
   return !hasQuorum(core.configuration, hasMore);

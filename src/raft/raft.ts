@@ -28,9 +28,9 @@ import {
   followerLinkLost,
   onAppendReply,
   onHeartbeatReply,
-  onlyFollowersHelp,
   propose,
   snapshotSent,
+  syncMayWait,
   takeSnapshotsWanted,
   tickLeader,
 } from './leader.ts';
@@ -161,8 +161,8 @@ export class Raft {
     if (core.leading !== undefined) commitByCounting(core, core.leading);
   }
 
-  get persistedMayWait(): boolean {
-    return onlyFollowersHelp(this.#core);
+  get syncMayWait(): boolean {
+    return syncMayWait(this.#core);
   }
 
   /** Drops entries up to `upTo` from memory: they are applied, and an image on disk covers them. */

@@ -59,23 +59,24 @@ export class TurnLoop {
     if (this.#node !== undefined) setImmediate(this.#turn);
   }
 
-  /** The node's timed wake port. */
+  /** The node's timed wake port. The delay counts from the start of the turn, when the node has read the clock. */
   wakeIn(delayMs: number): void {
-    const atMs = performance.now() + delayMs;
-    this.#wantedAtMs = Math.min(this.#wantedAtMs, atMs);
-    // Timers have whole milliseconds.
-    if (atMs >= this.#alarmAtMs - 1) return;
+    this.#wantedAtMs = Math.min(this.#wantedAtMs, this.#beganMs + delayMs);
+    this.#setAlarm();
+  }
+
+  #setAlarm(): void {
+    // Timers have whole milliseconds, so one that is so near will do.
+    if (this.#wantedAtMs >= this.#alarmAtMs - 1) return;
     clearTimeout(this.#alarm);
-    this.#alarmAtMs = atMs;
-    this.#alarm = setTimeout(this.#ring, Math.ceil(delayMs));
+    this.#alarmAtMs = this.#wantedAtMs;
+    this.#alarm = setTimeout(this.#ring, Math.max(1, Math.ceil(this.#wantedAtMs - performance.now())));
   }
 
   readonly #ring = (): void => {
-    const isWanted = this.#wantedAtMs <= this.#alarmAtMs;
-    const leftMs = this.#wantedAtMs - performance.now();
     this.#alarmAtMs = Number.POSITIVE_INFINITY;
-    if (isWanted || leftMs <= 0) this.wake();
-    else if (Number.isFinite(leftMs)) this.wakeIn(leftMs);
+    if (this.#wantedAtMs <= performance.now()) this.wake();
+    else this.#setAlarm();
   };
 
   /** The node's port. */

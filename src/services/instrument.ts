@@ -184,8 +184,8 @@ class CountedOutgoing implements Outgoing {
     return sendFramed(this.#outgoing, pieces, count);
   }
 
-  writeNow(framed: DataView, bytes: number): boolean {
-    if (this.#outgoing.writeNow?.(framed, bytes) !== true) return false;
+  trySend(framed: DataView, bytes: number): boolean {
+    if (this.#outgoing.trySend?.(framed, bytes) !== true) return false;
     this.#meter.sent(bytes - grpcHeadBytes);
     return true;
   }

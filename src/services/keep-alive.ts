@@ -1,5 +1,5 @@
 /** etcd's keep-alive stream (LeaseKeepAlive): one lease a message, whole seconds. */
-import { keepAliveResponses, readKeepAlive, sentKeepAliveNow } from '../wire/keep-alive-codec.ts';
+import { keepAliveResponses, readKeepAlive, trySendKeepAlive } from '../wire/keep-alive-codec.ts';
 import { wire } from '../wire/messages.ts';
 import type { KeepAliveMessages, Renewal } from './keep-alive-stream.ts';
 import { wholeSeconds } from './lease-wire.ts';
@@ -10,6 +10,6 @@ export const keepAlives: KeepAliveMessages = {
   read: (bytes, from, to, taker) => readKeepAlive(bytes, from, to, taker, byProtobufjs),
   ttlOf: wholeSeconds,
   send: (renewals, outgoing) =>
-    (renewals.length === 1 && sentKeepAliveNow(renewals[0] as Renewal, outgoing)) ||
+    (renewals.length === 1 && trySendKeepAlive(renewals[0] as Renewal, outgoing)) ||
     keepAliveResponses(renewals).send(outgoing),
 };

@@ -19,6 +19,8 @@ const keysAhead = 32;
 const searchedKeyBytesMax = 4_096;
 /** To rank more lists anew would make a long step. */
 const rankedListsMax = 1_024;
+/** All are ranked anew after so many ties for each: some keys tie whatever the base. */
+const tiesPerList = 4;
 
 /** A list, and its first version that is not taken yet. */
 class Head implements SortedPlaces {
@@ -104,7 +106,7 @@ export class KeyMerge {
     this.#blocks = blocks;
   }
 
-  /** Adds the next list in the order of history, not empty. All come before the first `next`. */
+  /** Adds the next list in the order of history, not empty. All come before the first `next`, as no key may be below the base. */
   add(list: SortedPlaces): void {
     const heap = this.#heap;
     const head = new Head(this.#blocks, list, this.#listCount++);
@@ -119,7 +121,7 @@ export class KeyMerge {
   next(countMax: number): boolean {
     const heap = this.#heap;
     if (heap.length === 0) return false;
-    if (this.#ties > heap.length && heap.length <= rankedListsMax) this.#rankAll();
+    if (this.#ties > tiesPerList * heap.length && heap.length <= rankedListsMax) this.#rankAll();
     const lowest = heap[0] as Head;
     this.list = lowest;
     this.from = lowest.at;

@@ -125,14 +125,14 @@ function putLease(bytes: Uint8Array, at: number, { hi, lo, ttl }: Answered): num
 const lone = new Viewed(Buffer.alloc(grpcHeadBytes + 2 + 6 * (1 + varintSizeMax)));
 let loneHeader: Uint8Array | undefined;
 
-/** Sends the same for one answer without new memory, if `Outgoing.writeNow` takes it. Returns whether it has. */
-export function sentKeepAliveNow(answer: Answered, outgoing: Outgoing): boolean {
+/** Sends the same for one answer without new memory, if `Outgoing.trySend` takes it. Returns whether it has. */
+export function trySendKeepAlive(answer: Answered, outgoing: Outgoing): boolean {
   const header = answer.header.bytes;
   if (header !== loneHeader) putCopy(lone.bytes, grpcHeadBytes, header);
   loneHeader = header;
   const end = putLease(lone.bytes, grpcHeadBytes + header.length, answer);
   lone.view.setUint32(1, end - grpcHeadBytes);
-  return outgoing.writeNow?.(lone.view, end) === true;
+  return outgoing.trySend?.(lone.view, end) === true;
 }
 
 /** One leasehold.v1.KeepAliveResponse for all answers; `ttl` is in milliseconds. */

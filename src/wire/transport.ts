@@ -67,7 +67,7 @@ export interface Outgoing {
    */
   writeFramed?(pieces: readonly Uint8Array[], count: number): boolean;
   /** Sends a copy of one short message with its head, if it need not wait. False: nothing is sent. Optional for a transport. */
-  writeNow?(framed: DataView, bytes: number): boolean;
+  trySend?(framed: DataView, bytes: number): boolean;
   /**
    * Sends a long message in parts, as fast as the caller takes them, and resolves when nothing is left to make. Nothing else may be sent
    * meanwhile. Optional for a transport.

@@ -1,6 +1,10 @@
 /** Calls on HTTP/2 streams, at the moments that go wrong. */
 import { connect } from 'node:http2';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { Call } from '../../src/grpc/grpc-call.ts';
+import type { Peer } from '../../src/grpc/grpc-peer.ts';
+import type { RequestHead } from '../../src/h2/request-head.ts';
+import type { Stream } from '../../src/h2/stream.ts';
 import { wire } from '../../src/wire/messages.ts';
 import { bytes, Fixture, framed, until } from '../services/wire-client.ts';
 
@@ -43,3 +47,14 @@ test('a stream that is reset at any moment of its call harms nobody, and leaves 
   await until(() => fixture.listener.count <= 1, 'the connection is gone');
   await fixture.stop();
 });
+
+test.each([true, false])(
+  'a message past the queue counts against the budget of unread answers, which admits it: %s',
+  (admits) => {
+    const [mayKeep, trySend] = [vi.fn(() => admits), vi.fn(() => true)];
+    const peer = { mayKeep, keepsPart: () => {}, statusText: () => '' } as unknown as Peer;
+    const call = new Call({ trySend, end: () => {} } as unknown as Stream, {} as RequestHead, peer);
+    expect([call.trySend(new DataView(new ArrayBuffer(9)), 9), call.over]).toEqual([admits, !admits]);
+    expect([mayKeep.mock.calls, trySend.mock.calls.length]).toEqual([[[9, 1]], admits ? 1 : 0]);
+  },
+);

@@ -36,6 +36,12 @@ describe('news of a commit', () => {
     expect(told(lone, 2n)).toEqual([`append ${commit}`, `append ${commit + 1}`]);
   });
 
+  it('are not put off by a turn in between', () => {
+    const lone = leader().propose(grant(1n)).ack();
+    lone.nowMs += commitNoticeMsMax / 4;
+    expect(lone.ack(undefined, 3n).alarms.at(-1)).toBe((3 * commitNoticeMsMax) / 4);
+  });
+
   it('come by themselves if no append does, at the latest after the moment they may wait', () => {
     const lone = leader();
     const { commit } = lone.node.raft;

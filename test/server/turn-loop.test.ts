@@ -61,6 +61,18 @@ test.each([
   loop.stop();
 });
 
+test('a delay counts from the start of its turn, however long that takes', async () => {
+  const { loop, turns } = started((same) => {
+    vi.advanceTimersByTime(4);
+    same.wakeIn(10);
+  });
+  loop.wake();
+  await vi.advanceTimersByTimeAsync(tickMs - 5);
+  // Once the clock was moved inside a turn, these timers give the check phase no time.
+  expect(turns).toEqual([0, 10]);
+  loop.stop();
+});
+
 /** Each look at the sockets takes so long and brings as many inputs as `brings` says, from the first one on; when is the turn? */
 async function turnAt(
   brings: readonly number[],

@@ -9,11 +9,11 @@ test.each([
   ['takes', () => true, 1],
   ['refuses', () => false, 0],
   ['has no way for', undefined, 0],
-])('a short message that the transport %s counts only if it is sent', async (_what, writeNow, count) => {
+])('a short message that the transport %s counts only if it is sent', async (_what, trySend, count) => {
   const metrics = new Metrics();
   const taken: unknown[] = [];
   const call: BidiStream = (_incoming, outgoing) =>
-    taken.push(outgoing.writeNow?.(new DataView(new ArrayBuffer(12)), 12));
+    taken.push(outgoing.trySend?.(new DataView(new ArrayBuffer(12)), 12));
   const method = instrument({ [name]: { kind: 'bidi', call } }, metrics, () => {})[name]?.call as BidiStream;
   const ctx: CallContext = {
     peer: '',
@@ -21,7 +21,7 @@ test.each([
     signal: new AbortController().signal,
     timeoutMs: undefined,
   };
-  method({} as Incoming, { writeNow } as unknown as Outgoing, ctx);
+  method({} as Incoming, { trySend } as unknown as Outgoing, ctx);
   expect(taken).toEqual([count === 1]);
   const { text } = await metrics.page();
   expect(text).toMatch(new RegExp(`^grpc_server_msg_sent_total\\{grpc_method="LeaseKeepAlive".* ${count}$`, 'm'));

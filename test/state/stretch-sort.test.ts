@@ -4,8 +4,9 @@ import { expect, test, vi } from 'vitest';
 import { itemsPerStep } from '../../src/base/passes.ts';
 import { finish } from '../../src/base/steps.ts';
 import { KeyMerge, placeIn } from '../../src/state/key-merge.ts';
-import { rankedBytesMax } from '../../src/state/key-rank.ts';
+import { KeyRanks, rankedBytesMax } from '../../src/state/key-rank.ts';
 import { sortRoom } from '../../src/state/key-sort.ts';
+import type { KeyVersion } from '../../src/state/key-version.ts';
 import { StretchSort } from '../../src/state/stretch-sort.ts';
 import { RunBuilder } from '../../src/state/version-run.ts';
 import { wanted, written } from './written-keys.ts';
@@ -63,6 +64,19 @@ test('a merge of lists that take turns looks at each key a few times, however ma
   expect(count).toBe(keys.length);
   // One look reads ahead and one ranks. To compare in a heap of 64 would take twenty.
   expect(blockAt.mock.calls.length).toBeLessThan(3 * keys.length);
+});
+
+test('a rank reads a bounded part of its key, and a step ranks a bounded number of lists', () => {
+  const long = written(['1', '2'].map((end) => 'p'.repeat(2 * rankedBytesMax) + end));
+  const [one, two] = Array.from(long.places, (place) => long.blocks.at(place)) as [KeyVersion, KeyVersion];
+  const ranks = new KeyRanks();
+  ranks.baseOn(one.block, one.at);
+  expect(ranks.of(two.block, two.at)).toBe(ranks.of(one.block, one.at));
+  const { blocks, places } = written(numbered((i) => (i * 7_919) % 100_000).slice(0, 3_000));
+  const merge = new KeyMerge(blocks);
+  for (let at = 0; at < places.length; at++) merge.add({ sorted: places.subarray(at, at + 1), base: 0 });
+  const blockAt = vi.spyOn(blocks, 'blockAt');
+  for (; merge.next(256); blockAt.mockClear()) expect(blockAt.mock.calls.length).toBeLessThan(1_100);
 });
 
 test.each([

@@ -2,7 +2,9 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Headers, headerField } from '../../src/services/header.ts';
+import { keepAlives } from '../../src/services/keep-alive.ts';
 import { batchWire } from '../../src/services/keep-alive-batches.ts';
+import { Renewal } from '../../src/services/keep-alive-stream.ts';
 import { bigintOf, int64Of } from '../../src/wire/int64.ts';
 import {
   type Answered,
@@ -10,7 +12,7 @@ import {
   keepAliveResponses,
   readKeepAlive,
   readKeepAliveBatch,
-  sentKeepAliveNow,
+  trySendKeepAlive,
 } from '../../src/wire/keep-alive-codec.ts';
 import { wire } from '../../src/wire/messages.ts';
 import { halvesOf } from '../../src/wire/proto-fields.ts';
@@ -96,11 +98,11 @@ function expectBatchLikeProtobufjs(bytes: Uint8Array): void {
 /** The message that a transport copies at once. */
 function sentNow(answer: Answered): Buffer {
   let framed = Buffer.alloc(0);
-  const writeNow = ({ buffer, byteOffset }: DataView, bytes: number): boolean => {
+  const trySend = ({ buffer, byteOffset }: DataView, bytes: number): boolean => {
     framed = Buffer.from(new Uint8Array(buffer, byteOffset, bytes));
     return true;
   };
-  expect(sentKeepAliveNow(answer, { writeNow } as Outgoing)).toBe(true);
+  expect(trySendKeepAlive(answer, { trySend } as Outgoing)).toBe(true);
   expect([framed[0], framed.readUInt32BE(1)]).toEqual([0, framed.length - 5]);
   return framed.subarray(5);
 }
@@ -110,8 +112,23 @@ test('the longest answer fits the room for one, and a transport may refuse it', 
   const bytes = headerField(halvesOf(-1n), halvesOf(-1n), most, most);
   const answer = { ...halvesOf(-1n), ttl: most, header: { bytes } };
   expect([sentNow(answer)]).toEqual(sent(keepAliveResponses([answer])));
-  expect(sentKeepAliveNow(answer, { writeNow: () => false } as unknown as Outgoing)).toBe(false);
-  expect(sentKeepAliveNow(answer, {} as Outgoing)).toBe(false);
+  expect(trySendKeepAlive(answer, { trySend: () => false } as unknown as Outgoing)).toBe(false);
+  expect(trySendKeepAlive(answer, {} as Outgoing)).toBe(false);
+});
+
+test('a stream tries that for a lone answer, and else writes as usual', () => {
+  const renewal = new Renewal(0, 7, new Headers(new FakeMember()).field(), { answered: () => {} });
+  const callsFor = (count: number, takes: boolean): string[] => {
+    const calls: string[] = [];
+    const outgoing = { trySend: () => calls.push('try') > 0 && takes, write: () => calls.push('write') > 0 };
+    expect(keepAlives.send(new Array(count).fill(renewal), outgoing as unknown as Outgoing)).toBe(true);
+    return calls;
+  };
+  expect([callsFor(1, true), callsFor(1, false), callsFor(2, true)]).toEqual([
+    ['try'],
+    ['try', 'write'],
+    ['write', 'write'],
+  ]);
 });
 
 test('answers are the bytes of protobufjs', () => {

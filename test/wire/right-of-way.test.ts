@@ -19,7 +19,8 @@ function pausedMs(waitAt: (ms: number) => boolean): number {
     if (way.pause() !== undefined) paused++;
     ms++;
     vi.advanceTimersByTime(1);
-    way.turned();
+    // A pause ends once, however many turns follow.
+    for (const _ of [1, 2]) way.turned();
     vi.advanceTimersByTime(0);
   }
   return paused;

@@ -6,7 +6,7 @@ import type { Stream } from '../../src/h2/stream.ts';
 import { H2Peer, headers, reset, settings, type ToyCall, windowUpdate } from './peer.ts';
 
 const sentNow = (stream: Stream, bytes: Buffer): boolean =>
-  stream.framedNow(new DataView(bytes.buffer, bytes.byteOffset), bytes.length);
+  stream.trySend(new DataView(bytes.buffer, bytes.byteOffset), bytes.length);
 
 /** Stream 1, whose head and first byte have left. */
 function answering(windowBytes = 65_535): { readonly peer: H2Peer; readonly stream: Stream } {
@@ -47,6 +47,17 @@ test('a client that does not read gets only a few', () => {
   const { stream } = answering();
   const taken = Array.from({ length: 1_000 }, () => sentNow(stream, Buffer.alloc(41)));
   expect(taken.filter(Boolean)).toHaveLength(Math.floor(joinedBytesMax / 50));
+});
+
+test('it leaves the shared window to a stream that waits for it', () => {
+  const { peer, stream } = answering(1_000_000);
+  peer.send(headers(3));
+  peer.calls[1]?.stream.framed(Buffer.alloc(100_000));
+  peer.receive();
+  peer.connection.read(windowUpdate(0, 100), peer.nowMs);
+  expect(sentNow(stream, Buffer.of(7))).toBe(false);
+  peer.send(windowUpdate(0, 100_000));
+  expect(sentNow(stream, Buffer.of(7))).toBe(true);
 });
 
 test('among queued messages it keeps its place, and neither window is exceeded', () => {
