@@ -29,6 +29,10 @@ export class Viewed {
   }
 }
 
+export function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
 /** `room` if it has so many bytes, else a larger one without its content. */
 export function atLeast(room: Viewed, byteCount: number): Viewed {
   return byteCount <= room.bytes.length ? room : new Viewed(Buffer.alloc(2 * byteCount));

@@ -14,7 +14,7 @@ const settingBytes = 6;
 const goAwayBytes = 8;
 /** Longer than any frame here but our first SETTINGS. */
 const frameBytesMax = 32;
-/** No message joins beyond this size of the queue, which no budget counts. */
+/** No message joins beyond this size of the queue, as `keptBytes` does not count it. */
 export const joinedBytesMax = 4_096;
 
 export class ControlFrames {

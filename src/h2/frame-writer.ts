@@ -2,7 +2,7 @@
  * Writes frames into one reused buffer, so that all output of a turn leaves in one write. Owns the buffer until `part` leaves it to a
  * socket that has not taken all of it. Callers check `room` or `reserve` first.
  */
-import { copyWords } from '../base/viewed.ts';
+import { copyWords, viewOf } from '../base/viewed.ts';
 import { frameHeadBytes, frameTypes } from './words.ts';
 
 /** Up to these sizes a loop copies faster than `set` does all of an array, or a view that is made for it. */
@@ -121,8 +121,4 @@ export class FrameWriter {
     this.head(4, frameTypes.windowUpdate, 0, stream);
     this.uint32(bytes);
   }
-}
-
-function viewOf({ buffer, byteOffset, length }: Buffer): DataView {
-  return new DataView(buffer, byteOffset, length);
 }

@@ -176,7 +176,7 @@ export class Streams implements StreamHome {
   }
 
   trySend(stream: Stream, view: DataView, bytes: number): boolean {
-    // Queued streams have the first claim on the window.
+    // Queued messages go first: this stream's to keep their order, and others as they may wait for the window.
     if (this.keptBytes > 0 || bytes > this.sendWindow || !this.#control.tryData(stream.id, view, bytes)) return false;
     this.sendWindow -= bytes;
     this.#host.sendable();

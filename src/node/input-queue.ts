@@ -30,9 +30,7 @@ export class InputQueue {
 
   /** The same without a first input that is a sync of the log. */
   get lengthBehindSync(): number {
-    return this.#inputs.length > 0 && this.#inputs[0]?.type === 'persisted'
-      ? this.#inputs.length - 1
-      : this.#inputs.length;
+    return this.#inputs.length - (this.#inputs[0]?.type === 'persisted' ? 1 : 0);
   }
 
   get hasMoreThanTicks(): boolean {

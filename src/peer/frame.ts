@@ -78,14 +78,11 @@ export function frameTypeOf(number: number | undefined): FrameType | undefined {
 /** Parts are copied into their whole at once, so all parsers join them here. */
 const partRoom = new ReusedRoom(2 * peerPartBytes);
 
-/** A frame owns its memory if that is at most this share larger: an append mostly comes alone, in a read of its own size. */
-const ownedSlack = 1 / 8;
-
 /** A complete frame. That of a part is valid until any parser returns the next one. */
 export interface Frame {
   readonly type: FrameType;
   readonly body: Buffer;
-  /** The body has its own memory. Otherwise it is a view of a far larger socket read, and must be copied to be kept. */
+  /** The body has its own memory. Otherwise it is a view of a whole socket read, and must be copied to be kept. */
   readonly owned: boolean;
 }
 
@@ -181,8 +178,8 @@ export class FrameParser {
     if (total > this.#frameBytesMax) return this.#fail('frame too large');
     if (this.#held < total) return undefined;
     const isPart = first[this.#at + typeOffset] === typeNumbers.part;
+    const owned = !isPart && first.byteLength - this.#at < total;
     const frame = this.#take(total, isPart);
-    const owned = !isPart && frame.buffer.byteLength - total <= total * ownedSlack;
     const sum = crc32(frame.subarray(4));
     if (sum !== frame.readUInt32LE(0)) return this.#fail('frame checksum differs');
     const type = frameTypeOf(frame[typeOffset]);

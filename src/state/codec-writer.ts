@@ -3,6 +3,7 @@
  * ranges, so that everything written can be read. Owns the forms; `codec-fields.ts` reads them.
  */
 import { highOf, lowOf } from '../base/halves.ts';
+import { viewOf } from '../base/viewed.ts';
 
 const ROOM_BYTES = 4096;
 /** The buffer of a single huge command is not kept. */
@@ -154,10 +155,6 @@ export class TupleWriter {
 function copyShort(from: Buffer, to: Buffer): void {
   if (to.length > 64) from.copy(to);
   else for (let at = 0; at < to.length; at++) to[at] = from[at] as number;
-}
-
-function viewOf(bytes: Buffer): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 function safe(value: number): number {

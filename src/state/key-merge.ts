@@ -1,7 +1,7 @@
 /**
  * Joins lists of versions that are each in the order of their keys; those of one key come in the order of the lists. Gives a stretch of one
  * list at a time: while keys come in order, most are never compared. Otherwise the first keys of the lists are compared by their ranks
- * (`key-rank.ts`), whose base follows the merge.
+ * (`key-rank.ts`), whose pivot follows the merge.
  */
 import { compareKeysAt, keyLengthAt } from './block.ts';
 import { type Blocks, type Place, wordOf } from './blocks.ts';
@@ -19,7 +19,7 @@ const keysAhead = 32;
 const searchedKeyBytesMax = 4_096;
 /** To rank more lists anew would make a long step. */
 const rankedListsMax = 1_024;
-/** All are ranked anew after so many ties for each: some keys tie whatever the base. */
+/** All are ranked anew after so many ties for each: some keys tie whatever the pivot. */
 const tiesPerList = 4;
 
 /** A list, and its first version that is not taken yet. */
@@ -99,14 +99,14 @@ export class KeyMerge {
   #listCount = 0;
   readonly #ahead = new Uint8Array(1);
   readonly #ranks = new KeyRanks();
-  /** Comparisons that the ranks have not decided, since their base was set. */
+  /** Comparisons that the ranks have not decided, since their pivot was set. */
   #ties = 0;
 
   constructor(blocks: Blocks) {
     this.#blocks = blocks;
   }
 
-  /** Adds the next list in the order of history, not empty. All come before the first `next`, as no key may be below the base. */
+  /** Adds the next list in the order of history, not empty. All come before the first `next`, as no key may be below the pivot. */
   add(list: SortedPlaces): void {
     const heap = this.#heap;
     const head = new Head(this.#blocks, list, this.#listCount++);
@@ -157,11 +157,11 @@ export class KeyMerge {
     return at < lowest.sorted.length;
   }
 
-  /** Makes the lowest key the base of the ranks. */
+  /** Makes the lowest key the pivot of the ranks. */
   #rankAll(): void {
     const lowest = this.#heap[0] as Head;
     const place = placeIn(lowest, lowest.at);
-    this.#ranks.baseOn(this.#blocks.blockAt(place), wordOf(place));
+    this.#ranks.pivotOn(this.#blocks.blockAt(place), wordOf(place));
     for (const head of this.#heap) head.rankBy(this.#ranks);
     this.#ties = 0;
   }

@@ -1,5 +1,5 @@
 /**
- * A number that orders keys which are not below a base key (offset-value coding): the more bytes a key shares with the base, the lower it
+ * A number that orders keys which are not below a pivot key (offset-value coding): the more bytes a key shares with the pivot, the lower it
  * is, and then by the next bytes. A lower rank means a lower key; equal ranks say nothing.
  */
 import { sharedBytes } from '../base/key-order.ts';
@@ -14,8 +14,8 @@ export class KeyRanks {
   #start = 0;
   #length = 0;
 
-  /** The key of this version is the base from now on, instead of the empty one. Earlier ranks are void. */
-  baseOn(block: Block, at: number): void {
+  /** The key of this version is the pivot from now on, instead of the empty one. Earlier ranks are void. */
+  pivotOn(block: Block, at: number): void {
     this.#view = block.view;
     this.#start = keyStartAt(block, at);
     this.#length = keyLengthAt(block.words, at);

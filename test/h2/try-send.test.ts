@@ -5,7 +5,7 @@ import { joinedBytesMax } from '../../src/h2/control-frames.ts';
 import type { Stream } from '../../src/h2/stream.ts';
 import { H2Peer, headers, reset, settings, type ToyCall, windowUpdate } from './peer.ts';
 
-const sentNow = (stream: Stream, bytes: Buffer): boolean =>
+const trySend = (stream: Stream, bytes: Buffer): boolean =>
   stream.trySend(new DataView(bytes.buffer, bytes.byteOffset), bytes.length);
 
 /** Stream 1, whose head and first byte have left. */
@@ -13,7 +13,7 @@ function answering(windowBytes = 65_535): { readonly peer: H2Peer; readonly stre
   const peer = H2Peer.settled();
   peer.send(settings([4, windowBytes]), headers(1));
   const { stream } = peer.calls[0] as ToyCall;
-  expect(sentNow(stream, Buffer.of(1)), 'before the head').toBe(false);
+  expect(trySend(stream, Buffer.of(1)), 'before the head').toBe(false);
   stream.framed(Buffer.of(1));
   peer.receive();
   peer.news();
@@ -23,7 +23,7 @@ function answering(windowBytes = 65_535): { readonly peer: H2Peer; readonly stre
 test('a copy leaves with the next write, and is not kept', () => {
   const { peer, stream } = answering();
   const [bytes, wantsSend] = [Buffer.of(7, 8), peer.wantsSend];
-  expect(sentNow(stream, bytes)).toBe(true);
+  expect(trySend(stream, bytes)).toBe(true);
   bytes.fill(0);
   expect([peer.wantsSend - wantsSend, peer.connection.keptBytes]).toEqual([1, 0]);
   peer.receive();
@@ -32,20 +32,20 @@ test('a copy leaves with the next write, and is not kept', () => {
 
 test('it comes before the reset of its stream, and none follows an end', () => {
   const { peer, stream } = answering();
-  sentNow(stream, Buffer.of(7));
+  trySend(stream, Buffer.of(7));
   stream.reset(8);
-  expect(sentNow(stream, Buffer.of(8))).toBe(false);
+  expect(trySend(stream, Buffer.of(8))).toBe(false);
   peer.receive();
   expect(peer.news()).toEqual(['0/0 1: 07', '3/0 1: 00000008']);
   const [ended, cancelled] = [answering(), answering()];
   ended.stream.end({ code: 0, text: '' });
   cancelled.peer.send(reset(1));
-  expect([ended, cancelled].map((each) => sentNow(each.stream, Buffer.of(8)))).toEqual([false, false]);
+  expect([ended, cancelled].map((each) => trySend(each.stream, Buffer.of(8)))).toEqual([false, false]);
 });
 
 test('a client that does not read gets only a few', () => {
   const { stream } = answering();
-  const taken = Array.from({ length: 1_000 }, () => sentNow(stream, Buffer.alloc(41)));
+  const taken = Array.from({ length: 1_000 }, () => trySend(stream, Buffer.alloc(41)));
   expect(taken.filter(Boolean)).toHaveLength(Math.floor(joinedBytesMax / 50));
 });
 
@@ -55,9 +55,9 @@ test('it leaves the shared window to a stream that waits for it', () => {
   peer.calls[1]?.stream.framed(Buffer.alloc(100_000));
   peer.receive();
   peer.connection.read(windowUpdate(0, 100), peer.nowMs);
-  expect(sentNow(stream, Buffer.of(7))).toBe(false);
+  expect(trySend(stream, Buffer.of(7))).toBe(false);
   peer.send(windowUpdate(0, 100_000));
-  expect(sentNow(stream, Buffer.of(7))).toBe(true);
+  expect(trySend(stream, Buffer.of(7))).toBe(true);
 });
 
 test('among queued messages it keeps its place, and neither window is exceeded', () => {
@@ -77,7 +77,7 @@ test('among queued messages it keeps its place, and neither window is exceeded',
       if (kind === 'now' || kind === 'queue') {
         const bytes = Buffer.alloc(count, all.length);
         all.push(bytes);
-        if (kind === 'queue' || !sentNow(stream, bytes)) stream.framed(bytes);
+        if (kind === 'queue' || !trySend(stream, bytes)) stream.framed(bytes);
         continue;
       }
       if (kind === 'write') peer.receive();

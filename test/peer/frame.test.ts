@@ -118,17 +118,6 @@ test('whether a body owns its memory is told', () => {
   expect(parser.next()).toMatchObject({ owned: true });
 });
 
-test.each([
-  [0, true],
-  [1_000, true],
-  [1_200, false],
-])('a long frame in a read of %i bytes more owns it: %s', (more, owned) => {
-  const frame = make(new FrameWriter(), 'message', Buffer.alloc(9_000));
-  const parser = new FrameParser(peerFrameBytesMax);
-  parser.push(Buffer.concat([frame, Buffer.alloc(more)]));
-  expect(parser.next()).toMatchObject({ owned });
-});
-
 test('200,000 random streams never throw', () => {
   const prng = new Prng(seed, 'frame fuzz');
   const writer = new FrameWriter();

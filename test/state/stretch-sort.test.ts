@@ -66,12 +66,15 @@ test('a merge of lists that take turns looks at each key a few times, however ma
   expect(blockAt.mock.calls.length).toBeLessThan(3 * keys.length);
 });
 
-test('a rank reads a bounded part of its key, and a step ranks a bounded number of lists', () => {
+test('a rank reads a bounded part of its key', () => {
   const long = written(['1', '2'].map((end) => 'p'.repeat(2 * rankedBytesMax) + end));
   const [one, two] = Array.from(long.places, (place) => long.blocks.at(place)) as [KeyVersion, KeyVersion];
   const ranks = new KeyRanks();
-  ranks.baseOn(one.block, one.at);
+  ranks.pivotOn(one.block, one.at);
   expect(ranks.of(two.block, two.at)).toBe(ranks.of(one.block, one.at));
+});
+
+test('a step ranks a bounded number of lists', () => {
   const { blocks, places } = written(numbered((i) => (i * 7_919) % 100_000).slice(0, 3_000));
   const merge = new KeyMerge(blocks);
   for (let at = 0; at < places.length; at++) merge.add({ sorted: places.subarray(at, at + 1), base: 0 });

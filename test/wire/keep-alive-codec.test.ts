@@ -96,7 +96,7 @@ function expectBatchLikeProtobufjs(bytes: Uint8Array): void {
 }
 
 /** The message that a transport copies at once. */
-function sentNow(answer: Answered): Buffer {
+function copyOf(answer: Answered): Buffer {
   let framed = Buffer.alloc(0);
   const trySend = ({ buffer, byteOffset }: DataView, bytes: number): boolean => {
     framed = Buffer.from(new Uint8Array(buffer, byteOffset, bytes));
@@ -111,7 +111,7 @@ test('the longest answer fits the room for one, and a transport may refuse it', 
   const most = Number.MAX_SAFE_INTEGER;
   const bytes = headerField(halvesOf(-1n), halvesOf(-1n), most, most);
   const answer = { ...halvesOf(-1n), ttl: most, header: { bytes } };
-  expect([sentNow(answer)]).toEqual(sent(keepAliveResponses([answer])));
+  expect([copyOf(answer)]).toEqual(sent(keepAliveResponses([answer])));
   expect(trySendKeepAlive(answer, { trySend: () => false } as unknown as Outgoing)).toBe(false);
   expect(trySendKeepAlive(answer, {} as Outgoing)).toBe(false);
 });
@@ -146,7 +146,7 @@ test('answers are the bytes of protobufjs', () => {
         wire.LeaseKeepAliveResponse.encode({ header: headers.at(revision), ID: int64Of(id), TTL }),
       );
       expect(sent(keepAliveResponses(answered))).toEqual(theirs.map((bytes) => Buffer.from(bytes)));
-      expect(answered.map(sentNow)).toEqual(theirs.map((bytes) => Buffer.from(bytes)));
+      expect(answered.map(copyOf)).toEqual(theirs.map((bytes) => Buffer.from(bytes)));
       const [, , revision] = drawn[0] as (typeof drawn)[number];
       const together = batchWire.KeepAliveResponse.encode({
         header: headers.at(revision),
