@@ -38,6 +38,12 @@ export class Int32Column {
     return piece === undefined ? 0 : (piece[slot & PIECE_MASK] as number);
   }
 
+  /** A view of the numbers from `from` on, up to `to` or the end of their piece. One of that piece was set. */
+  view(from: number, to: number): Int32Array {
+    const start = from & PIECE_MASK;
+    return (this.#pieces[from >>> PIECE_BITS] as Int32Array).subarray(start, start + to - from);
+  }
+
   set(slot: number, value: number): void {
     let piece = this.#pieces[slot >>> PIECE_BITS];
     if (piece === undefined) {

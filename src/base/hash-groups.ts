@@ -5,7 +5,7 @@
 import { assert } from './assert.ts';
 import type { Int32Column } from './columns.ts';
 import type { Pairs } from './pair-sort.ts';
-import { passing } from './passes.ts';
+import { itemsPerRecord, itemsPerStep } from './passes.ts';
 
 const GROUP_BITS = 8;
 const GROUP_MASK = (1 << GROUP_BITS) - 1;
@@ -35,13 +35,13 @@ export class HashGroups {
       const to = Math.min(count, from + pairs.keys.length);
       // By group: its size, and then where its next pair goes.
       const next = new Int32Array(GROUP_MASK + 1);
-      yield* passing(from, to, (start, end) => this.#count(start, end, next));
+      yield* this.#passing(from, to, (hashes) => countGroups(hashes, this.#shift, next));
       for (let group = 0, end = 0; group <= GROUP_MASK; group++) {
         const start = end;
         end += next[group] as number;
         next[group] = start;
       }
-      yield* passing(from, to, (start, end) => this.#scatter(start, end, next, pairs));
+      yield* this.#passing(from, to, (hashes, first) => scatter(hashes, first, this.#shift, next, pairs));
       this.#grouped.push({ pairs, ends: next });
       from = to;
     }
@@ -57,21 +57,32 @@ export class HashGroups {
       }
   }
 
-  #count(from: number, to: number, next: Int32Array): void {
-    for (let slot = from; slot < to; slot++) {
-      const group = (this.#hashes.get(slot) >>> this.#shift) & GROUP_MASK;
-      next[group] = (next[group] as number) + 1;
+  /** As `passing`, with the hashes of each stretch. */
+  *#passing(from: number, to: number, visit: (hashes: Int32Array, first: number) => void): Generator<number, void> {
+    for (let first = from; first < to; ) {
+      const hashes = this.#hashes.view(first, Math.min(to, first + itemsPerStep));
+      visit(hashes, first);
+      first += hashes.length;
+      yield hashes.length / itemsPerRecord;
     }
   }
+}
 
-  #scatter(from: number, to: number, next: Int32Array, { keys, values }: Pairs): void {
-    for (let slot = from; slot < to; slot++) {
-      const hash = this.#hashes.get(slot);
-      const group = (hash >>> this.#shift) & GROUP_MASK;
-      const at = next[group] as number;
-      keys[at] = hash;
-      values[at] = slot;
-      next[group] = at + 1;
-    }
+function countGroups(hashes: Int32Array, shift: number, next: Int32Array): void {
+  for (let at = 0; at < hashes.length; at++) {
+    const group = ((hashes[at] as number) >> shift) & GROUP_MASK;
+    next[group] = (next[group] as number) + 1;
+  }
+}
+
+/** `first`: the slot of the first hash. */
+function scatter(hashes: Int32Array, first: number, shift: number, next: Int32Array, { keys, values }: Pairs): void {
+  for (let at = 0; at < hashes.length; at++) {
+    const hash = hashes[at] as number;
+    const group = (hash >> shift) & GROUP_MASK;
+    const to = next[group] as number;
+    keys[to] = hash;
+    values[to] = first + at;
+    next[group] = to + 1;
   }
 }

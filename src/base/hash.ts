@@ -9,23 +9,30 @@ const viewedMin = 512;
 
 /** Hashes `bytes[start, end)` into `lanes`, four 32-bit words, and overwrites their old contents. `known`: a view of the same bytes. */
 export function hashBytes(bytes: Uint8Array, start: number, end: number, lanes: Uint32Array, known?: DataView): void {
+  for (let lane = 0; lane < 4; lane++) lanes[lane] = 0;
+  addHash(bytes, start, end, lanes, known);
+}
+
+/** The same, but adds each word of the hash to its lane. */
+export function addHash(bytes: Uint8Array, start: number, end: number, lanes: Uint32Array, known?: DataView): void {
   const length = end - start;
   let a = 0x2545f491 ^ length;
   let b = 0x9e3779b9 | 0;
   let c = 0x7f4a7c15;
   let d = 0x85157af5 ^ length;
-  let at = start;
+  let at = start | 0;
   if (known !== undefined || length >= viewedMin) {
     const view = known ?? new DataView(bytes.buffer, bytes.byteOffset, end);
-    // The same steps as below, with `rotate` written out: V8 stops inlining before it gets to all of them.
-    for (; at + 16 <= end; at += 16) {
+    // The same steps as below, with `rotate` written out: V8 stops inlining before it gets to all of them. With `| 0` it
+    // checks no sum for overflow.
+    for (const last = (end - 16) | 0; at <= last; at = (at + 16) | 0) {
       a ^= Math.imul(view.getInt32(at, true), 0x85ebca6b);
       a = Math.imul(((a << 13) | (a >>> 19)) + b, 0x9e3779b1);
-      b ^= Math.imul(view.getInt32(at + 4, true), 0xc2b2ae35);
+      b ^= Math.imul(view.getInt32((at + 4) | 0, true), 0xc2b2ae35);
       b = Math.imul(((b << 15) | (b >>> 17)) + c, 0x85ebca77);
-      c ^= Math.imul(view.getInt32(at + 8, true), 0x27d4eb2f);
+      c ^= Math.imul(view.getInt32((at + 8) | 0, true), 0x27d4eb2f);
       c = Math.imul(((c << 17) | (c >>> 15)) + d, 0xc2b2ae3d);
-      d ^= Math.imul(view.getInt32(at + 12, true), 0x165667b1);
+      d ^= Math.imul(view.getInt32((at + 12) | 0, true), 0x165667b1);
       d = Math.imul(((d << 19) | (d >>> 13)) + a, 0x27d4eb2f);
     }
   }
@@ -49,10 +56,10 @@ export function hashBytes(bytes: Uint8Array, start: number, end: number, lanes: 
   c = finish((c + a) | 0);
   d = finish((d + a) | 0);
   a = finish((a + b + c + d) | 0);
-  lanes[0] = a;
-  lanes[1] = b + a;
-  lanes[2] = c + a;
-  lanes[3] = d + a;
+  lanes[0] = (lanes[0] as number) + a;
+  lanes[1] = (lanes[1] as number) + b + a;
+  lanes[2] = (lanes[2] as number) + c + a;
+  lanes[3] = (lanes[3] as number) + d + a;
 }
 
 function rotate(x: number, bits: number): number {

@@ -64,6 +64,13 @@ export class Leaf {
     this.size++;
   }
 
+  /** Adds `slots[from, to)` behind all others. */
+  append(slots: ArrayLike<number>, from: number, to: number): void {
+    const shift = this.size - from;
+    for (let at = from; at < to; at++) this.slots[at + shift] = slots[at] as number;
+    this.size = to + shift;
+  }
+
   /**
    * Adds a slot to a full leaf, and moves some to the empty one on its right. While keys come in order that is only the new one, so that
    * they fill their leaves; otherwise half of them.

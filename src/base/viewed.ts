@@ -41,21 +41,27 @@ export function atLeast(room: Viewed, byteCount: number): Viewed {
 /** Above this length a loop over words is slower than a call into native code. */
 export const wordsBytesMax = 768;
 
-/** Copies eight bytes at a time as doubles, up to the first NaN, whose bits V8 may change. Returns the end of the copy. */
+/**
+ * Copies eight bytes at a time as doubles, up to the first NaN, whose bits V8 may change. Returns the end of the copy. With `| 0` V8 checks
+ * no sum for overflow.
+ */
 export function copyWords(from: DataView, start: number, length: number, to: DataView, at: number): number {
-  let i = 0;
-  for (; i + 32 <= length; i += 32) {
-    const a = from.getFloat64(start + i, true);
-    const b = from.getFloat64(start + i + 8, true);
-    const c = from.getFloat64(start + i + 16, true);
-    const d = from.getFloat64(start + i + 24, true);
+  const end = (at + length) | 0;
+  let source = start | 0;
+  let target = at | 0;
+  for (const last = (end - 32) | 0; target <= last; source = (source + 32) | 0, target = (target + 32) | 0) {
+    const a = from.getFloat64(source, true);
+    const b = from.getFloat64((source + 8) | 0, true);
+    const c = from.getFloat64((source + 16) | 0, true);
+    const d = from.getFloat64((source + 24) | 0, true);
     if (Number.isNaN(a) || Number.isNaN(b) || Number.isNaN(c) || Number.isNaN(d)) break;
-    to.setFloat64(at + i, a, true);
-    to.setFloat64(at + i + 8, b, true);
-    to.setFloat64(at + i + 16, c, true);
-    to.setFloat64(at + i + 24, d, true);
+    to.setFloat64(target, a, true);
+    to.setFloat64((target + 8) | 0, b, true);
+    to.setFloat64((target + 16) | 0, c, true);
+    to.setFloat64((target + 24) | 0, d, true);
   }
-  for (; i + 4 <= length; i += 4) to.setInt32(at + i, from.getInt32(start + i, true), true);
-  for (; i < length; i++) to.setInt8(at + i, from.getInt8(start + i));
-  return at + length;
+  for (const last = (end - 4) | 0; target <= last; source = (source + 4) | 0, target = (target + 4) | 0)
+    to.setInt32(target, from.getInt32(source, true), true);
+  for (; target < end; source++, target++) to.setInt8(target, from.getInt8(source));
+  return end;
 }

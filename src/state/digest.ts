@@ -2,7 +2,7 @@
  * The state digest (D1): a sum over the hashes of all image records. Each added or removed record updates it with a few operations, in any
  * order. Equal on every member that applied the same entries.
  */
-import { hashBytes } from '../base/hash.ts';
+import { addHash, hashBytes } from '../base/hash.ts';
 
 /** A multiset of records as four 32-bit sums. */
 export class RecordSum {
@@ -11,8 +11,7 @@ export class RecordSum {
 
   /** Adds a record: `bytes[start, end)` is its key and body, without the checksum. `view`, of the same bytes, makes it faster. */
   add(bytes: Uint8Array, start: number, end: number, view?: DataView): void {
-    hashBytes(bytes, start, end, this.#hash, view);
-    for (let lane = 0; lane < 4; lane++) this.lanes[lane] = (this.lanes[lane] as number) + (this.#hash[lane] as number);
+    addHash(bytes, start, end, this.lanes, view);
   }
 
   /** Subtracts a record that was added with exactly these bytes. */

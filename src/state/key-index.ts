@@ -120,10 +120,9 @@ export class KeyIndex {
     return slot;
   }
 
-  /** Enters such keys, whose versions `keys` has. They ascend. None is found before `restored`. */
-  restore(live: readonly KeySlot[], dead: readonly KeySlot[]): void {
-    this.#live.append(live);
-    this.#dead.append(dead);
+  /** Enters the first `count` of such keys, whose versions `keys` has. They ascend. None is found before `restored`. */
+  restore(slots: Int32Array, count: number, areLive: boolean): void {
+    (areLive ? this.#live : this.#dead).append(slots, count);
   }
 
   /** Steps as those of `KeyLoader`; `rooms` as for `HashedSlots.addingNoted`. */

@@ -21,6 +21,8 @@ const keyBytesPerRecord = 512;
 const versionsPerRecord = 2;
 /** The heads of so many versions stay in the processor's first cache. */
 const stretchMax = 256;
+/** Each version ends the key before it at most, and the last one its own too. */
+const keysPerStepMax = workPerStep * versionsPerRecord + stretchMax + 1;
 
 export class KeyLoader {
   readonly #loaded: LoadedVersions;
@@ -39,8 +41,10 @@ export class KeyLoader {
   #newest: Place = 0;
   #flags = 0;
   /** Keys that have all their versions, but are not in the index yet. */
-  #live: KeySlot[] = [];
-  #dead: KeySlot[] = [];
+  readonly #live = new Int32Array(keysPerStepMax);
+  readonly #dead = new Int32Array(keysPerStepMax);
+  #liveCount = 0;
+  #deadCount = 0;
 
   constructor(loaded: LoadedVersions, history: History, index: KeyIndex, lessor: Lessor) {
     this.#loaded = loaded;
@@ -62,11 +66,8 @@ export class KeyLoader {
     const merge = new KeyMerge(blocks);
     for (const run of runs) merge.add(run);
     while (this.#left > 0) {
-      const work = this.#addVersions(merge, start.revision);
-      if (work === undefined || (this.#left === 0 && !this.#endKey())) return false;
-      this.#index.restore(this.#live, this.#dead);
-      this.#live = [];
-      this.#dead = [];
+      const work = this.#step(merge, start.revision);
+      if (work === undefined) return false;
       yield work;
     }
     yield* this.#index.restored(runs.map(roomOfRun));
@@ -98,44 +99,69 @@ export class KeyLoader {
     return low;
   }
 
-  /** Gives the next versions to their keys. Returns the work; undefined if one does not fit. */
-  #addVersions(merge: KeyMerge, firstRevision: number): number | undefined {
-    const { keys } = this.#index;
-    let bytes = 0;
-    for (; bytes < workPerStep * keyBytesPerRecord && this.#left > 0; this.#left--) {
-      if (this.#at === merge.to) {
-        merge.next(stretchMax);
-        this.#at = merge.from;
-        this.#readAhead(merge);
-      }
-      const place = placeIn(merge.list, this.#at++);
+  /** Gives some versions to their keys, and the keys that are whole to the index. Returns as `#addVersions`. */
+  #step(merge: KeyMerge, firstRevision: number): number | undefined {
+    let work = 0;
+    while (work < workPerStep && this.#left > 0) {
+      if (this.#at === merge.to) this.#nextStretch(merge);
+      const more = this.#addVersions(merge, firstRevision);
+      if (more === undefined) return undefined;
+      work += more;
+    }
+    if (this.#left === 0 && !this.#endKey()) return undefined;
+    this.#index.restore(this.#live, this.#liveCount, true);
+    this.#index.restore(this.#dead, this.#deadCount, false);
+    this.#liveCount = 0;
+    this.#deadCount = 0;
+    return work;
+  }
+
+  /** Gives the next versions of the merge's stretch to their keys. Returns the work; undefined if one does not fit. */
+  #addVersions({ list, to }: KeyMerge, firstRevision: number): number | undefined {
+    const index = this.#index;
+    const { keys } = index;
+    const from = this.#at;
+    let at = from;
+    let keyBytes = 0;
+    for (; at < to && keyBytes < workPerStep * keyBytesPerRecord; at++) {
+      const place = placeIn(list, at);
       const { words } = keys.blocks.blockAt(place);
-      const hash = (words[wordOf(place)] as number) | 0;
-      const flags = flagsAt(words, wordOf(place));
+      const word = wordOf(place);
+      const hash = (words[word] as number) | 0;
+      const flags = flagsAt(words, word);
+      const keyLength = keyLengthAt(words, word);
       const isNewKey = hash !== this.#hash || !this.#hasKeyOf(place);
       // The first put of a key always fits.
       const isPlain = isNewKey && (flags & (FLAG.counted | FLAG.deletion)) === 0;
       if (!isPlain && !this.#fits(place, isNewKey, firstRevision)) return undefined;
       if (isNewKey) {
         if (!this.#endKey()) return undefined;
-        this.#slot = this.#index.newSlot(hash);
+        this.#slot = index.newSlot(hash);
         this.#hash = hash;
       }
-      keys.restore(this.#slot, place);
+      words[word] = this.#slot;
+      keys.enter(this.#slot, place, keyLength, isNewKey ? 0 : this.#newest);
       this.#newest = place;
       this.#flags = flags;
-      bytes += keyBytesPerRecord / versionsPerRecord + keyLengthAt(words, wordOf(place));
+      keyBytes += keyLength;
     }
-    return bytes / keyBytesPerRecord;
+    this.#at = at;
+    this.#left -= at - from;
+    return (at - from) / versionsPerRecord + keyBytes / keyBytesPerRecord;
   }
 
-  /** The processor waits for the heads of a whole stretch at once. */
-  #readAhead({ list, from, to }: KeyMerge): void {
+  /** Takes the merge's next stretch. The processor waits for the heads of all its versions at once. */
+  #nextStretch(merge: KeyMerge): void {
     const { blocks } = this.#loaded;
+    merge.next(stretchMax);
+    const { list, from, to } = merge;
     let sum = 0;
-    for (let at = from + 1; at < to; at++)
-      sum ^= blocks.blockAt(placeIn(list, at)).words[wordOf(placeIn(list, at))] as number;
+    for (let at = from + 1; at < to; at++) {
+      const place = placeIn(list, at);
+      sum ^= blocks.blockAt(place).words[wordOf(place)] as number;
+    }
     this.#ahead[0] = sum;
+    this.#at = from;
   }
 
   #hasKeyOf(place: Place): boolean {
@@ -156,7 +182,8 @@ export class KeyLoader {
   #endKey(): boolean {
     if (this.#newest === 0) return true;
     const isLive = (this.#flags & FLAG.deletion) === 0;
-    (isLive ? this.#live : this.#dead).push(this.#slot);
+    if (isLive) this.#live[this.#liveCount++] = this.#slot;
+    else this.#dead[this.#deadCount++] = this.#slot;
     if (!isLive || (this.#flags & FLAG.lease) === 0) return true;
     const slot = this.#lessor.slotOf(this.#loaded.blocks.at(this.#newest).lease);
     if (slot !== NO_SLOT) this.#lessor.move(this.#slot, slot);

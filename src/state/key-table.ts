@@ -8,7 +8,7 @@ import { Int32Column } from '../base/columns.ts';
 import { type ComparedKeys, slotsMax } from '../base/hashed-slots.ts';
 import { NumberLists } from '../base/number-lists.ts';
 import type { KeysOfSlots } from '../base/slot-leaf.ts';
-import { compareKeyAt, hasKeyAt, keyLengthAt } from './block.ts';
+import { compareKeyAt, hasKeyAt } from './block.ts';
 import { Blocks, deletionBytes, type Place, wordOf } from './blocks.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
 
@@ -86,27 +86,21 @@ export class KeyTable implements KeysOfSlots, ComparedKeys {
   /** Adds the newest version of a key. */
   add(slot: KeySlot, content: VersionContent): Place {
     const place = this.blocks.add(slot, content);
-    this.#push(slot, place);
+    this.enter(slot, place, content.key.length, this.#newestPlace(slot));
     return place;
   }
 
-  /** The same for a version of an image, which stands in its block already and learns its slot now. */
-  restore(slot: KeySlot, place: Place): void {
-    this.blocks.blockAt(place).words[wordOf(place)] = slot;
-    this.#push(slot, place);
-  }
-
-  #push(slot: KeySlot, place: Place): void {
-    const before = this.#newestPlace(slot);
-    if (before === 0) this.#countKey(place, 1);
+  /** The same for a version that stands in its block already, and names this slot. `before`: the key's newest so far, or 0. */
+  enter(slot: KeySlot, place: Place, keyLength: number, before: Place): void {
+    if (before === 0) this.#countKey(keyLength, 1);
     else this.#older.set(slot, this.#lists.push(this.#older.get(slot), before));
     this.#newest.set(slot, place);
   }
 
-  /** The key of this version comes or goes. */
-  #countKey(place: Place, change: 1 | -1): void {
+  /** A key comes or goes. */
+  #countKey(keyLength: number, change: 1 | -1): void {
     this.#keyCount += change;
-    this.#deletionBytes += change * deletionBytes(keyLengthAt(this.blocks.blockAt(place).words, wordOf(place)));
+    this.#deletionBytes += change * deletionBytes(keyLength);
   }
 
   /** Frees the oldest `count` versions of a key, and its slot with the last one. */
@@ -117,7 +111,7 @@ export class KeyTable implements KeysOfSlots, ComparedKeys {
     if (listed > 0) this.#older.set(slot, this.#lists.dropFirst(older, listed));
     if (listed === count) return;
     assert(listed === count - 1, 'K6: a key has no more versions than that');
-    this.#countKey(this.#newestPlace(slot), -1);
+    this.#countKey(this.newest(slot).keyLength, -1);
     this.#newest.set(slot, 0);
     this.#older.set(slot, this.#free);
     this.#free = slot + 1;

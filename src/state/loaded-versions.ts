@@ -5,10 +5,12 @@
 
 import { assert } from '../base/assert.ts';
 import { hashKey } from '../base/key-hash.ts';
+import { compareViews } from '../base/key-order.ts';
 import { type RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
 import { Block, CAUSE_MAX } from './block.ts';
 import { type Blocks, placeOf, wordOf } from './blocks.ts';
 import { sortRoom } from './key-sort.ts';
+import { stretchKeyBytesMax } from './stretch-sort.ts';
 import { FIELD, VERSION_HEAD_BYTES, VersionRecord } from './version-record.ts';
 import { RunBuilder, type VersionRun } from './version-run.ts';
 
@@ -68,19 +70,33 @@ export class LoadedVersions {
 
   /** Adds versions from this byte of a pack on, as long as `Blocks.addUsualRecord` takes them. Returns where it has stopped. */
   #addUsual(pack: RecordPack, from: number): number {
-    const { bytes, view } = pack.room;
     const run = this.#open;
+    if (run === undefined) return from;
+    const { bytes, view } = pack.room;
+    const { blocks } = this;
+    const seed = this.seed | 0;
+    const countMax = this.#runVersionsMax - run.count;
     let at = from;
-    for (; at < pack.end && run !== undefined && run.count < this.#runVersionsMax; at = pack.after(at)) {
+    let count = 0;
+    for (let keyBefore = 0, lengthBefore = 0; at < pack.end && count < countMax; count++) {
       const start = at + SIZE_BYTES;
-      const place = this.blocks.addUsualRecord(view, start, pack.after(at));
+      const end = pack.after(at);
+      const place = blocks.addUsualRecord(view, start, end);
       if (place === 0) break;
-      const hash = hashKey(bytes, start + VERSION_HEAD_BYTES, view.getUint32(start + FIELD.keyLength), this.seed, view);
-      this.blocks.blockAt(place).words[wordOf(place)] = hash;
-      run.add(place, view.getUint32(start + FIELD.modRevision + 4), view.getUint32(start + FIELD.sub));
-      this.count += 1;
-      this.contentBytes += pack.after(at) - start - VERSION_HEAD_BYTES;
+      const key = start + VERSION_HEAD_BYTES;
+      const length = view.getUint32(start + FIELD.keyLength);
+      blocks.blockAt(place).words[wordOf(place)] = hashKey(bytes, key, length, seed, view);
+      const ascends =
+        count > 0 &&
+        length <= stretchKeyBytesMax &&
+        compareViews(view, key, length, view, keyBefore, lengthBefore) >= 0;
+      run.add(place, view.getUint32(start + FIELD.modRevision + 4), view.getUint32(start + FIELD.sub), ascends);
+      keyBefore = key;
+      lengthBefore = length;
+      at = end;
     }
+    this.count += count;
+    this.contentBytes += at - from - count * (SIZE_BYTES + VERSION_HEAD_BYTES);
     return at;
   }
 

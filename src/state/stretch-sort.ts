@@ -11,22 +11,26 @@ import { KeyMerge } from './key-merge.ts';
 const stretchMin = 16;
 const shortStretchesMax = 16;
 /** With longer keys a step would be long. */
-const keyBytesMax = 256;
+export const stretchKeyBytesMax = 256;
+/** The mark of a version whose key is known to be no longer than that, and not below the one before. */
+export const ASCENDS = 2;
 /** To find a stretch's place among the others is as much work as so many versions. */
 const stretchItems = 32;
 
 export class StretchSort {
   readonly #blocks: Blocks;
   readonly #places: Uint32Array;
+  readonly #marks: Uint8Array;
   readonly #merge: KeyMerge;
   #stretchCount = 0;
   /** Where the stretch begins whose end is not found yet. */
   #start = 0;
 
-  /** `places`: in the order of history, not empty. */
-  constructor(blocks: Blocks, places: Uint32Array) {
+  /** `places`: in the order of history, not empty. `marks`: by the same indexes. */
+  constructor(blocks: Blocks, places: Uint32Array, marks: Uint8Array) {
     this.#blocks = blocks;
     this.#places = places;
+    this.#marks = marks;
     this.#merge = new KeyMerge(blocks);
   }
 
@@ -51,19 +55,20 @@ export class StretchSort {
 
   /** Finds the stretches that end before one of the versions in [from, to). Returns where it has stopped; -1 to give up. */
   #find(from: number, to: number): number {
-    const [blocks, places] = [this.#blocks, this.#places];
-    let before = places[Math.max(0, from - 1)] as Place;
+    const blocks = this.#blocks;
+    const marks = this.#marks;
     let at = from;
     for (let end = to; at < end; at++) {
-      const place = places[at] as Place;
+      if (((marks[at] as number) & ASCENDS) !== 0) continue;
+      const place = this.#places[at] as Place;
+      const before = this.#places[Math.max(0, at - 1)] as Place;
       const block = blocks.blockAt(place);
-      if (keyLengthAt(block.words, wordOf(place)) > keyBytesMax) return -1;
+      if (keyLengthAt(block.words, wordOf(place)) > stretchKeyBytesMax) return -1;
       if (compareKeysAt(block, wordOf(place), blocks.blockAt(before), wordOf(before)) < 0) {
         this.#endStretch(at);
         if (this.#areShort(at)) return -1;
         end -= stretchItems;
       }
-      before = place;
     }
     return at;
   }

@@ -1,12 +1,12 @@
 /** Packs of versions (`store/record-pack.ts`): finds them in bytes, checks and sums them, and takes them apart. Keeps S2. */
-import { compareViews, type LastKey } from '../base/key-order.ts';
+import type { LastKey } from '../base/key-order.ts';
 import type { Viewed } from '../base/viewed.ts';
 import type { ImagePiece, ImageRecord } from '../store/image.ts';
 import { RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
 import type { RecordSum } from './digest.ts';
 import { CRC_BYTES } from './image-fields.ts';
 import { UnsealedRecord } from './unsealed-record.ts';
-import { isVersionAt, VERSION_KEY_BYTES } from './version-record.ts';
+import { FIELD, isVersionAt, VERSION_KEY_BYTES } from './version-record.ts';
 
 /** A pack that is read is taken in one step. It has so many records and bytes at most, unless it is a single record. */
 const packRecordsMax = 500;
@@ -44,20 +44,24 @@ export function sumsInOrder(pack: RecordPack, sum: RecordSum, lastKey: LastKey):
   const { bytes, view } = pack.room;
   const first = pack.start + SIZE_BYTES;
   if (!lastKey.ascendsTo(view, first, VERSION_KEY_BYTES)) return false;
-  let before = first;
+  let start = first;
+  // The three words of the record key before, behind its family.
+  let highBefore = -1;
+  let lowBefore = 0;
+  let subBefore = 0;
   for (let at = pack.start; at < pack.end; ) {
-    const start = at + SIZE_BYTES;
+    start = at + SIZE_BYTES;
     at = pack.after(at);
-    if (start > first && !isAbove(view, start, before)) return false;
+    const high = view.getUint32(start + FIELD.modRevision);
+    const low = view.getUint32(start + FIELD.modRevision + 4);
+    const sub = view.getUint32(start + FIELD.sub);
+    if (high !== highBefore ? high < highBefore : low !== lowBefore ? low < lowBefore : sub <= subBefore) return false;
     sum.add(bytes, start, at, view);
-    before = start;
+    highBefore = high;
+    lowBefore = low;
+    subBefore = sub;
   }
-  return before === first || lastKey.ascendsTo(view, before, VERSION_KEY_BYTES);
-}
-
-/** Compares the record keys of two versions, behind their family. */
-function isAbove(view: DataView, start: number, otherStart: number): boolean {
-  return compareViews(view, start + 1, VERSION_KEY_BYTES - 1, view, otherStart + 1, VERSION_KEY_BYTES - 1) > 0;
+  return start === first || lastKey.ascendsTo(view, start, VERSION_KEY_BYTES);
 }
 
 /** A view of the key of the first record. */

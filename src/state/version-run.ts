@@ -8,14 +8,17 @@ import { roomFor } from './block.ts';
 import type { Blocks, Place } from './blocks.ts';
 import type { SortedPlaces } from './key-merge.ts';
 import { KeySort } from './key-sort.ts';
-import { StretchSort } from './stretch-sort.ts';
+import { ASCENDS, StretchSort } from './stretch-sort.ts';
+
+/** The mark of the first change of a revision. */
+export const BEGINS = 1;
 
 /** Plain data, in shared memory: a thread that gets it copies none. */
 export interface VersionRun extends SortedPlaces {
   /** In the order of history; `base` is added to these too. */
   readonly places: Uint32Array;
-  /** By the same indexes: 1 for the first change of a revision. */
-  readonly begins: Uint8Array;
+  /** By the same indexes: `BEGINS` and `ASCENDS`. */
+  readonly marks: Uint8Array;
   /** From this index on, no change is missing between two versions. */
   readonly wholeFrom: number;
 }
@@ -26,7 +29,7 @@ const roomGrowth = 16;
 
 export class RunBuilder {
   #places = new Uint32Array(0) as Uint32Array;
-  #begins = new Uint8Array(0) as Uint8Array;
+  #marks = new Uint8Array(0) as Uint8Array;
   #count = 0;
   #wholeFrom = 0;
   #revision = 0;
@@ -36,11 +39,12 @@ export class RunBuilder {
     return this.#count;
   }
 
-  add(place: Place, modRevision: number, sub: number): void {
+  /** `ascends`: as the mark says. */
+  add(place: Place, modRevision: number, sub: number, ascends = false): void {
     const at = this.#count++;
     if (at === this.#places.length) this.#grow();
     this.#places[at] = place;
-    this.#begins[at] = sub === 0 ? 1 : 0;
+    this.#marks[at] = (sub === 0 ? BEGINS : 0) | (ascends ? ASCENDS : 0);
     const follows =
       sub === 0 ? modRevision === this.#revision + 1 : modRevision === this.#revision && sub === this.#sub + 1;
     if (!follows) this.#wholeFrom = at;
@@ -52,22 +56,23 @@ export class RunBuilder {
   *sorting(blocks: Blocks, room: SharedArrayBuffer): Generator<number, VersionRun> {
     const count = this.#count;
     const places = this.#places.subarray(0, count);
+    const marks = this.#marks.subarray(0, count);
     const sorted = new Uint32Array(roomFor(4 * count), 0, count);
-    if (!(yield* new StretchSort(blocks, places).sorting(sorted))) {
+    if (!(yield* new StretchSort(blocks, places, marks).sorting(sorted))) {
       yield* passing(0, count, (from, to) => sorted.set(places.subarray(from, to), from));
       yield* new KeySort(blocks, sorted, room).sorting();
     }
-    return { places, begins: this.#begins.subarray(0, count), wholeFrom: this.#wholeFrom, sorted, base: 0 };
+    return { places, marks, wholeFrom: this.#wholeFrom, sorted, base: 0 };
   }
 
   #grow(): void {
     const length = Math.max(roomMin, roomGrowth * this.#places.length);
     const room = roomFor(5 * length);
-    const [places, begins] = [new Uint32Array(room, 0, length), new Uint8Array(room, 4 * length, length)];
+    const [places, marks] = [new Uint32Array(room, 0, length), new Uint8Array(room, 4 * length, length)];
     places.set(this.#places);
-    begins.set(this.#begins);
+    marks.set(this.#marks);
     this.#places = places;
-    this.#begins = begins;
+    this.#marks = marks;
   }
 }
 
@@ -79,6 +84,6 @@ export function roomOfRun({ places, sorted }: VersionRun): Pairs {
 }
 
 /** Memory that is free when nobody holds the run any more. */
-export function bytesOfRun({ places, begins, sorted }: VersionRun): number {
-  return places.byteLength + begins.byteLength + sorted.byteLength;
+export function bytesOfRun({ places, marks, sorted }: VersionRun): number {
+  return places.byteLength + marks.byteLength + sorted.byteLength;
 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { byteString } from '../../src/base/bytes.ts';
 import { crc32, crc32Viewed } from '../../src/base/crc.ts';
 import { hashBytes } from '../../src/base/hash.ts';
-import { Viewed } from '../../src/base/viewed.ts';
+import { copyWords, Viewed } from '../../src/base/viewed.ts';
 
 /** It begins at an odd place of its memory. */
 const bytes = Buffer.from(Array.from({ length: 700 }, (_, i) => (i * 31 + (i >> 3)) & 0xff)).subarray(3);
@@ -23,5 +23,16 @@ test('checksum and hash are the same with a view, at every length', () => {
     hashBytes(bytes, start, end, plain);
     hashBytes(bytes, start, end, withView, viewed.view);
     expect(withView).toEqual(plain);
+  }
+});
+
+test.each([
+  ['numbers', viewed],
+  ['NaNs', new Viewed(Buffer.from(bytes.map((byte, at) => (at % 64 < 40 || at % 8 < 6 ? byte : 0xff))))],
+])('a copy by words has the same bytes and no others, at every length: %s', (_, from) => {
+  for (const [start, end] of ranges) {
+    const [to, wanted] = [new Viewed(Buffer.alloc(620, 1)), Buffer.alloc(620, 1)];
+    expect(copyWords(from.view, start, end - start, to.view, 7)).toBe(7 + from.bytes.copy(wanted, 7, start, end));
+    expect(to.bytes.equals(wanted)).toBe(true);
   }
 });

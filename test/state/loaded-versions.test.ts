@@ -8,7 +8,9 @@ import { CRC_BYTES } from '../../src/state/image-fields.ts';
 import { versionRecordBytes, writeVersionRecord } from '../../src/state/image-records.ts';
 import type { VersionContent } from '../../src/state/key-version.ts';
 import { LoadedVersions } from '../../src/state/loaded-versions.ts';
+import { ASCENDS } from '../../src/state/stretch-sort.ts';
 import { VERSION_KEY_BYTES, VersionRecord } from '../../src/state/version-record.ts';
+import { BEGINS } from '../../src/state/version-run.ts';
 import { loneVersion } from '../../src/state/version-writer.ts';
 import { imageWith, packBytesOf, packsIn } from './packs.ts';
 
@@ -37,11 +39,26 @@ function recordOf(of: VersionContent): Viewed {
   return room;
 }
 
+const split = ({ bytes }: Viewed) => ({
+  key: bytes.subarray(0, VERSION_KEY_BYTES),
+  value: bytes.subarray(VERSION_KEY_BYTES),
+});
+const firstPut = { modRevision: 2, createRevision: 2, version: 1, lease: 0n, value: Buffer.alloc(0) };
+
 test('usual versions of a pack need no object, but for the first of a block', () => {
   const loaded = new LoadedVersions(new Blocks(true), 9);
   const add = vi.spyOn(loaded, 'add');
   for (const pack of packsIn(packBytesOf(imageWith(Array<number>(600).fill(100)).versions))) loaded.addPack(pack);
   expect([loaded.count, add.mock.calls.length]).toEqual([600, 1]);
+});
+
+test('a usual version is marked if its key is short, and not below the one before it', () => {
+  const keys = ['a', 'b', 'c', 'c', 'ca', 'c', 'd'.repeat(256), 'e'.repeat(257), 'f', 'e'];
+  const records = keys.map((key, sub) => recordOf({ ...firstPut, sub, key: Buffer.from(key) }));
+  const loaded = new LoadedVersions(new Blocks(), 9);
+  for (const pack of packsIn(packBytesOf(records.map(split)))) loaded.addPack(pack);
+  const marked = finish(loaded.handing()).runs.flatMap(({ marks }) => Array.from(marks, (mark) => mark & ASCENDS));
+  expect(keys.filter((_, at) => marked[at] !== 0)).toEqual(['c', 'c', 'ca', 'd'.repeat(256), 'f']);
 });
 
 test('D3: versions of packs give the blocks and runs that they give one by one', () => {
@@ -50,7 +67,8 @@ test('D3: versions of packs give the blocks and runs that they give one by one',
     return [
       [loaded.count, contentBytes],
       blocks.map(({ memory, end, usedBytes }) => [Buffer.from(memory).toString('latin1'), end, usedBytes]),
-      runs.map(({ places, begins, sorted, wholeFrom }) => [places.join(), begins.join(), sorted.join(), wholeFrom]),
+      runs.map(({ places, sorted, wholeFrom }) => [places.join(), sorted.join(), wholeFrom]),
+      runs.map(({ marks }) => marks.map((mark) => mark & BEGINS).join()),
     ];
   };
   const contents = fc.array(content, { minLength: 1, maxLength: 150, size: 'max' });
@@ -61,10 +79,6 @@ test('D3: versions of packs give the blocks and runs that they give one by one',
       new LoadedVersions(new Blocks(), 9, runSize),
     ];
     for (const room of records) single.add(new VersionRecord(room, 0, room.bytes.length - CRC_BYTES));
-    const split = ({ bytes }: Viewed) => ({
-      key: bytes.subarray(0, VERSION_KEY_BYTES),
-      value: bytes.subarray(VERSION_KEY_BYTES),
-    });
     for (const pack of packsIn(packBytesOf(records.map(split)))) packed.addPack(pack);
     expect(packed.count).toBe(drawn.length);
     expect(all(packed)).toEqual(all(single));

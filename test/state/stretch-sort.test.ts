@@ -7,16 +7,16 @@ import { KeyMerge, placeIn } from '../../src/state/key-merge.ts';
 import { KeyRanks, rankedBytesMax } from '../../src/state/key-rank.ts';
 import { sortRoom } from '../../src/state/key-sort.ts';
 import type { KeyVersion } from '../../src/state/key-version.ts';
-import { StretchSort } from '../../src/state/stretch-sort.ts';
+import { ASCENDS, StretchSort } from '../../src/state/stretch-sort.ts';
 import { RunBuilder } from '../../src/state/version-run.ts';
 import { wanted, written } from './written-keys.ts';
 
 /** Indexes of the keys in their order, unless the sort gives up; and how often it has looked at a version. */
-function sorted(keys: readonly string[]): { order: number[] | undefined; looks: number } {
+function sorted(keys: readonly string[], mark = 0): { order: number[] | undefined; looks: number } {
   const { blocks, places } = written(keys);
   const blockAt = vi.spyOn(blocks, 'blockAt');
   const into = new Uint32Array(keys.length);
-  const steps = new StretchSort(blocks, places).sorting(into);
+  const steps = new StretchSort(blocks, places, new Uint8Array(keys.length).fill(mark)).sorting(into);
   let step = steps.next();
   let looks = 0;
   for (; ; step = steps.next()) {
@@ -103,6 +103,23 @@ test.each([
   const { order, looks } = sorted(keys);
   expect(order).toEqual(wanted(keys));
   expect(looks).toBeLessThan(4 * keys.length);
+});
+
+test('keys that are marked as ascending are not compared again', () => {
+  const keys = numbered((i) => i);
+  const { order, looks } = sorted(keys, ASCENDS);
+  expect(order).toEqual(wanted(keys));
+  expect(looks).toBeLessThan(keys.length / 100);
+});
+
+test('a merge takes a stretch that is wholly before the other lists after one comparison', () => {
+  const { blocks, places } = written(numbered((i) => i));
+  const merge = new KeyMerge(blocks);
+  for (const sorted of [places.subarray(0, 1_000), places.subarray(1_000)]) merge.add({ sorted, base: 0 });
+  const blockAt = vi.spyOn(blocks, 'blockAt');
+  merge.next(256);
+  expect(merge.to - merge.from).toBe(256);
+  expect(blockAt.mock.calls.length).toBeLessThan(12);
 });
 
 test.each([

@@ -1,10 +1,12 @@
 /** Versions in packs are the same records, and are checked as strictly. */
 import { expect, test } from 'vitest';
 import { crc32 } from '../../src/base/crc.ts';
+import { LastKey } from '../../src/base/key-order.ts';
 import { finish } from '../../src/base/steps.ts';
+import { RecordSum } from '../../src/state/digest.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { loadingMachine } from '../../src/state/machine-loader.ts';
-import { unpacked } from '../../src/state/version-pack.ts';
+import { sumsInOrder, unpacked } from '../../src/state/version-pack.ts';
 import { VersionPartLoader } from '../../src/state/version-part.ts';
 import type { ImagePiece, ImageRecord } from '../../src/store/image.ts';
 import { RecordPack } from '../../src/store/record-pack.ts';
@@ -69,4 +71,23 @@ test('S2: versions out of order are damage, in a pack, between packs and beside 
   expect([loaded(meta, a, pack(b), c), threadTakes([a, pack(b), c])]).toEqual([digest, true]);
   for (const pieces of [[pack(a, c, b)], [pack(a, c), pack(b)], [b, pack(a, c)], [pack(a, c), b], [pack(a, a)]])
     expect([loaded(meta, ...pieces), threadTakes(pieces)]).toEqual([expect.stringMatching(/out of order/), false]);
+});
+
+test('S2: the order in a pack is that of all three words of the record keys, without a sign', () => {
+  const [version] = imageWith([1]).versions as [ImageRecord];
+  const words = [0, 1, 2 ** 31, 2 ** 32 - 1];
+  const versions = words.flatMap((high) =>
+    words.flatMap((low) =>
+      words.map((sub) => {
+        const key = Buffer.from(version.key);
+        for (const [at, word] of [high, low, sub].entries()) key.writeUInt32BE(word, 1 + 4 * at);
+        return { key, value: version.value };
+      }),
+    ),
+  );
+  // The last one keeps the check between packs from deciding.
+  const last = versions.pop() as ImageRecord;
+  for (const [i, one] of versions.entries())
+    for (const [j, other] of versions.entries())
+      expect(sumsInOrder(packsIn(packBytesOf([one, other, last]))[0]!, new RecordSum(), new LastKey())).toBe(i < j);
 });
