@@ -7,13 +7,13 @@ import { wordAt } from './bytes.ts';
 /** From this length on a view that reads whole words is worth its making. */
 const viewedMin = 512;
 
-/** Hashes `bytes[start, end)` into `lanes`, four 32-bit words, and overwrites their old contents. `known`: a view of the same bytes. */
+/** Hashes `bytes[start, end)` into `lanes`, four 32-bit words, and overwrites their old contents. `known` as below. */
 export function hashBytes(bytes: Uint8Array, start: number, end: number, lanes: Uint32Array, known?: DataView): void {
   for (let lane = 0; lane < 4; lane++) lanes[lane] = 0;
   addHash(bytes, start, end, lanes, known);
 }
 
-/** The same, but adds each word of the hash to its lane. */
+/** Adds each word of the hash of `bytes[start, end)` to its lane. `known`: a view of the same bytes. */
 export function addHash(bytes: Uint8Array, start: number, end: number, lanes: Uint32Array, known?: DataView): void {
   const length = end - start;
   let a = 0x2545f491 ^ length;

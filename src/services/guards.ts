@@ -23,12 +23,12 @@ export function guardAll(
   metrics: AccessMetrics,
 ): ServiceTable {
   const leader = leaderGuard(member);
-  const ofAllState = stateGuard(member);
+  const sharedStateGuard = stateGuard(member);
   const guard = (name: string, method: Method): Method => {
     const need = needs.get(name);
     assert(need !== undefined, 'A1: every method says what its callers need');
     const caller = need === 'nothing' ? undefined : callerGuard(name, need, member, logins, metrics);
-    const state = name in ofState ? ofAllState : undefined;
+    const state = name in ofState ? sharedStateGuard : undefined;
     const checked = guarded(method, {
       refusal: (ctx, request) =>
         caller?.refusal(ctx) ?? clientRefusal(member, name, ctx, request) ?? leader.refusal(ctx) ?? state?.refusal(ctx),

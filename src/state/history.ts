@@ -12,7 +12,8 @@ import type { KeyTable } from './key-table.ts';
 import type { KeyVersion, VersionContent } from './key-version.ts';
 import { isBefore, type Position, type Revisions } from './revision.ts';
 import { PlacedVersions } from './version-list.ts';
-import { BEGINS, type VersionRun } from './version-run.ts';
+import { BEGINS } from './version-marks.ts';
+import type { VersionRun } from './version-run.ts';
 
 /** Bytes of values that the cache of recent events may keep besides the store's own. */
 const RECENT_BYTES_MAX = 4 * 1024 * 1024;

@@ -2,6 +2,7 @@
  * Makes history, keys and their leases of the versions of an image, and checks that they fit together (S2, K2, L9). Takes them in the order
  * of their keys, so that no key is searched, and every leaf of the index is full. Its steps yield their work, counted in small records.
  */
+import { assert } from '../base/assert.ts';
 import { NO_SLOT } from '../base/id-table.ts';
 import { passing } from '../base/passes.ts';
 import { FLAG, flagsAt, haveOneKey, keyLengthAt } from './block.ts';
@@ -19,10 +20,11 @@ import { bytesOfRun, roomOfRun, type VersionRun } from './version-run.ts';
 const workPerStep = 100;
 const keyBytesPerRecord = 512;
 const versionsPerRecord = 2;
+const stepBytes = workPerStep * keyBytesPerRecord;
 /** The heads of so many versions stay in the processor's first cache. */
 const stretchMax = 256;
 /** Each version ends the key before it at most, and the last one its own too. */
-const keysPerStepMax = workPerStep * versionsPerRecord + stretchMax + 1;
+const keysPerStepMax = workPerStep * versionsPerRecord + 1;
 
 export class KeyLoader {
   readonly #loaded: LoadedVersions;
@@ -99,31 +101,32 @@ export class KeyLoader {
     return low;
   }
 
-  /** Gives some versions to their keys, and the keys that are whole to the index. Returns as `#addVersions`. */
+  /** Gives some versions to their keys, and the keys that are whole to the index. Returns the work; undefined if one does not fit. */
   #step(merge: KeyMerge, firstRevision: number): number | undefined {
-    let work = 0;
-    while (work < workPerStep && this.#left > 0) {
+    let bytes = 0;
+    while (bytes < stepBytes && this.#left > 0) {
       if (this.#at === merge.to) this.#nextStretch(merge);
-      const more = this.#addVersions(merge, firstRevision);
+      const more = this.#addVersions(merge, firstRevision, stepBytes - bytes);
       if (more === undefined) return undefined;
-      work += more;
+      bytes += more;
     }
     if (this.#left === 0 && !this.#endKey()) return undefined;
+    assert(this.#liveCount + this.#deadCount <= keysPerStepMax, 'K2: the index gets every key of a step');
     this.#index.restore(this.#live, this.#liveCount, true);
     this.#index.restore(this.#dead, this.#deadCount, false);
     this.#liveCount = 0;
     this.#deadCount = 0;
-    return work;
+    return bytes / keyBytesPerRecord;
   }
 
-  /** Gives the next versions of the merge's stretch to their keys. Returns the work; undefined if one does not fit. */
-  #addVersions({ list, to }: KeyMerge, firstRevision: number): number | undefined {
+  /** Gives the next versions of the merge's stretch to their keys. Counts work in bytes of keys; else as `#step`. */
+  #addVersions({ list, to }: KeyMerge, firstRevision: number, bytesMax: number): number | undefined {
     const index = this.#index;
     const { keys } = index;
     const from = this.#at;
     let at = from;
-    let keyBytes = 0;
-    for (; at < to && keyBytes < workPerStep * keyBytesPerRecord; at++) {
+    let bytes = 0;
+    for (; at < to && bytes < bytesMax; at++) {
       const place = placeIn(list, at);
       const { words } = keys.blocks.blockAt(place);
       const word = wordOf(place);
@@ -139,15 +142,16 @@ export class KeyLoader {
         this.#slot = index.newSlot(hash);
         this.#hash = hash;
       }
+      // The slot takes the place of the hash.
       words[word] = this.#slot;
       keys.enter(this.#slot, place, keyLength, isNewKey ? 0 : this.#newest);
       this.#newest = place;
       this.#flags = flags;
-      keyBytes += keyLength;
+      bytes += keyBytesPerRecord / versionsPerRecord + keyLength;
     }
     this.#at = at;
     this.#left -= at - from;
-    return (at - from) / versionsPerRecord + keyBytes / keyBytesPerRecord;
+    return bytes;
   }
 
   /** Takes the merge's next stretch. The processor waits for the heads of all its versions at once. */

@@ -59,9 +59,9 @@ class Head implements SortedPlaces {
     return (order || this.#number - other.#number) < 0;
   }
 
-  /** Index of the first version from `at` on that does not, at most `end`. Mostly all do; else it searches in steps that double. */
+  /** Index of the first version that does not, at most `end`. The one before `at` does. Tries the last one, then steps that double. */
   endBefore(other: Head, end: number): number {
-    if (end <= this.at || this.isBefore(end - 1, other)) return end;
+    if (this.isBefore(end - 1, other)) return end;
     let low = this.at;
     let high = low;
     for (let step = 1; high < end && this.isBefore(high, other); step *= 2) {

@@ -10,7 +10,7 @@ import { type RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
 import { Block, CAUSE_MAX } from './block.ts';
 import { type Blocks, placeOf, wordOf } from './blocks.ts';
 import { sortRoom } from './key-sort.ts';
-import { stretchKeyBytesMax } from './stretch-sort.ts';
+import { shortKeyBytesMax } from './version-marks.ts';
 import { FIELD, VERSION_HEAD_BYTES, VersionRecord } from './version-record.ts';
 import { RunBuilder, type VersionRun } from './version-run.ts';
 
@@ -87,9 +87,7 @@ export class LoadedVersions {
       const length = view.getUint32(start + FIELD.keyLength);
       blocks.blockAt(place).words[wordOf(place)] = hashKey(bytes, key, length, seed, view);
       const ascends =
-        count > 0 &&
-        length <= stretchKeyBytesMax &&
-        compareViews(view, key, length, view, keyBefore, lengthBefore) >= 0;
+        count > 0 && length <= shortKeyBytesMax && compareViews(view, key, length, view, keyBefore, lengthBefore) >= 0;
       run.add(place, view.getUint32(start + FIELD.modRevision + 4), view.getUint32(start + FIELD.sub), ascends);
       keyBefore = key;
       lengthBefore = length;

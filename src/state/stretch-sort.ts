@@ -6,14 +6,11 @@ import { itemsPerRecord, itemsPerStep } from '../base/passes.ts';
 import { compareKeysAt, keyLengthAt } from './block.ts';
 import { type Blocks, type Place, wordOf } from './blocks.ts';
 import { KeyMerge } from './key-merge.ts';
+import { ASCENDS, shortKeyBytesMax } from './version-marks.ts';
 
 /** Versions of an average stretch, as found and as merged; and so many stretches may be shorter. */
 const stretchMin = 16;
 const shortStretchesMax = 16;
-/** With longer keys a step would be long. */
-export const stretchKeyBytesMax = 256;
-/** The mark of a version whose key is known to be no longer than that, and not below the one before. */
-export const ASCENDS = 2;
 /** To find a stretch's place among the others is as much work as so many versions. */
 const stretchItems = 32;
 
@@ -63,7 +60,7 @@ export class StretchSort {
       const place = this.#places[at] as Place;
       const before = this.#places[Math.max(0, at - 1)] as Place;
       const block = blocks.blockAt(place);
-      if (keyLengthAt(block.words, wordOf(place)) > stretchKeyBytesMax) return -1;
+      if (keyLengthAt(block.words, wordOf(place)) > shortKeyBytesMax) return -1;
       if (compareKeysAt(block, wordOf(place), blocks.blockAt(before), wordOf(before)) < 0) {
         this.#endStretch(at);
         if (this.#areShort(at)) return -1;

@@ -8,16 +8,14 @@ import { roomFor } from './block.ts';
 import type { Blocks, Place } from './blocks.ts';
 import type { SortedPlaces } from './key-merge.ts';
 import { KeySort } from './key-sort.ts';
-import { ASCENDS, StretchSort } from './stretch-sort.ts';
-
-/** The mark of the first change of a revision. */
-export const BEGINS = 1;
+import { StretchSort } from './stretch-sort.ts';
+import { ASCENDS, BEGINS } from './version-marks.ts';
 
 /** Plain data, in shared memory: a thread that gets it copies none. */
 export interface VersionRun extends SortedPlaces {
   /** In the order of history; `base` is added to these too. */
   readonly places: Uint32Array;
-  /** By the same indexes: `BEGINS` and `ASCENDS`. */
+  /** By the same indexes, as `version-marks.ts` has them. */
   readonly marks: Uint8Array;
   /** From this index on, no change is missing between two versions. */
   readonly wholeFrom: number;
@@ -39,7 +37,7 @@ export class RunBuilder {
     return this.#count;
   }
 
-  /** `ascends`: as the mark says. */
+  /** `ascends`: it gets the mark `ASCENDS`. */
   add(place: Place, modRevision: number, sub: number, ascends = false): void {
     const at = this.#count++;
     if (at === this.#places.length) this.#grow();

@@ -1,7 +1,7 @@
 /**
  * Reads the request of a usual txn by hand, as locks, elections and Kubernetes send it: a compare of one key's revision or version, one put
- * or delete, and perhaps a read of one key otherwise. Any other txn, encoding or mistake is left to protobufjs and `services/txn-check.ts`,
- * so that all are read and refused alike; a property test compares both.
+ * or delete if it holds, and a read of one key or nothing if it fails. Any other txn, encoding or mistake is left to protobufjs and
+ * `services/txn-check.ts`, so that all are read and refused alike; a property test compares both.
  */
 import { asBuffer, emptyBytes } from '../base/bytes.ts';
 import { int64From } from '../base/halves.ts';
@@ -13,7 +13,9 @@ import { bytesType, varintType } from './proto-fields.ts';
 /** Numbers of fields. A compare's operand follows its key, by the number of its target. */
 const TXN = { compare: 1, success: 2, failure: 3 } as const;
 const COMPARE = { result: 1, target: 2, key: 3, operand: 4 } as const;
-const OP = { range: 1, put: 2, deleteRange: 3, key: 1, value: 2, lease: 3 } as const;
+const OP = { range: 1, put: 2, deleteRange: 3 } as const;
+/** Inside an operation: all have a key, only a put has the others. */
+const IN_OP = { key: 1, value: 2, lease: 3 } as const;
 /** Targets up to this one compare numbers: version, create, mod. */
 const numberTargetMax = 2;
 
@@ -43,21 +45,21 @@ function readCompare(fields: FieldReader): Compare | undefined {
 function readWrite(fields: FieldReader): Put | DeleteRange | undefined {
   if (!fields.enter(TXN.success)) return undefined;
   if (fields.enterLast(OP.put)) {
-    const key = fields.key(OP.key);
-    const value = fields.bytes(OP.value);
-    const lease = fields.int64(OP.lease);
+    const key = fields.key(IN_OP.key);
+    const value = fields.bytes(IN_OP.value);
+    const lease = fields.int64(IN_OP.lease);
     fields.leave();
     return { type: 'put', key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
   }
   if (!fields.enterLast(OP.deleteRange)) return undefined;
-  const key = fields.key(OP.key);
+  const key = fields.key(IN_OP.key);
   fields.leave();
   return { type: 'deleteRange', key, rangeEnd: emptyBytes, prevKv: false };
 }
 
 function readFailure(fields: FieldReader): Range[] | undefined {
   if (!fields.enterLast(TXN.failure) || !fields.enterLast(OP.range)) return undefined;
-  const key = fields.key(OP.key);
+  const key = fields.key(IN_OP.key);
   fields.leave();
   return [
     {

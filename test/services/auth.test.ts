@@ -1,5 +1,5 @@
 /** Users at the wire: logins, and what becomes of open streams. `matrix.test.ts` has every method. */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Logins } from '../../src/services/auth/logins.ts';
 import { listWire } from '../../src/services/lease-list.ts';
 import { memberItself } from '../../src/state/auth/caller.ts';
@@ -7,6 +7,7 @@ import { authChange } from '../../src/state/auth/change.ts';
 import { wireType } from '../../src/wire/codec.ts';
 import { type Int, numberOf } from '../../src/wire/int64.ts';
 import { wire } from '../../src/wire/messages.ts';
+import type { CallContext } from '../../src/wire/transport.ts';
 import { FakeMember } from './fake-member.ts';
 import { countAgain, getsAnotherPassword, losesItsRange } from './user-scripts.ts';
 import { bytes, Fixture, text, type WireClient } from './wire-client.ts';
@@ -175,5 +176,44 @@ describe('the metrics', () => {
     await tokenOf('ann').catch(() => undefined);
     await get('a');
     expect(await shown('auth_calls_without_user_total')).toEqual(strangers);
+  });
+});
+
+describe('the guard', () => {
+  const range = wire.RangeRequest.encode({ key: bytes('a'), serializable: true });
+  const ask = (metadata: Record<string, string>) => client.raw('/etcdserverpb.KV/Range', range, metadata);
+
+  test('judges the caller first, then the client, the leader and the state', async () => {
+    const { member } = fixture;
+    const wanted = { hasleader: 'true' };
+    const root = { ...(await tokenOf('root')), ...wanted };
+    const put = (metadata: Record<string, string>) => client.raw('/etcdserverpb.KV/Put', range, metadata);
+    Object.assign(member, { isLearner: true, leader: 0n, withheld: 'corrupt' });
+    expect(await put(wanted)).toMatchObject({ text: 'etcdserver: user name is empty' });
+    expect(await put(root)).toMatchObject({ text: 'etcdserver: rpc not supported for learner' });
+    member.isLearner = false;
+    expect(await put(root)).toMatchObject({ text: 'etcdserver: no leader' });
+    member.leader = 1n;
+    expect(await put(root)).toMatchObject({ text: 'etcdserver: corrupt cluster' });
+  });
+
+  test('lets a call wait for a barrier if its token is newer than the users of this member', async () => {
+    const root = await tokenOf('root');
+    const { barriers } = fixture.member;
+    vi.spyOn(logins, 'isAhead').mockImplementation(() => fixture.member.barriers === barriers);
+    expect(await ask(root)).toBeInstanceOf(Uint8Array);
+    expect(await ask(root)).toBeInstanceOf(Uint8Array);
+    expect(fixture.member.barriers).toBe(barriers + 1);
+  });
+
+  test('knows strangers by their own addresses, in whatever order they call', () => {
+    const from = (peer: string): CallContext => ({
+      peer,
+      metadata: new Map<string, string>(),
+      signal: new AbortController().signal,
+      timeoutMs: undefined,
+    });
+    const addresses = ['a:1', 'a:1', 'b:1', 'a:2', 'b:1'].map((peer) => logins.strangerAt(from(peer)));
+    expect(addresses).toEqual(['a', 'a', 'b', 'a', 'b']);
   });
 });

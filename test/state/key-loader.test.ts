@@ -1,6 +1,6 @@
 /** A load sorts the versions of an image by key, and makes the state that wrote them; versions that do not fit together are damage. */
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { snapshotStepsPerTurnMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { finish } from '../../src/base/steps.ts';
@@ -8,6 +8,7 @@ import { writeUint64, writeWord } from '../../src/state/image-fields.ts';
 import { type MetaRecord, metaRecord } from '../../src/state/image-meta.ts';
 import { sealed } from '../../src/state/image-records.ts';
 import { ImageDamage, ImageVerifier } from '../../src/state/image-verifier.ts';
+import { KeyIndex } from '../../src/state/key-index.ts';
 import { KeySort, sortRoom } from '../../src/state/key-sort.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { loadingMachine } from '../../src/state/machine-loader.ts';
@@ -85,6 +86,20 @@ describe('a loaded state', () => {
     for (let i = 0; i < 25_000; i++) feeder.do(put(i.toString(36), ''));
     expect(inShortSteps(feeder.machine).digest()).toBe(feeder.machine.digest());
   });
+
+  it.each([2, 200, 5_000])(
+    'gives keys of %i bytes their versions in steps of one size, wherever runs end',
+    (length) => {
+      const feeder = new Feeder(new Machine());
+      const keyAt = (n: number): string => String.fromCharCode(48 + (n >> 5), 48 + (n & 31)).padEnd(length, '-');
+      for (let n = 0; n < 701; n++) feeder.do(put(keyAt(n), ''));
+      const restore = vi.spyOn(KeyIndex.prototype, 'restore');
+      expect(inShortSteps(feeder.machine, 198).keyCount).toBe(701);
+      const most = Math.max(...restore.mock.calls.map(([, count]) => count));
+      restore.mockRestore();
+      expect(most).toBe(Math.ceil((100 * 512) / (256 + length)));
+    },
+  );
 
   it('takes less than eleven bytes for each version that it gives up again', () => {
     const feeder = new Feeder(new Machine());

@@ -8,9 +8,8 @@ import { CRC_BYTES } from '../../src/state/image-fields.ts';
 import { versionRecordBytes, writeVersionRecord } from '../../src/state/image-records.ts';
 import type { VersionContent } from '../../src/state/key-version.ts';
 import { LoadedVersions } from '../../src/state/loaded-versions.ts';
-import { ASCENDS } from '../../src/state/stretch-sort.ts';
+import { ASCENDS, BEGINS } from '../../src/state/version-marks.ts';
 import { VERSION_KEY_BYTES, VersionRecord } from '../../src/state/version-record.ts';
-import { BEGINS } from '../../src/state/version-run.ts';
 import { loneVersion } from '../../src/state/version-writer.ts';
 import { imageWith, packBytesOf, packsIn } from './packs.ts';
 

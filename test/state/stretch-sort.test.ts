@@ -7,7 +7,8 @@ import { KeyMerge, placeIn } from '../../src/state/key-merge.ts';
 import { KeyRanks, rankedBytesMax } from '../../src/state/key-rank.ts';
 import { sortRoom } from '../../src/state/key-sort.ts';
 import type { KeyVersion } from '../../src/state/key-version.ts';
-import { ASCENDS, StretchSort } from '../../src/state/stretch-sort.ts';
+import { StretchSort } from '../../src/state/stretch-sort.ts';
+import { ASCENDS } from '../../src/state/version-marks.ts';
 import { RunBuilder } from '../../src/state/version-run.ts';
 import { wanted, written } from './written-keys.ts';
 
