@@ -81,7 +81,6 @@ export class RpcMetrics {
     const handled = new Map(
       grpcCodes.map((code) => [code, this.#handled.series({ grpc_code: code, ...labels })] as const),
     );
-    const ok = handled.get('OK');
     const handling = this.#handling.series(labels);
     const ended = this.#times.of(service, method);
     const clients = this.#clients.of(type === 'unary' ? 'unary' : 'stream');
@@ -103,7 +102,7 @@ export class RpcMetrics {
         this.#clientSent.add(bytes);
       },
       handled: (code, startedMs) => {
-        (code === 'OK' ? ok : handled.get(code))?.add(1);
+        handled.get(code)?.add(1);
         if (isWatch) this.#etcd.watchStreams(-1);
         if (isRange && code === 'OK') this.#etcd.ranged();
         const seconds = (performance.now() - startedMs) / 1000;

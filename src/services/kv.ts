@@ -22,7 +22,6 @@ import { longAnswer } from '../wire/long-kv-answers.ts';
 import { type TxnRequest, wire } from '../wire/messages.ts';
 import type { Answer, CallContext } from '../wire/transport.ts';
 import { type FlatTxnRequest, flatTxnRequest, isUnfolded, unfolding } from '../wire/txn-steps.ts';
-import { usualTxnOf } from '../wire/usual-txn.ts';
 import { keyAnswer } from '../wire/version-encode.ts';
 import { promised, type Soon, settle } from '../wire/waiter.ts';
 import { mustPass } from './callers.ts';
@@ -91,10 +90,7 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
     return weighed(answer, ctx);
   };
   const backlog = new TxnBacklog();
-  const readTxn = (request: Uint8Array, ctx: CallContext, requestBytes: number): Soon<ReadTxn> => {
-    const usual = usualTxnOf(request);
-    if (usual !== undefined) return { txn: usual, reads: false, serializable: false };
-    const flat = flatTxnRequest.decode(request);
+  const readTxn = (flat: FlatTxnRequest, ctx: CallContext, requestBytes: number): Soon<ReadTxn> => {
     if (!isSimple(flat)) return backlog.work(readingTxn(flat, member.options.maxTxnOps), ctx, requestBytes);
     checkSimpleTxn(flat, member.options.maxTxnOps);
     return described(flatTxnOf(flat), flat);
@@ -141,8 +137,8 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
       checkDeleteRange(message);
       writeFor(reply, member, deleteRangeOf(message), 'deleteRange', ctx, requestBytes, answerDelete);
     }),
-    '/etcdserverpb.KV/Txn': hotUnary({ decode: (request) => request }, (request, ctx, reply, requestBytes) => {
-      const read = readTxn(request, ctx, requestBytes);
+    '/etcdserverpb.KV/Txn': hotUnary(flatTxnRequest, (flat, ctx, reply, requestBytes) => {
+      const read = readTxn(flat, ctx, requestBytes);
       const isShortWrite = !(read instanceof Promise) && !read.reads && requestBytes < largeTxnBytes;
       if (isShortWrite) writeFor(reply, member, read.txn, 'txn', ctx, requestBytes, answerTxn);
       else settle(reply, runTxn(read, [], ctx, requestBytes));
@@ -154,7 +150,7 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
         ttlMs: Math.max(numberOf(ttlMs), member.options.minTtlMs),
       }));
       if (shortcut && !isLikeGrant(member, made)) throw rpcError('noShortcut');
-      const answer = await runTxn(readTxn(txn, ctx, requestBytes), made, ctx, requestBytes);
+      const answer = await runTxn(readTxn(flatTxnRequest.decode(txn), ctx, requestBytes), made, ctx, requestBytes);
       for (const { id } of made)
         if (shortcut && member.state.lessor.slotOf(id) >= 0)
           member.leaseCallers.granted(id, leaseCallerOf(ctx, true), member.clock.nowMs());

@@ -33,7 +33,7 @@ export function encodingUnary<Request>(
 
 /** The same without promises, for the busiest methods. `call` may throw, before it has passed `reply` on. */
 export function hotUnary<Request>(
-  request: Pick<WireType<Request>, 'decode'>,
+  request: WireType<Request>,
   call: (message: Request, ctx: CallContext, reply: Reply, requestBytes: number) => void,
 ): Method {
   return {

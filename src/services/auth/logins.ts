@@ -29,8 +29,6 @@ export class Logins {
   readonly #loggingIn = new Set<string>();
   /** Of recent callers: a new text for each call would have to be hashed each time. */
   readonly #addresses = new Map<string, string>();
-  /** Of the last one: a connection's calls come in a row. */
-  #last = { peer: '', address: '' };
   /** What users get in place of simple tokens. */
   readonly #jwt: Jwt | undefined;
 
@@ -60,10 +58,8 @@ export class Logins {
    */
   strangerAt(ctx: CallContext): string | undefined {
     if (ctx.certificateName !== undefined || tokenOf(ctx) !== undefined) return undefined;
-    if (ctx.peer !== this.#last.peer)
-      this.#last = { peer: ctx.peer, address: this.#addresses.get(ctx.peer) ?? this.#noteAddress(ctx) };
-    const { address } = this.#last;
-    return this.#loggingIn.size > 0 && this.#loggingIn.has(address) ? undefined : address;
+    const address = this.#addresses.get(ctx.peer) ?? this.#noteAddress(ctx);
+    return this.#loggingIn.has(address) ? undefined : address;
   }
 
   #noteAddress(ctx: CallContext): string {
