@@ -7,7 +7,7 @@ import { wordAt } from './bytes.ts';
 /** From this length on a view that reads whole words is worth its making. */
 const viewedMin = 512;
 
-/** Hashes `bytes[start, end)` into `lanes`, four 32-bit words, and overwrites their old contents. `known` as below. */
+/** Hashes `bytes[start, end)` into `lanes`, four 32-bit words, and overwrites their old contents. `known`: as for `addHash`. */
 export function hashBytes(bytes: Uint8Array, start: number, end: number, lanes: Uint32Array, known?: DataView): void {
   for (let lane = 0; lane < 4; lane++) lanes[lane] = 0;
   addHash(bytes, start, end, lanes, known);

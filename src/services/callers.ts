@@ -3,18 +3,42 @@
  * name in the client's certificate, if the transport vouches for it. What callers may do with which keys is judged where these are read or
  * written.
  */
+import { assert } from '../base/assert.ts';
 import type { AccessMetrics } from '../ops/access-metrics.ts';
 import type { Denial } from '../state/auth/caller.ts';
 import { type RpcError, rpcError } from '../wire/errors.ts';
-import { answerOf, type CallContext, type Method } from '../wire/transport.ts';
+import { answerOf, type CallContext, type Method, type ServiceTable } from '../wire/transport.ts';
 import { Before } from '../wire/waiter.ts';
 import type { Logins } from './auth/logins.ts';
-import type { Guard } from './guarded.ts';
+import { guarded } from './guarded.ts';
 import type { Member } from './member.ts';
-import type { Need } from './needs.ts';
+import { type Need, needs } from './needs.ts';
 
-/** For the method of this name. */
-export function callerGuard(name: string, need: Need, member: Member, logins: Logins, metrics: AccessMetrics): Guard {
+/** The table with the callers of every method known and judged. */
+export function guardCallers(
+  table: ServiceTable,
+  member: Member,
+  logins: Logins,
+  metrics: AccessMetrics,
+): ServiceTable {
+  return Object.fromEntries(
+    Object.entries(table).map(([name, method]) => {
+      const need = needs.get(name);
+      assert(need !== undefined, 'A1: every method says what its callers need');
+      return [name, judged(name, method, need, member, logins, metrics)];
+    }),
+  );
+}
+
+function judged(
+  name: string,
+  method: Method,
+  need: Need,
+  member: Member,
+  logins: Logins,
+  metrics: AccessMetrics,
+): Method {
+  if (need === 'nothing') return method;
   const refusal = (ctx: CallContext): RpcError | undefined => {
     // Without a state nobody knows whether users count. The status tells no more than the metrics, and shows what is wrong.
     if (member.withheld === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return rpcError('noLeader');
@@ -22,13 +46,9 @@ export function callerGuard(name: string, need: Need, member: Member, logins: Lo
     if (stranger !== undefined) metrics.withoutUser(stranger);
     return callerRefusal(member, logins, ctx, need === 'root');
   };
-  return { refusal };
-}
-
-/** A guarded method whose unary calls wait until this member knows their caller's password. */
-export function waitingForUsers(method: Method, member: Member, logins: Logins): Method {
-  if (method.kind !== 'unary') return method;
-  const { call } = method;
+  const guardedMethod = guarded(method, { refusal });
+  if (guardedMethod.kind !== 'unary') return guardedMethod;
+  const { call } = guardedMethod;
   return {
     kind: 'unary',
     call: (request, ctx, reply) => {

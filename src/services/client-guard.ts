@@ -5,7 +5,8 @@
 import { isUtf8 } from 'node:buffer';
 import { RpcError, rpcError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
-import type { CallContext } from '../wire/transport.ts';
+import type { CallContext, ServiceTable } from '../wire/transport.ts';
+import { guarded } from './guarded.ts';
 import type { Member } from './member.ts';
 
 const metadataName = 'client-api-version';
@@ -16,19 +17,23 @@ const snapshotName = '/etcdserverpb.Maintenance/Snapshot';
 const olderClient = /^3\.[345](\.|$)/;
 const ascii = /^[ -~]*$/;
 
-/** As `Guard.refusal`, for the method of this name. */
-export function clientRefusal(
-  member: Member,
-  name: string,
-  ctx: CallContext,
-  request?: Uint8Array,
-): RpcError | undefined {
-  const version = ctx.metadata.get(metadataName) ?? '';
-  if (member.isLearner && !name.startsWith('/grpc.') && !learnersAnswer(name, request)) return notForLearners(version);
-  // Metadata has one character a byte.
-  return version === '' || ascii.test(version) || isUtf8(Buffer.from(version, 'latin1'))
-    ? undefined
-    : rpcError('invalidClientVersion');
+/** The table with the guard in front of every method. */
+export function guardClients(table: ServiceTable, member: Member): ServiceTable {
+  const refusal = (name: string, ctx: CallContext, request?: Uint8Array): RpcError | undefined => {
+    const version = ctx.metadata.get(metadataName) ?? '';
+    if (member.isLearner && !name.startsWith('/grpc.') && !learnersAnswer(name, request))
+      return notForLearners(version);
+    // Metadata has one character a byte.
+    return version === '' || ascii.test(version) || isUtf8(Buffer.from(version, 'latin1'))
+      ? undefined
+      : rpcError('invalidClientVersion');
+  };
+  return Object.fromEntries(
+    Object.entries(table).map(([name, method]) => [
+      name,
+      guarded(method, { refusal: (ctx, request) => refusal(name, ctx, request) }),
+    ]),
+  );
 }
 
 function learnersAnswer(name: string, request: Uint8Array | undefined): boolean {

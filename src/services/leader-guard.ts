@@ -4,8 +4,8 @@
  */
 import { NO_MEMBER } from '../store/entry.ts';
 import { rpcError } from '../wire/errors.ts';
-import type { CallContext } from '../wire/transport.ts';
-import type { Guard } from './guarded.ts';
+import type { CallContext, ServiceTable } from '../wire/transport.ts';
+import { type Guard, guarded } from './guarded.ts';
 import type { Member } from './member.ts';
 import { OpenStreams } from './open-streams.ts';
 
@@ -13,7 +13,8 @@ const metadataName = 'hasleader';
 /** Checks in a row without a leader, an election timeout apart, before streams end. */
 const leaderlessLooksMax = 3;
 
-export function leaderGuard(member: Member): Guard {
+/** The table with the guard in front of every method. */
+export function guardLeader(table: ServiceTable, member: Member): ServiceTable {
   const isLeaderless = (): boolean => member.status().leader === NO_MEMBER;
   const streams: OpenStreams = new OpenStreams(() => {
     let leaderlessLooks = 0;
@@ -23,12 +24,13 @@ export function leaderGuard(member: Member): Guard {
       for (const { outgoing } of streams.all()) outgoing.fail(rpcError('noLeader'));
     });
   });
-  return {
+  const guard: Guard = {
     refusal: (ctx) => (asksForLeader(ctx) && isLeaderless() ? rpcError('noLeader') : undefined),
     admitted: (outgoing, ctx) => {
       if (asksForLeader(ctx)) streams.add(outgoing, ctx);
     },
   };
+  return Object.fromEntries(Object.entries(table).map(([name, method]) => [name, guarded(method, guard)]));
 }
 
 function asksForLeader(ctx: CallContext): boolean {

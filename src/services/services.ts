@@ -3,15 +3,17 @@ import type { Metrics } from '../ops/metrics.ts';
 import type { ServiceTable } from '../wire/transport.ts';
 import { Logins } from './auth/logins.ts';
 import { authService } from './auth/service.ts';
+import { guardCallers } from './callers.ts';
+import { guardClients } from './client-guard.ts';
 import { clusterService } from './cluster.ts';
 import { electionService } from './election.ts';
 import { explainService } from './explain.ts';
 import { freezeService } from './freeze.ts';
-import { guardAll } from './guards.ts';
 import { healthService } from './health.ts';
 import { instrument } from './instrument.ts';
 import { leaseBatchService } from './keep-alive-batches.ts';
 import { kvService } from './kv.ts';
+import { guardLeader } from './leader-guard.ts';
 import { leaseService } from './lease.ts';
 import { leaseGrantService } from './lease-grant.ts';
 import { leaseListService } from './lease-list.ts';
@@ -22,6 +24,7 @@ import type { Member } from './member.ts';
 import { Queues } from './queues.ts';
 import { reflectionService } from './reflection.ts';
 import { soonestService } from './soonest.ts';
+import { guardState } from './state-guard.ts';
 import { watchService } from './watch.ts';
 
 export interface ServicesOptions {
@@ -55,7 +58,7 @@ export function services(member: Member, { metrics, onBug, ...options }: Service
     ...electionService(member, queues),
   };
   const table: ServiceTable = {
-    ...ofState,
+    ...guardState(ofState, member),
     ...clusterService(member),
     ...maintenanceService(member, onBug),
     ...lookService(member, metrics),
@@ -63,5 +66,6 @@ export function services(member: Member, { metrics, onBug, ...options }: Service
     ...healthService(member),
   };
   const all = { ...table, ...reflectionService(Object.keys(table)) };
-  return instrument(guardAll(all, ofState, member, logins, metrics.access), metrics, onBug);
+  const guarded = guardCallers(guardClients(guardLeader(all, member), member), member, logins, metrics.access);
+  return instrument(guarded, metrics, onBug);
 }

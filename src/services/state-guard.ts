@@ -8,14 +8,16 @@
  */
 
 import { rpcError } from '../wire/errors.ts';
-import type { Guard } from './guarded.ts';
+import type { ServiceTable } from '../wire/transport.ts';
+import { type Guard, guarded } from './guarded.ts';
 import type { Member } from './member.ts';
 import { OpenStreams } from './open-streams.ts';
 
 /** How often a change of users is looked for. Reads and writes are judged by themselves, so streams need no haste. */
 const lookEveryMs = 1_000;
 
-export function stateGuard(member: Member): Guard {
+/** The table with the guard in front of every method. */
+export function guardState(table: ServiceTable, member: Member): ServiceTable {
   const streams = new OpenStreams(() => member.clock.every(lookEveryMs, look));
   let { settings } = member.state.users;
   const look = (): void => {
@@ -30,8 +32,9 @@ export function stateGuard(member: Member): Guard {
       for (const { outgoing } of streams.all()) outgoing.fail(rpcError(member.withheld ?? 'corrupt'));
     }),
   );
-  return {
+  const guard: Guard = {
     refusal: () => (member.withheld === undefined ? undefined : rpcError(member.withheld)),
     admitted: (outgoing, ctx) => streams.add(outgoing, ctx),
   };
+  return Object.fromEntries(Object.entries(table).map(([name, method]) => [name, guarded(method, guard)]));
 }

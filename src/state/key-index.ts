@@ -120,9 +120,10 @@ export class KeyIndex {
     return slot;
   }
 
-  /** Enters the first `count` of such keys, whose versions `keys` has. They ascend. None is found before `restored`. */
-  restore(slots: Int32Array, count: number, areLive: boolean): void {
-    (areLive ? this.#live : this.#dead).append(slots, count);
+  /** Enters such keys, whose versions `keys` has. They ascend. None is found before `restored`. */
+  restore(live: ArrayLike<KeySlot>, dead: ArrayLike<KeySlot>): void {
+    this.#live.append(live);
+    this.#dead.append(dead);
   }
 
   /** Steps as those of `KeyLoader`; `rooms` as for `HashedSlots.addingNoted`. */

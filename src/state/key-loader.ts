@@ -112,8 +112,7 @@ export class KeyLoader {
     }
     if (this.#left === 0 && !this.#endKey()) return undefined;
     assert(this.#liveCount + this.#deadCount <= keysPerStepMax, 'K2: the index gets every key of a step');
-    this.#index.restore(this.#live, this.#liveCount, true);
-    this.#index.restore(this.#dead, this.#deadCount, false);
+    this.#index.restore(this.#live.subarray(0, this.#liveCount), this.#dead.subarray(0, this.#deadCount));
     this.#liveCount = 0;
     this.#deadCount = 0;
     return bytes / keyBytesPerRecord;

@@ -74,6 +74,7 @@ export class LoadedVersions {
     if (run === undefined) return from;
     const { bytes, view } = pack.room;
     const { blocks } = this;
+    // Above 2^31 it would be a double, and V8 would compile the hash anew.
     const seed = this.seed | 0;
     const countMax = this.#runVersionsMax - run.count;
     let at = from;

@@ -26,9 +26,13 @@ test('checksum and hash are the same with a view, at every length', () => {
   }
 });
 
+/** Some doubles are signalling NaNs, the kind whose bits may change on the way. */
+const withNaNs = Buffer.from(bytes);
+for (let at = 40; at + 8 <= withNaNs.length; at += 64) withNaNs.writeUInt16LE(0xfff1, at + 6);
+
 test.each([
   ['numbers', viewed],
-  ['NaNs', new Viewed(Buffer.from(bytes.map((byte, at) => (at % 64 < 40 || at % 8 < 6 ? byte : 0xff))))],
+  ['NaNs', new Viewed(withNaNs)],
 ])('a copy by words has the same bytes and no others, at every length: %s', (_, from) => {
   for (const [start, end] of ranges) {
     const [to, wanted] = [new Viewed(Buffer.alloc(620, 1)), Buffer.alloc(620, 1)];

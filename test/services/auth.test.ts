@@ -179,11 +179,11 @@ describe('the metrics', () => {
   });
 });
 
-describe('the guard', () => {
+describe('the guards', () => {
   const range = wire.RangeRequest.encode({ key: bytes('a'), serializable: true });
   const ask = (metadata: Record<string, string>) => client.raw('/etcdserverpb.KV/Range', range, metadata);
 
-  test('judges the caller first, then the client, the leader and the state', async () => {
+  test('judge the caller first, then the client, the leader and the state', async () => {
     const { member } = fixture;
     const wanted = { hasleader: 'true' };
     const root = { ...(await tokenOf('root')), ...wanted };
@@ -197,7 +197,7 @@ describe('the guard', () => {
     expect(await put(root)).toMatchObject({ text: 'etcdserver: corrupt cluster' });
   });
 
-  test('lets a call wait for a barrier if its token is newer than the users of this member', async () => {
+  test('let a call wait for a barrier if its token is newer than the users of this member', async () => {
     const root = await tokenOf('root');
     const { barriers } = fixture.member;
     vi.spyOn(logins, 'isAhead').mockImplementation(() => fixture.member.barriers === barriers);
@@ -206,7 +206,7 @@ describe('the guard', () => {
     expect(fixture.member.barriers).toBe(barriers + 1);
   });
 
-  test('knows strangers by their own addresses, in whatever order they call', () => {
+  test('know strangers by their own addresses, in whatever order they call', () => {
     const from = (peer: string): CallContext => ({
       peer,
       metadata: new Map<string, string>(),

@@ -95,7 +95,7 @@ describe('a loaded state', () => {
       for (let n = 0; n < 701; n++) feeder.do(put(keyAt(n), ''));
       const restore = vi.spyOn(KeyIndex.prototype, 'restore');
       expect(inShortSteps(feeder.machine, 198).keyCount).toBe(701);
-      const most = Math.max(...restore.mock.calls.map(([, count]) => count));
+      const most = Math.max(...restore.mock.calls.map(([live]) => live.length));
       restore.mockRestore();
       expect(most).toBe(Math.ceil((100 * 512) / (256 + length)));
     },
