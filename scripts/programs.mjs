@@ -81,7 +81,7 @@ await Promise.all([
   }),
   build({
     ...common,
-    entryPoints: [...names, 'compiled', 'v8-flags'].map((name) => `src/bin/${name}.ts`),
+    entryPoints: [...names, 'compiled'].map((name) => `src/bin/${name}.ts`),
     outdir: 'dist/bin',
   }),
   build({ ...ofPrograms, entryPoints: tools }),
@@ -90,15 +90,13 @@ await Promise.all([
 ]);
 giveConstants(join(dist, 'programs', 'image-thread.cjs'));
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
-const { compileAhead } = require('../dist/bin/compiled.js');
-// The member comes last, as its flags stay.
-for (const name of [...Object.keys(tools), 'leasehold']) {
-  if (name === 'leasehold') require('../dist/bin/v8-flags.js').setMemberFlags();
+const { compiled } = require('../dist/bin/compiled.js');
+for (const name of names) {
   const file = join(dist, 'programs', `${name}.cjs`);
   // Not named .map: the published package has no .map files, as those of its modules would name missing sources.
   renameSync(`${file}.map`, `${file}.sources`);
   giveConstants(file);
-  compileAhead(file);
+  compiled(file);
 }
 
 /**

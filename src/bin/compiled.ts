@@ -1,7 +1,7 @@
 /**
  * Caches V8's compiled code beside each program, so that a start takes less CPU. The code fits one version of V8 with one set of flags
  * (such as a heap size in `NODE_OPTIONS`), so each combination has its own file. The build creates the first one. A start without a
- * matching file compiles as needed and saves the result, if it may write.
+ * matching file makes it before the program runs, if it may write; else it compiles as needed.
  */
 import { closeSync, fchmodSync, openSync, readFileSync, renameSync, rmSync, writeSync } from 'node:fs';
 import { wrap } from 'node:module';
@@ -12,29 +12,27 @@ import { crc32 } from 'node:zlib';
 
 /** Checksums of program and code, as V8 compares only lengths. Eight bytes, as V8 copies unaligned code. */
 const headBytes = 8;
-/** By this time a member serves, and all code for a start is compiled. */
-const settledMs = 10_000;
 
 /** The program in `file`, ready to run. */
 export function compiled(file: string): Script {
   const source = readFileSync(file);
-  const cachedData = read(codeFile(file), source);
-  const script = new Script(text(source), {
-    filename: nameOf(file),
-    ...(cachedData === undefined ? {} : { cachedData }),
-  });
-  if (script.cachedDataRejected !== false) keepLater(() => write(codeFile(file), source, script));
-  return script;
+  const path = codeFile(file);
+  const compile = (code?: { readonly cachedData: Buffer }): Script =>
+    new Script(text(source), { filename: nameOf(file), ...code });
+  const cachedData = read(path, source);
+  const cached = cachedData === undefined ? undefined : compile({ cachedData });
+  if (cached?.cachedDataRejected === false) return cached;
+  return saved(path, source, () => eagerly(compile)) ?? compile();
 }
 
-/** For the build: compiles and saves the whole program, not only the part that runs first. */
-export function compileAhead(file: string): void {
-  const path = codeFile(file);
-  const source = readFileSync(file);
+/** Compiles the whole program, not only the part that runs first. */
+function eagerly(compile: () => Script): Script {
   setFlagsFromString('--no-lazy');
-  const script = new Script(text(source), { filename: nameOf(file) });
-  setFlagsFromString('--lazy');
-  write(path, source, script);
+  try {
+    return compile();
+  } finally {
+    setFlagsFromString('--lazy');
+  }
 }
 
 /** The program's name for V8. The code contains it, so it must not depend on the folder. */
@@ -68,23 +66,14 @@ function headOf(source: Buffer, code: Buffer): Buffer {
   return head;
 }
 
-/** Saves after a delay, or when the process has nothing left to do. A process that is killed saves nothing. */
-function keepLater(keep: () => void): void {
-  const once = (): void => {
-    clearTimeout(timer);
-    process.off('beforeExit', once);
-    keep();
-  };
-  const timer = setTimeout(once, settledMs).unref();
-  process.on('beforeExit', once);
-}
-
-/** Atomic, as other processes may start meanwhile. */
-function write(path: string, source: Buffer, script: Script): void {
+/** Compiles only once the file is open, and returns nothing if it cannot be written. Atomic, as other processes may start meanwhile. */
+function saved(path: string, source: Buffer, compile: () => Script): Script | undefined {
   const fresh = `${path}.${process.pid}`;
   try {
     const file = openSync(fresh, 'wx');
+    let script: Script;
     try {
+      script = compile();
       const code = script.createCachedData();
       // Another user may start the program next.
       fchmodSync(file, 0o644);
@@ -93,7 +82,9 @@ function write(path: string, source: Buffer, script: Script): void {
       closeSync(file);
     }
     renameSync(fresh, path);
+    return script;
   } catch {
     rmSync(fresh, { force: true });
+    return undefined;
   }
 }

@@ -9,5 +9,6 @@ import { setMemberFlags } from './v8-flags.ts';
 
 // An empty value would leave a single thread.
 if (!process.env['UV_THREADPOOL_SIZE']) process.env['UV_THREADPOOL_SIZE'] = '8';
-setMemberFlags();
 run('leasehold');
+// Only now: the code that Node brings for its own modules fits its default flags, and with others it compiles them anew.
+setMemberFlags();

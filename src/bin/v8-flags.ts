@@ -1,7 +1,4 @@
-/**
- * V8's flags for a member. The build sets them too, as compiled code fits one set of flags. Its other memory flags keep their defaults:
- * smaller semi-spaces and `--no-parallel-scavenge` shorten no pause.
- */
+/** V8's flags for a member. Its other memory flags keep their defaults: smaller semi-spaces and `--no-parallel-scavenge` shorten no pause. */
 import { setFlagsFromString } from 'node:v8';
 
 export function setMemberFlags(): void {

@@ -1,7 +1,17 @@
 /** A program is one file, with what V8 made of it beside it: that may be missing, damaged, old or not ours to write, and costs only time. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  cpSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -54,12 +64,27 @@ test('without any, and with other flags for V8, the first start leaves some for 
   expect(codes()).toHaveLength(2);
 });
 
-test('the code that the build leaves of a member fits the flags that a member gives V8', () => {
-  const script = "require('./dist/bin/v8-flags.js').setMemberFlags(); v8.cachedDataVersionTag().toString(16)";
-  const tag = spawnSync(process.execPath, ['-p', script], { cwd: root, encoding: 'utf8' }).stdout.trim();
-  const madeMs = (file: string): number => statSync(join(root, 'dist', file)).mtimeMs;
-  // A member that finds none writes its own, after the build's stamp.
-  expect(madeMs(`programs/leasehold.cjs.${tag}.code`)).toBeLessThanOrEqual(madeMs('.stamp'));
+test('a member starts with the code that the build leaves, and changes the flags of V8 only behind that', () => {
+  for (const file of readdirSync(join(root, 'dist', 'programs')))
+    if (file.startsWith('leasehold.cjs')) cpSync(join(root, 'dist', 'programs', file), join(programs, file));
+  symlinkSync(join(root, 'node_modules'), join(home, 'node_modules'));
+  cpSync(join(root, 'package.json'), join(home, 'package.json'));
+  const files = (): unknown => codes().map((file) => [file, statSync(join(programs, file)).ino]);
+  const before = files();
+  const script = `const tag = v8.cachedDataVersionTag();
+    process.argv.splice(1, 0, 'leasehold', '--version');
+    require('./dist/bin/leasehold.js');
+    console.log(tag === v8.cachedDataVersionTag() ? 'same flags' : 'other flags');`;
+  const { stdout, stderr } = spawnSync(process.execPath, ['-e', script], { cwd: home, encoding: 'utf8' });
+  expect(stdout, stderr).toMatch(/Version: .*\nother flags\n$/is);
+  expect(files()).toEqual(before);
+});
+
+test('code that a start leaves is that of the whole program', () => {
+  const { size } = statSync(codeFile());
+  rmSync(codeFile());
+  expect(run().stdout).toMatch(said);
+  expect(statSync(codeFile()).size).toBeGreaterThan(0.9 * size);
 });
 
 test('damaged code is not run, and is replaced', () => {
