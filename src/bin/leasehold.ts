@@ -5,10 +5,7 @@
  * modules are loaded by these threads, so the build makes CommonJS of this folder, and this file sets the number first.
  */
 import { run } from './program.ts';
-import { setMemberFlags } from './v8-flags.ts';
 
 // An empty value would leave a single thread.
 if (!process.env['UV_THREADPOOL_SIZE']) process.env['UV_THREADPOOL_SIZE'] = '8';
 run('leasehold');
-// Only now: the code that Node brings for its own modules fits its default flags, and with others it compiles them anew.
-setMemberFlags();

@@ -11,6 +11,7 @@ import type { MemberConfig } from '../ops/config.ts';
 import { endAtOnce } from '../ops/end-process.ts';
 import type { Log } from '../ops/log.ts';
 import { RecentLines } from '../ops/recent-lines.ts';
+import { setCompilerFlags } from '../ops/v8-flags.ts';
 import { emptyLog, initialLog } from '../raft/membership.ts';
 import { encodeMembership } from '../store/membership.ts';
 import { TlsMistake } from '../tls/settings.ts';
@@ -106,6 +107,7 @@ async function runBehind(doors: Doors, given: Given, stop: AbortSignal): Promise
         await booted.disks.close();
         stop.throwIfAborted();
       }
+      setCompilerFlags();
       checkStanding(paths.root, booted);
       if (!known.fresh || known.joins !== true) for (const line of disagreements(config, booted)) log.warn(line);
       const serves = (): void => {
