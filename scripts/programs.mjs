@@ -57,9 +57,9 @@ const ofMember = {
   plugins: [...ofPrograms.plugins, plainFields()],
 };
 
-// V8's compiled code of older programs is invalid.
+// V8's compiled code of older programs is invalid, also what a start has left unfinished.
 for (const file of readdirSync(join(dist, 'programs')))
-  if (file.endsWith('.code')) rmSync(join(dist, 'programs', file));
+  if (/\.code(\.\d+)?$/.test(file)) rmSync(join(dist, 'programs', file));
 const ofPackage = readdirSync(join(root, 'src', 'programs')).map((file) => [
   file.replace(/\.ts$/, ''),
   `src/programs/${file}`,

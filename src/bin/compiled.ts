@@ -3,9 +3,9 @@
  * (such as a heap size in `NODE_OPTIONS`), so each combination has its own file. The build creates the first one. A start without a
  * matching file makes it before the program runs, if it may write; else it compiles as needed.
  */
-import { closeSync, fchmodSync, openSync, readFileSync, renameSync, rmSync, writeSync } from 'node:fs';
+import { accessSync, chmodSync, constants, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { wrap } from 'node:module';
-import { basename } from 'node:path';
+import { basename, dirname } from 'node:path';
 import { cachedDataVersionTag, setFlagsFromString } from 'node:v8';
 import { Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
@@ -20,9 +20,11 @@ export function compiled(file: string): Script {
   const compile = (code?: { readonly cachedData: Buffer }): Script =>
     new Script(text(source), { filename: nameOf(file), ...code });
   const cachedData = read(path, source);
-  const cached = cachedData === undefined ? undefined : compile({ cachedData });
-  if (cached?.cachedDataRejected === false) return cached;
-  return saved(path, source, () => eagerly(compile)) ?? compile();
+  if (cachedData === undefined) return mayWrite(dirname(file)) ? saved(path, source, eagerly(compile)) : compile();
+  const script = compile({ cachedData });
+  // The next start replaces it: this process would get the same script again, not all of it compiled.
+  if (script.cachedDataRejected === true) remove(path);
+  return script;
 }
 
 /** Compiles the whole program, not only the part that runs first. */
@@ -66,25 +68,34 @@ function headOf(source: Buffer, code: Buffer): Buffer {
   return head;
 }
 
-/** Compiles only once the file is open, and returns nothing if it cannot be written. Atomic, as other processes may start meanwhile. */
-function saved(path: string, source: Buffer, compile: () => Script): Script | undefined {
+function mayWrite(folder: string): boolean {
+  try {
+    accessSync(folder, constants.W_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Atomic, as other processes may start meanwhile. Returns the script, also if it cannot be saved. */
+function saved(path: string, source: Buffer, script: Script): Script {
   const fresh = `${path}.${process.pid}`;
   try {
-    const file = openSync(fresh, 'wx');
-    let script: Script;
-    try {
-      script = compile();
-      const code = script.createCachedData();
-      // Another user may start the program next.
-      fchmodSync(file, 0o644);
-      for (const bytes of [headOf(source, code), code]) writeSync(file, bytes);
-    } finally {
-      closeSync(file);
-    }
+    const code = script.createCachedData();
+    writeFileSync(fresh, Buffer.concat([headOf(source, code), code]), { flag: 'wx' });
+    // Another user may start the program next.
+    chmodSync(fresh, 0o644);
     renameSync(fresh, path);
-    return script;
   } catch {
-    rmSync(fresh, { force: true });
-    return undefined;
+    remove(fresh);
+  }
+  return script;
+}
+
+function remove(path: string): void {
+  try {
+    rmSync(path);
+  } catch {
+    // It is gone, or belongs to another user.
   }
 }

@@ -15,7 +15,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { crc32 } from 'node:zlib';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { freePorts } from '../../cluster/layout.ts';
 import { Fixture, until } from '../services/wire-client.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -64,27 +66,63 @@ test('without any, and with other flags for V8, the first start leaves some for 
   expect(codes()).toHaveLength(2);
 });
 
-test('a member starts with the code that the build leaves, and changes the flags of V8 only behind that', () => {
+test('a member starts with the code of the build, and sets the flags of the compiler once its state is loaded', async () => {
   for (const file of readdirSync(join(root, 'dist', 'programs')))
-    if (file.startsWith('leasehold.cjs')) cpSync(join(root, 'dist', 'programs', file), join(programs, file));
+    if (/^leasehold\.cjs(\.\w+\.code)?$/.test(file)) cpSync(join(root, 'dist', 'programs', file), join(programs, file));
   symlinkSync(join(root, 'node_modules'), join(home, 'node_modules'));
   cpSync(join(root, 'package.json'), join(home, 'package.json'));
   const files = (): unknown => codes().map((file) => [file, statSync(join(programs, file)).ino]);
   const before = files();
-  const script = `const tag = v8.cachedDataVersionTag();
-    process.argv.splice(1, 0, 'leasehold', '--version');
-    require('./dist/bin/leasehold.js');
-    console.log(tag === v8.cachedDataVersionTag() ? 'same flags' : 'other flags');`;
-  const { stdout, stderr } = spawnSync(process.execPath, ['-e', script], { cwd: home, encoding: 'utf8' });
-  expect(stdout, stderr).toMatch(/Version: .*\nother flags\n$/is);
+  const script = `const set = v8.setFlagsFromString;
+    v8.setFlagsFromString = (flag) => {
+      console.error(fs.existsSync('data/member/gen-1/image') ? 'loaded' : 'early', flag);
+      set(flag);
+    };
+    require('./dist/bin/leasehold.js');`;
+  const [clients, peers] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
+  const flags = ['--data-dir=data', `--listen-client-urls=${clients}`, `--advertise-client-urls=${clients}`];
+  const member = spawn(process.execPath, ['-e', script, 'leasehold', ...flags, `--listen-peer-urls=${peers}`], {
+    cwd: home,
+  });
+  const gone = once(member, 'exit');
+  let lines = '';
+  for await (const chunk of member.stderr) {
+    lines += chunk;
+    if (lines.includes('ready to serve')) break;
+  }
+  member.kill('SIGKILL');
+  await gone;
+  expect(lines).toContain('ready to serve');
+  expect(lines).toContain('early --no-flush-bytecode');
+  expect(lines.includes('loaded --interrupt-budget'), lines).toBe(process.versions.v8.startsWith('11.'));
   expect(files()).toEqual(before);
 });
 
-test('code that a start leaves is that of the whole program', () => {
-  const { size } = statSync(codeFile());
+test('code that a start leaves is that of the whole program, which is larger than its text', () => {
   rmSync(codeFile());
   expect(run().stdout).toMatch(said);
-  expect(statSync(codeFile()).size).toBeGreaterThan(0.9 * size);
+  expect(statSync(codeFile()).size).toBeGreaterThan(statSync(join(programs, 'leasectl.cjs')).size);
+});
+
+test('code that V8 refuses is removed, and the next start leaves that of the whole program', () => {
+  const whole = readFileSync(codeFile());
+  // In V8's head, behind ours; and then our checksum.
+  whole.writeUInt8(whole.readUInt8(12) ^ 1, 12);
+  whole.writeUInt32LE(crc32(whole.subarray(8)), 4);
+  writeFileSync(codeFile(), whole);
+  expect(run().stdout).toMatch(said);
+  expect(codes()).toEqual([]);
+  expect(run().stdout).toMatch(said);
+  expect(statSync(codeFile()).size).toBeGreaterThan(0.9 * whole.length);
+});
+
+test('code that does not fit on the disk leaves no file', () => {
+  rmSync(codeFile());
+  const before = readdirSync(programs);
+  const limited = `ulimit -f 100; exec "$0" "$1" version`;
+  const tool = join(home, 'dist', 'bin', 'leasectl.js');
+  expect(spawnSync('sh', ['-c', limited, process.execPath, tool], { encoding: 'utf8' }).stdout).toMatch(said);
+  expect(readdirSync(programs)).toEqual(before);
 });
 
 test('damaged code is not run, and is replaced', () => {
