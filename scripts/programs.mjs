@@ -96,6 +96,7 @@ for (const name of names) {
   // Not named .map: the published package has no .map files, as those of its modules would name missing sources.
   renameSync(`${file}.map`, `${file}.sources`);
   giveConstants(file);
+  // Saves V8's code, as a first start would: an installed package may not be writable.
   compiled(file);
 }
 

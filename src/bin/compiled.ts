@@ -20,10 +20,16 @@ export function compiled(file: string): Script {
   const compile = (code?: { readonly cachedData: Buffer }): Script =>
     new Script(text(source), { filename: nameOf(file), ...code });
   const cachedData = read(path, source);
-  if (cachedData === undefined) return mayWrite(dirname(file)) ? saved(path, source, eagerly(compile)) : compile();
-  const script = compile({ cachedData });
-  // The next start replaces it: this process would get the same script again, not all of it compiled.
-  if (script.cachedDataRejected === true) remove(path);
+  if (cachedData !== undefined) {
+    const script = compile({ cachedData });
+    // The next start replaces it: this process would get the same script again, not all of it compiled.
+    if (script.cachedDataRejected === true) remove(path);
+    return script;
+  }
+  // To compile all of it pays only for later starts.
+  if (!mayWrite(dirname(file))) return compile();
+  const script = eagerly(compile);
+  save(path, source, script);
   return script;
 }
 
@@ -77,8 +83,8 @@ function mayWrite(folder: string): boolean {
   }
 }
 
-/** Atomic, as other processes may start meanwhile. Returns the script, also if it cannot be saved. */
-function saved(path: string, source: Buffer, script: Script): Script {
+/** Atomic, as other processes may start meanwhile. Never throws: the program runs without the file. */
+function save(path: string, source: Buffer, script: Script): void {
   const fresh = `${path}.${process.pid}`;
   try {
     const code = script.createCachedData();
@@ -89,7 +95,6 @@ function saved(path: string, source: Buffer, script: Script): Script {
   } catch {
     remove(fresh);
   }
-  return script;
 }
 
 function remove(path: string): void {

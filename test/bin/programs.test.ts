@@ -46,6 +46,13 @@ const run = (node: readonly string[] = [], as: object = {}) =>
     ...as,
   });
 const codes = (): readonly string[] => readdirSync(programs).filter((file) => file.endsWith('.code'));
+/** A script for `node -e` that runs a program, and prints each flag that it gives V8 behind the value of `label`. */
+const showingFlags = (program: string, label = "'flag'"): string => `const set = v8.setFlagsFromString;
+  v8.setFlagsFromString = (flag) => {
+    console.error(${label}, flag);
+    set(flag);
+  };
+  require('./dist/bin/${program}.js');`;
 const codeFile = (): string => join(programs, codes()[0] ?? 'none');
 
 test('the build leaves code that fits, and a start with it writes none', () => {
@@ -73,16 +80,13 @@ test('a member starts with the code of the build, and sets the flags of the comp
   cpSync(join(root, 'package.json'), join(home, 'package.json'));
   const files = (): unknown => codes().map((file) => [file, statSync(join(programs, file)).ino]);
   const before = files();
-  const script = `const set = v8.setFlagsFromString;
-    v8.setFlagsFromString = (flag) => {
-      console.error(fs.existsSync('data/member/gen-1/image') ? 'loaded' : 'early', flag);
-      set(flag);
-    };
-    require('./dist/bin/leasehold.js');`;
+  // A start writes MARKS behind its load.
+  const script = showingFlags('leasehold', "fs.existsSync('data/member/MARKS') ? 'loaded' : 'early'");
   const [clients, peers] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
   const flags = ['--data-dir=data', `--listen-client-urls=${clients}`, `--advertise-client-urls=${clients}`];
   const member = spawn(process.execPath, ['-e', script, 'leasehold', ...flags, `--listen-peer-urls=${peers}`], {
     cwd: home,
+    timeout: 50_000,
   });
   const gone = once(member, 'exit');
   let lines = '';
@@ -146,10 +150,13 @@ test('code of another program of the same length is not run', () => {
   expect(run().stdout).toContain('API VERSION: 3.7');
 });
 
-test('where nothing can be written it just runs', () => {
+test('where nothing can be written it just runs, and compiles only what it needs', () => {
   rmSync(codeFile());
   for (const path of [home, programs]) chmodSync(path, 0o555);
-  expect(run([], other).stdout).toMatch(said);
+  const argv = ['-e', showingFlags('leasectl'), 'leasectl', 'version'];
+  const { stdout, stderr } = spawnSync(process.execPath, argv, { cwd: home, encoding: 'utf8', ...other });
+  expect(stdout).toMatch(said);
+  expect(stderr).not.toContain('--no-lazy');
   expect(codes()).toEqual([]);
 });
 
