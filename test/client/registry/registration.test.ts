@@ -143,14 +143,15 @@ test('it ends with its client, and says so', async () => {
   await me.close();
 });
 
-/** Of the next txns, so many are answered to nobody. */
-function forgetful(): { lose: number; readonly connect: Connect } {
-  const state = {
+/** Of the next txns, `lose` are answered to nobody. Only the first `arrive` of those reach a member. */
+function forgetful(): { lose: number; arrive: number; readonly connect: Connect } {
+  const state: ReturnType<typeof forgetful> = {
     lose: 0,
+    arrive: Number.POSITIVE_INFINITY,
     connect: meddled((path, pass) => {
       if (path !== txnPath || state.lose === 0) return undefined;
       state.lose--;
-      return pass().then(() => Promise.reject(lost()));
+      return state.arrive-- > 0 ? pass().then(() => Promise.reject(lost())) : Promise.reject(lost());
     }),
   };
   return state;
@@ -179,6 +180,8 @@ test('a first registering that fails leaves nothing, though it was written', asy
   await using session = await cut.session({ ttl: '60s' });
   for (const settings of [{ ttl: '60s' }, { session }]) {
     net.lose = 1_000;
+    // The last try has little time left. If it waited for a member, a slow one would make the error a timeout.
+    net.arrive = 2;
     const written: string[] = [];
     await using watch = other.watch('a');
     await watch.started();
