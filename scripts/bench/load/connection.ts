@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { type DialOptions, dial } from './dial.ts';
-import { FrameWriter, flag, frameBytesMax, frameHeadBytes, initialWindow, setting, type } from './frames.ts';
+import { FrameWriter, flag, frameBytesMax, frameHeadBytes, initialWindow, setting, type, wordAt } from './frames.ts';
 import { HpackReader } from './hpack-read.ts';
 import { RequestHeads } from './request-heads.ts';
 
@@ -62,7 +62,7 @@ export class Connection {
   #unacknowledged = 0;
   #carry: Buffer | undefined;
   #block: { id: number; flags: number; parts: Buffer[] } | undefined;
-  readonly #writer = new FrameWriter();
+  readonly #writer: FrameWriter;
   #reading = false;
   #closed = false;
 
@@ -75,6 +75,7 @@ export class Connection {
       return true;
     };
     this.#socket = dial(endpoint, options, { buffer: readBuffer, callback });
+    this.#writer = new FrameWriter(this.#socket);
     this.ready = new Promise((resolve, reject) => {
       this.#spoke = resolve;
       this.#socket.once('error', reject);
@@ -125,7 +126,7 @@ export class Connection {
 
   /** Sends buffered frames now. During a read this does nothing, as they are sent after it. */
   flush(): void {
-    if (!this.#reading && !this.#closed) this.#writer.flush(this.#socket);
+    if (!this.#reading && !this.#closed) this.#writer.flush();
   }
 
   close(): void {
@@ -156,8 +157,7 @@ export class Connection {
     }
     let at = 0;
     while (end - at >= frameHeadBytes) {
-      const size = bytes.readUIntBE(at, 3);
-      const next = at + frameHeadBytes + size;
+      const next = at + frameHeadBytes + (wordAt(bytes, at) >>> 8);
       if (next > end) break;
       this.#frame(bytes, at, next);
       at = next;
@@ -169,7 +169,7 @@ export class Connection {
 
   #frame(bytes: Buffer, at: number, end: number): void {
     const flags = bytes[at + 4] as number;
-    const id = bytes.readUInt32BE(at + 5) & 0x7fff_ffff;
+    const id = wordAt(bytes, at + 5) & 0x7fff_ffff;
     let from = at + frameHeadBytes;
     let to = end;
     const kind = bytes[at + 3];
@@ -215,7 +215,7 @@ export class Connection {
       call.part = undefined;
     }
     while (until - at >= messageHeadBytes) {
-      const next = at + messageHeadBytes + data.readUInt32BE(at + 1);
+      const next = at + messageHeadBytes + wordAt(data, at + 1);
       if (next > until) break;
       call.message(data, at + messageHeadBytes, next);
       at = next;

@@ -1,5 +1,6 @@
 /** Writes HTTP/2 frames (RFC 9113) for the load into one buffer, which is sent once per turn. */
 import type { Socket } from 'node:net';
+import { DirectSocket } from '../../../src/socket/direct-socket.ts';
 
 export const frameHeadBytes = 9;
 /** Default maximum size of a frame. */
@@ -21,9 +22,22 @@ export const setting = { headerTableSize: 1, initialWindowSize: 4 };
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 
+/** Up to this size a loop copies faster than a call into native code. */
+const loopBytesMax = 24;
+
 export class FrameWriter {
-  #out = Buffer.allocUnsafeSlow(2 ** 16);
+  readonly #socket: Socket;
+  /** Once the socket is connected. */
+  #direct: DirectSocket | undefined;
+  #out = Buffer.allocUnsafeSlow(2 ** 12);
   #used = 0;
+
+  constructor(socket: Socket) {
+    this.#socket = socket;
+    socket.once('connect', () => {
+      this.#direct = new DirectSocket(socket);
+    });
+  }
 
   /** The client's first frames. `streamWindow` and `connectionWindow` are the receive windows. */
   opening(streamWindow: number, connectionWindow: number): void {
@@ -46,15 +60,20 @@ export class FrameWriter {
     this.#used = this.#room(4).writeUInt32BE(bytes, this.#used);
   }
 
-  flush(socket: Socket): void {
+  flush(): void {
     if (this.#used === 0) return;
-    const written = this.#out.subarray(0, this.#used);
+    const taken = this.#direct?.offer(this.#out, this.#used) ?? 0;
+    if (taken < this.#used) this.#write(this.#out.subarray(taken, this.#used));
+    this.#used = 0;
+  }
+
+  #write(written: Buffer): void {
+    const socket = this.#socket;
     // TLS holds every write until the next turn, and a copy costs less than a new buffer each time.
     const isCopied = 'encrypted' in socket;
     socket.write(isCopied ? Buffer.from(written) : written);
     // If the socket still holds the buffer, writing continues in a new one.
     if (!isCopied && socket.writableLength > 0) this.#out = Buffer.allocUnsafeSlow(this.#out.length);
-    this.#used = 0;
   }
 
   #head(length: number, frameType: number, flags: number, id: number): void {
@@ -73,8 +92,12 @@ export class FrameWriter {
   }
 
   #put(bytes: Buffer): void {
-    bytes.copy(this.#room(bytes.length), this.#used);
-    this.#used += bytes.length;
+    const { length } = bytes;
+    const out = this.#room(length);
+    const at = this.#used;
+    if (length > loopBytesMax) out.set(bytes, at);
+    else for (let i = 0; i < length; i++) out[at + i] = bytes[i] as number;
+    this.#used = at + length;
   }
 
   #room(bytes: number): Buffer {
@@ -85,4 +108,10 @@ export class FrameWriter {
     }
     return this.#out;
   }
+}
+
+/** As `readInt32BE`, without its checks. */
+export function wordAt(bytes: Buffer, at: number): number {
+  const high = ((bytes[at] as number) << 24) | ((bytes[at + 1] as number) << 16);
+  return high | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
 }

@@ -125,6 +125,13 @@ export class Fields {
   }
 
   #varint(): number {
+    const first = this.#bytes[this.#next] as number;
+    if (first >= 0x80) return this.#longVarint();
+    this.#next++;
+    return first;
+  }
+
+  #longVarint(): number {
     let value = 0;
     for (let scale = 1; ; scale *= 0x80) {
       const octet = this.#bytes[this.#next++] as number;

@@ -34,14 +34,9 @@ export async function prepared(part: Part, connections: readonly Connection[], p
     await callAll(connections, paths.put, (n) => requests.put(key(n), value), keys);
 
   const anything = (): boolean => true;
-  const cycle = (path: string, made: readonly Buffer[], check: Asked['check'], from = 0, step = 1): Asked => {
-    let n = from - step;
-    const next = (): Buffer => {
-      n += step;
-      if (n >= made.length) n = from % made.length;
-      return made[n] as Buffer;
-    };
-    return { path, next, check };
+  const cycle = (path: string, made: readonly Buffer[], check: Asked['check']): Asked => {
+    const all = new Cycle(path, made, check);
+    return { path, next: () => all.next(), check };
   };
   const always = (asked: Asked, ofStream = (): Asked => asked): Prepared => ({
     ...asked,
@@ -72,13 +67,38 @@ export async function prepared(part: Part, connections: readonly Connection[], p
     case 'keepAlive':
     case 'keepAliveOnce': {
       const made = leases.map(requests.keepAlive);
-      const of = (n: number): Asked => cycle(paths.keepAlive, made, hasTimeLeft, n % made.length, part.clients);
+      const of = (n: number): Asked => new Cycle(paths.keepAlive, made, hasTimeLeft, n % made.length, part.clients);
       return { ...always(cycle(paths.keepAlive, made, hasTimeLeft)), ofStream: of };
     }
     // These make their own requests.
     case 'list':
     case 'watch':
       return always({ path: paths.watch, next: () => undefined, check: anything });
+  }
+}
+
+/** Every `step`th of some requests, again and again. */
+class Cycle implements Asked {
+  readonly path: string;
+  readonly check: Asked['check'];
+  readonly #made: readonly Buffer[];
+  readonly #from: number;
+  readonly #step: number;
+  #at: number;
+
+  constructor(path: string, made: readonly Buffer[], check: Asked['check'], from = 0, step = 1) {
+    this.path = path;
+    this.check = check;
+    this.#made = made;
+    this.#from = from;
+    this.#step = step;
+    this.#at = from - step;
+  }
+
+  next(): Buffer {
+    this.#at += this.#step;
+    if (this.#at >= this.#made.length) this.#at = this.#from;
+    return this.#made[this.#at] as Buffer;
   }
 }
 

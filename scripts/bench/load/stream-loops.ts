@@ -8,27 +8,27 @@ class Stream extends Call {
   readonly connection: Connection;
   readonly #loop: Streams;
   readonly #asked: Asked;
-  /** Send times of pending requests, as a ring buffer. */
-  readonly #sentMs: Float64Array;
+  /** Its part of the loop's `sentMs`, a ring buffer. */
+  readonly #ringAt: number;
   #sent = 0;
   #answered = 0;
 
-  constructor(loop: Streams, connection: Connection, window: number, asked: Asked) {
+  constructor(loop: Streams, connection: Connection, number: number, asked: Asked) {
     super();
     this.#loop = loop;
     this.connection = connection;
     this.#asked = asked;
-    this.#sentMs = new Float64Array(window);
+    this.#ringAt = number * loop.window;
   }
 
   start(): void {
     this.connection.open(this.#asked.path, this);
-    for (let n = 0; n < this.#sentMs.length; n++) this.#send(performance.now());
+    for (let n = 0; n < this.#loop.window; n++) this.#send(performance.now());
   }
 
   message(bytes: Buffer, from: number, to: number): void {
     if (this.#asked.check(bytes, from, to)) {
-      const sentMs = this.#sentMs[this.#answered % this.#sentMs.length] as number;
+      const sentMs = this.#loop.sentMs[this.#ringAt + (this.#answered % this.#loop.window)] as number;
       this.#loop.meter.done(sentMs, this.connection.nowMs);
     } else this.#loop.failed(wrong);
     this.#answered++;
@@ -44,13 +44,16 @@ class Stream extends Call {
   #send(nowMs: number): void {
     const request = this.#loop.stopping ? undefined : this.#asked.next();
     if (request === undefined) return;
-    this.#sentMs[this.#sent++ % this.#sentMs.length] = nowMs;
+    this.#loop.sentMs[this.#ringAt + (this.#sent++ % this.#loop.window)] = nowMs;
     this.connection.send(this, request);
   }
 }
 
 /** Streams with a fixed number of pending requests. `askedOf` returns the requests of a stream by number. */
 export class Streams extends Loop {
+  readonly window: number;
+  /** Send times of pending requests. Among a thousand streams, whatever one keeps for itself is not in the processor's cache. */
+  readonly sentMs: Float64Array;
   readonly #streams: readonly Stream[];
 
   constructor(
@@ -60,9 +63,11 @@ export class Streams extends Loop {
     askedOf: (stream: number) => Asked,
   ) {
     super(meter);
+    this.window = shape.window;
+    this.sentMs = new Float64Array(shape.streams * shape.window);
     this.#streams = Array.from(
       { length: shape.streams },
-      (_, n) => new Stream(this, connections[n % connections.length] as Connection, shape.window, askedOf(n)),
+      (_, n) => new Stream(this, connections[n % connections.length] as Connection, n, askedOf(n)),
     );
   }
 
