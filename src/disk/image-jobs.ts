@@ -20,6 +20,8 @@ export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Pr
   read: async (part) => {
     const loader = new VersionPartLoader(part.seed);
     const add = (piece: ImagePiece): boolean => loader.add(piece);
-    return (await ('tables' in part ? mergeTables(part, add) : passVersions(part, add))) ? loader.finish() : undefined;
+    return (await ('tables' in part ? mergeTables(part, add) : passVersions(part, add, true)))
+      ? loader.finish()
+      : undefined;
   },
 };

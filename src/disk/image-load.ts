@@ -28,11 +28,15 @@ export async function damagedTable(directory: string, threads: ImageThreads): Pr
   return (await threads.all('check', parts, (damage) => damage === undefined)).find((damage) => damage !== undefined);
 }
 
-/** Passes all records of the image in key order, on this thread. Returns whether all were taken. */
-export async function passRecords(all: TableRange, take: (piece: ImagePiece) => boolean): Promise<boolean> {
+/** Passes all records of the image in key order, on this thread. Returns whether all were taken. `isDigested` as for `passVersions`. */
+export async function passRecords(
+  all: TableRange,
+  take: (piece: ImagePiece) => boolean,
+  isDigested = false,
+): Promise<boolean> {
   return (
     (await mergeTables({ ...all, to: catalogRange.from }, take)) &&
-    (await passVersions({ directory: all.directory, files: await listedFiles(all) }, take)) &&
+    (await passVersions({ directory: all.directory, files: await listedFiles(all) }, take, isDigested)) &&
     mergeTables({ ...all, from: catalogRange.to }, take)
   );
 }
@@ -44,7 +48,7 @@ export async function loadFiles(
 ): Promise<{ readonly machine: Machine; readonly format: number } | undefined> {
   const loader = new MachineLoader(randomInt(2 ** 32));
   const isWhole = await (threads.count === 1
-    ? passRecords(all, (record) => loader.add(record) === undefined)
+    ? passRecords(all, (record) => loader.add(record) === undefined, true)
     : readInParts(all, loader, threads).finally(() => threads.close()));
   const machine = isWhole ? loader.finish() : undefined;
   return machine === undefined || machine instanceof ImageDamage ? undefined : { machine, format: loader.imageFormat };

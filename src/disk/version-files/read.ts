@@ -23,11 +23,18 @@ const chunkBytes = 128 * 1024;
 
 type TakePack = (pack: RecordPack) => boolean;
 
-/** For a start, which needs no pauses: passes the records, and returns whether all were taken. */
-export async function passVersions({ directory, files }: ListedFiles, take: TakePack): Promise<boolean> {
+/**
+ * For a start, which needs no pauses: passes the records, and returns whether all were taken. `isDigested`: the caller uses none before
+ * their sum matches the image's digest. That covers every record of a file without swept ones, which then needs no second check.
+ */
+export async function passVersions(
+  { directory, files }: ListedFiles,
+  take: TakePack,
+  isDigested = false,
+): Promise<boolean> {
   const reader = readerOf({ directory, files });
   for (const listed of files) {
-    const versions = await LiveVersions.of(listed, reader);
+    const versions = await LiveVersions.of(listed, reader, !isDigested || listed.swept.length > 0);
     if (!versions.pass(take)) return false;
     reader.giveBack(versions.bytes);
   }
@@ -73,13 +80,13 @@ class LiveVersions {
   readonly #runs: RunReader;
   readonly #swept = new Set<number | string>();
 
-  private constructor(name: string, bytes: Buffer) {
+  private constructor(name: string, bytes: Buffer, checks: boolean) {
     this.bytes = bytes;
-    this.#runs = new RunReader(name, bytes);
+    this.#runs = new RunReader(name, bytes, checks);
   }
 
-  /** The file is the reader's next one. */
-  static async of({ file, swept }: ListedFile, reader: FileReader): Promise<LiveVersions> {
+  /** The file is the reader's next one. `checks` as for `RunReader`. */
+  static async of({ file, swept }: ListedFile, reader: FileReader, checks = true): Promise<LiveVersions> {
     const name = fileName(file.number);
     const bytes = await reader.next().catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') throw new VersionFileDamage(`${name}: it is missing`);
@@ -88,7 +95,7 @@ class LiveVersions {
     });
     if (bytes.length < file.length)
       throw new VersionFileDamage(`${name}: it has ${bytes.length} bytes instead of ${file.length}`);
-    const versions = new LiveVersions(name, bytes.subarray(0, file.length));
+    const versions = new LiveVersions(name, bytes.subarray(0, file.length), checks);
     const slice = new TimeSlice();
     for (const list of swept) {
       const positions = asBuffer(list);

@@ -76,14 +76,17 @@ export class RunWriter {
 export class RunReader {
   readonly #name: string;
   readonly #file: Viewed;
+  readonly #checks: boolean;
   /** Where the next record's size stands. */
   #at = 0;
   /** End of this run's records, and start of the next run. */
   #end = 0;
   #next = 0;
 
-  constructor(name: string, file: Buffer) {
+  /** `checks`: false leaves the checksums to a caller that has a stronger check of every record. */
+  constructor(name: string, file: Buffer, checks = true) {
     this.#name = name;
+    this.#checks = checks;
     this.#file = new Viewed(file);
   }
 
@@ -105,7 +108,7 @@ export class RunReader {
     const end = start + view.getUint32(start);
     this.#at = start;
     if (end + CRC_BYTES > bytes.length) throw this.#damage('run', 'reaches beyond the file');
-    if (crc32(this.#file.part(start, end)) !== view.getUint32(end))
+    if (this.#checks && crc32(this.#file.part(start, end)) !== view.getUint32(end))
       throw this.#damage('run', 'does not match its checksum');
     this.#at += SIZE_BYTES;
     this.#end = end;

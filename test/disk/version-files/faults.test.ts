@@ -97,6 +97,32 @@ test('every flipped bit of a run is found before any of its records is read', as
   expect(() => new RunReader('file', Buffer.alloc(4_096)).next()).toThrow(VersionFileDamage);
 });
 
+test('a start finds every flipped byte of a file that it leaves to the digest, and names the file', async () => {
+  const subject = await Subject.create();
+  subject.feeder.entry(put('a', '1'), put('b', '2'));
+  await subject.write();
+  await subject.image.close();
+  const path = subject.paths[0] as string;
+  const file = readFileSync(path);
+  for (let at = 0; at < file.readUInt32BE(0); at++) {
+    writeFileSync(path, Buffer.from(file).fill((file[at] as number) ^ (1 << (at % 8)), at, at + 1));
+    expect(await foundIn(subject.image.directory)).toMatch(/000001.versions: the run at byte 0/);
+  }
+});
+
+test('a start takes whole records behind a damaged checksum, which the next reader finds; not so beside swept ones', async () => {
+  const subject = await filled();
+  const bendChecksum = (path: string): void => {
+    const bytes = readFileSync(path);
+    writeFileSync(path, bytes.fill(0, bytes.readUInt32BE(0), bytes.readUInt32BE(0) + 4));
+  };
+  bendChecksum(subject.paths[1] as string);
+  expect(await subject.reopen()).toBe(subject.machine.digest());
+  await expect(openSnapshotFile(subject.image)).rejects.toThrow(/000002.versions: .* does not match its checksum/);
+  bendChecksum(subject.paths[0] as string);
+  expect(await subject.reopen()).toMatch(/000001.versions: .* does not match its checksum/);
+});
+
 test.each<[string, (path: string) => void, RegExp]>([
   ['has a flipped bit', flip, /000001.versions: the run at byte 0 does not match its checksum/],
   ['is cut off', (path) => truncateSync(path, 4_096), /000001.versions: it has 4096 bytes instead of/],
