@@ -24,6 +24,8 @@ export function memoryLimit(): number {
 
 /** What this process could still take. */
 export function availableMemory(): number {
+  // Each write of the image asks, and the files of a container take milliseconds to read.
+  if (memoryLimit() === totalmem()) return freemem();
   return Math.min(process.availableMemory() + cachedFileBytes(), freemem());
 }
 

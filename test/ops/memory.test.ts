@@ -2,7 +2,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { dirname, join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import {
   availableMemory,
   cachedFileBytes,
@@ -36,6 +36,17 @@ test('this machine has a limit, and some of it left', () => {
   expect(availableMemory()).toBeGreaterThan(mebibyte);
   expect(availableMemory()).toBeLessThanOrEqual(memoryLimit());
   expect(heapFigures().usedBytes).toBeLessThan(heapFigures().limitBytes);
+});
+
+test.each([
+  ['no limit', 0, false],
+  ['a limit beyond the machine', 2 ** 63, false],
+  ['a limit', 512 * mebibyte, true],
+])('with %s, what is left in the container counts: %s', (_, limitBytes, counts) => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(process, 'constrainedMemory').mockReturnValue(limitBytes);
+  vi.spyOn(process, 'availableMemory').mockReturnValue(Number.NEGATIVE_INFINITY);
+  expect(availableMemory() < 0).toBe(counts);
 });
 
 test.each([
