@@ -26,13 +26,19 @@ const writer = new TupleWriter();
 
 /** Encodes a command. Returns a private copy of the bytes. */
 export function encodeCommand(command: OriginatedCommand): Uint8Array {
-  writeCommand(writer.begin(), command);
+  writeCommand(writer.begin(command.command.type === 'txn' ? command.command.aboutBytes : 0), command);
   return writer.end();
 }
 
-/** Encodes most of a large txn's command ahead, in steps. `bytes`: about its size. */
-export function encodingAhead(txn: Txn, bytes = 0): Steps<Txn> {
-  return encodingTxn(txn, new Pauses(readsPerStep), bytes);
+/**
+ * Encodes most of a large txn's command ahead, in steps, unless it takes only one: the command copies those bytes, and both wait for its
+ * answer. `bytes`: about its size.
+ */
+export function* encodingAhead(txn: Txn, bytes = 0): Steps<Txn> {
+  const { compares, success, failure } = txn;
+  const isShort = compares.length + success.length + failure.length <= readsPerStep;
+  if (isShort && ![...success, ...failure].some(({ type }) => type === 'txn')) return { ...txn, aboutBytes: bytes };
+  return yield* encodingTxn(txn, new Pauses(readsPerStep), bytes);
 }
 
 /** Decodes the bytes of `encodeCommand`. Returns an error value for any others; never throws. */

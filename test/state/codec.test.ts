@@ -1,11 +1,13 @@
 import { Packr } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
+import { finish } from '../../src/base/steps.ts';
 import {
   decodeAttributes,
   decodeCommand,
   encodeAttributes,
   encodeCommand,
+  encodingAhead,
   packCommands,
   peekOrigin,
   unpackCommands,
@@ -123,6 +125,21 @@ describe('encodeCommand', () => {
     expect(Buffer.from(encoded).toString('hex')).toBe(hex);
     expect(plain(decodeCommand(Buffer.from(hex, 'hex')))).toEqual(plain({ origin, command }));
     expect(peekOrigin(encoded)).toEqual(origin);
+  });
+
+  const puts = (count: number) => Array.from({ length: count }, (_, n) => put(`${n}`, 'v'.repeat(3_000)));
+
+  it.each([
+    ['few operations', txn([], puts(128), puts(128)), false],
+    ['many operations', txn([], puts(200), puts(200)), true],
+    ['a txn in it', txn([], [], [txn([], puts(1))]), true],
+  ])('writes the same bytes for a txn with %s, whatever was done ahead', (_, command, isAhead) => {
+    const wanted = Buffer.from(encodeCommand({ origin, command }));
+    for (const aboutBytes of [0, wanted.length - 100, 3 * wanted.length]) {
+      const prepared = finish(encodingAhead(command, aboutBytes));
+      expect(prepared.encoded !== undefined).toBe(isAhead);
+      expect(wanted.equals(encodeCommand({ origin, command: prepared }))).toBe(true);
+    }
   });
 
   it('reads back every random command', () => {
