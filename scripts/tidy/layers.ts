@@ -39,7 +39,10 @@ export const layers: ReadonlyMap<string, Layer> = new Map([
   ['grpc', impure(['base', 'h2', 'ops', 'wire', 'tls', 'socket'])],
   ['gateway', impure(['base', 'store', 'state', 'node', 'ops', 'wire', 'services', 'grpc'], ['tls'])],
   // Uses the client because a new member asks a discovery service for the others.
-  ['server', impure([...core, 'disk', 'peer', 'wire', 'services', 'grpc', 'gateway', 'ops', 'client', 'tls'])],
+  [
+    'server',
+    impure([...core, 'disk', 'peer', 'wire', 'services', 'grpc', 'gateway', 'ops', 'client', 'tls', 'socket']),
+  ],
   ['restore', impure([...core, 'etcd-file', 'disk', 'ops', 'server'])],
   ['client', impure([])],
   // The lines of `why`, for the tool and for the page: without Node.

@@ -11,6 +11,9 @@ const comparesPerStep = 2_048;
 /** Changes that a command makes between two pauses, and the steps of commands in one turn. */
 export const changesPerStep = 48;
 export const applyStepsPerTurnMax = 8;
+/** The first steps of a process take ten times as long for each change, and make fewer. */
+export const coldSteps = 64;
+export const changesPerColdStep = 8;
 /** A turn of the event loop begins no further step after this long, as counts do not bound code that V8 has yet to optimize. */
 export const stepsMsMax = 1.5;
 

@@ -18,6 +18,7 @@ import type { RequestHead } from '../h2/request-head.ts';
 import type { Stream } from '../h2/stream.ts';
 import { StreamRoom } from '../h2/stream-room.ts';
 import { readBytesPerTurnMax } from '../socket/direct-socket.ts';
+import { isLongTurn } from '../socket/long-turn.ts';
 import { RpcError } from '../wire/errors.ts';
 import { type CallContext, type Method, type ServiceTable, splitMethodName } from '../wire/transport.ts';
 import { acceptedEncodings, encodingError } from './compression.ts';
@@ -118,7 +119,8 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
 
   /** Bytes do not bound the time of code that V8 has yet to optimize. */
   get hasReadEnough(): boolean {
-    return this.#readBytes >= readBytesPerTurnMax || performance.now() - this.#readsSinceMs > stepsMsMax;
+    if (isLongTurn() || this.#readBytes >= readBytesPerTurnMax) return true;
+    return performance.now() - this.#readsSinceMs > stepsMsMax;
   }
 
   #endReading(): void {

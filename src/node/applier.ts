@@ -2,15 +2,17 @@
  * Applies committed entries, a bounded number of steps a turn: a command may change a million keys, and heartbeats must go on meanwhile.
  * Until the last entry is whole, the node only talks to other members, and everything that looks at the state waits.
  */
-import { applyStepsPerTurnMax, type Steps } from '../base/steps.ts';
+import { applyStepsPerTurnMax, changesPerColdStep, changesPerStep, type Steps } from '../base/steps.ts';
 import type { Machine } from '../state/machine.ts';
 import type { Entry } from '../store/entry.ts';
-import type { StepSizes } from './options.ts';
+import type { NodeOptions, StepSizes } from './options.ts';
 import type { Ports } from './ports.ts';
 
 export class Applier {
   readonly #applying: (entry: Entry) => Steps<void>;
   readonly #sizes: StepSizes | undefined;
+  #coldStepsLeft: number;
+  #machine: Machine | undefined;
   #entries: readonly Entry[] = [];
   #next = 0;
   #steps: Steps<void> | undefined;
@@ -18,15 +20,18 @@ export class Applier {
   #stepsAtTick: Steps<void> | undefined;
   #tickMs = 0;
 
-  /** `applying` applies one entry with all that follows from it. `sizes` as in `NodeOptions`. */
-  constructor(applying: (entry: Entry) => Steps<void>, sizes?: StepSizes) {
+  /** `applying` applies one entry with all that follows from it. */
+  constructor(applying: (entry: Entry) => Steps<void>, options: Pick<NodeOptions, 'steps' | 'coldSteps'> = {}) {
     this.#applying = applying;
-    this.#sizes = sizes;
+    this.#sizes = options.steps;
+    this.#coldStepsLeft = options.steps === undefined ? (options.coldSteps ?? 0) : 0;
   }
 
   /** Makes the machine use the sizes of this node's steps. */
   fit(machine: Machine): Machine {
     if (this.#sizes !== undefined) machine.stepSize = this.#sizes.size;
+    if (this.#coldStepsLeft > 0) machine.changesPerStep = changesPerColdStep;
+    this.#machine = machine;
     return machine;
   }
 
@@ -57,7 +62,15 @@ export class Applier {
       if (this.#steps.next().done === true) {
         this.#steps = undefined;
         this.#next++;
-      } else left = host.turnIsLong?.() === true ? 0 : left - 1;
+      } else {
+        left = host.turnIsLong?.() === true ? 0 : left - 1;
+        if (this.#coldStepsLeft > 0) this.#warmed();
+      }
     }
+  }
+
+  /** Counts a step that was not its entry's last one. */
+  #warmed(): void {
+    if (--this.#coldStepsLeft === 0 && this.#machine !== undefined) this.#machine.changesPerStep = changesPerStep;
   }
 }

@@ -59,7 +59,7 @@ export class Node {
     const { member, boot } = options;
     this.raft = new Raft({ ...options, id: member, heartbeatTicks: 1, random: () => prng.unit() }, restored.raft);
     this.#pacing = new Pacing(this.raft, ports, options.spareBurst);
-    this.#applier = new Applier((entry) => applyingEntry(entry, this.#machine, this.#duties, concerned), options.steps);
+    this.#applier = new Applier((entry) => applyingEntry(entry, this.#machine, this.#duties, concerned), options);
     this.#machine = this.#applier.fit(restored.machine);
     this.hub = new Hub(this.#machine.history);
     if (options.steps !== undefined) this.hub.looksPerStep = options.steps.size;

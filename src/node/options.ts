@@ -33,6 +33,8 @@ export interface NodeOptions {
   readonly recount?: RecountPace;
   /** Size of the steps in which commands are applied and keys are read, and how many of them one turn takes; for tests. */
   readonly steps?: StepSizes;
+  /** So many first steps of commands are small, for a process whose code V8 has yet to compile. */
+  readonly coldSteps?: number;
   /** Receives every applied entry, after its effects and before its replies: for metrics and the simulator's checkers. */
   readonly observe?: (entry: Entry, commands: readonly AppliedCommand[]) => void;
   /** On the primary: receives the time from each expired lease's deadline until its end was applied. */

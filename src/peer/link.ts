@@ -8,6 +8,7 @@
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../base/limits.ts';
 import type { PeerMessage } from '../node/peer-message.ts';
+import { isLongTurn } from '../socket/long-turn.ts';
 import type { MemberId } from '../store/entry.ts';
 import type { Channel } from './channel.ts';
 import { type Dialed, type Dialer, type DialRefused, dial } from './dial.ts';
@@ -161,7 +162,7 @@ export class Link {
         this.#flush();
       });
     }
-    if (this.#drains <= drainsPerTurnMax) this.#flush();
+    if (this.#drains <= drainsPerTurnMax && !isLongTurn()) this.#flush();
   }
 
   #flush(): void {

@@ -3,7 +3,7 @@
  * memory and is applied again at a start (V6). So while this member's image is far behind, its clients wait with large writes before they
  * propose them. Small ones pass.
  */
-import { entryPayloadBytesMax, waitingBytesMax } from '../base/limits.ts';
+import { waitingBytesMax } from '../base/limits.ts';
 import type { Node } from '../node/node.ts';
 import { keptBy } from '../node/space.ts';
 import type { HostClock } from '../services/host-clock.ts';
@@ -15,7 +15,9 @@ import { growthBytes } from '../state/growth.ts';
 export const backlogBytesMax = 16 * 1024 * 1024;
 /** A write is large if it may add so much, as the quota counts it. */
 export const largeBytesMin = 16 * 1024;
-const lookEveryMs = 2;
+/** What goes at a time. The backlog shows a write only once it is applied, and one turn copies all of a lot several times. */
+export const lotBytes = 512 * 1024;
+const lookEveryMs = 1;
 const anyOrigin = { member: 0n, boot: 0, seq: 0 };
 
 /** How long a write has waited, or why it is not to be proposed. */
@@ -67,14 +69,13 @@ export class LargeWrites {
     this.#clock.after(lookEveryMs, () => this.#look());
   }
 
-  /** About one entry's worth goes at a time: the backlog shows a write only once it is applied. */
   #look(): void {
     const [isBehind, nowMs] = [this.#isBehind(), this.#clock.nowMs()];
     let goneBytes = 0;
     for (const write of this.#waiting) {
       const waitedMs = nowMs - write.sinceMs;
       if (write.signal.aborted) this.#end(write, 'timedOut');
-      else if (goneBytes < entryPayloadBytesMax && (!isBehind || waitedMs >= write.msMax)) {
+      else if (goneBytes < lotBytes && (!isBehind || waitedMs >= write.msMax)) {
         goneBytes += write.bytes;
         this.#end(write, waitedMs);
       }

@@ -1,5 +1,6 @@
 /** Loads the types of messages and makes their code, once a member serves: a start does not wait for it, and no call does afterwards. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { isLongTurn } from '../socket/long-turn.ts';
 import { loadsTypes, preparing } from '../wire/codec.ts';
 
 /** Clients that waited for the start come first. */
@@ -18,11 +19,15 @@ export async function prepareDuringLongStart(stop: AbortSignal): Promise<void> {
 export async function prepareMessages(stop: AbortSignal): Promise<void> {
   await loadTypes(stop);
   await pause(afterMs, undefined, { ref: false });
-  for (const steps = preparing(); steps.next().done !== true && !stop.aborted; )
-    await pause(everyMs, undefined, { ref: false });
+  for (const steps = preparing(); steps.next().done !== true && !stop.aborted; ) await nextChance();
 }
 
 async function loadTypes(stop: AbortSignal): Promise<void> {
-  do await pause(everyMs, undefined, { ref: false });
+  do await nextChance();
   while (!stop.aborted && loadsTypes());
+}
+
+async function nextChance(): Promise<void> {
+  do await pause(everyMs, undefined, { ref: false });
+  while (isLongTurn());
 }

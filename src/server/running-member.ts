@@ -3,7 +3,6 @@
  * five seconds. A failed disk or a bug exits at once, even during a stop, and the log replays. If the image is damaged and a follower needs
  * it, the member stops in order once another one leads (V4).
  */
-import { randomBytes } from 'node:crypto';
 import type { Booted } from '../disk/boot.ts';
 import type { ImageUnreadable } from '../disk/snapshot-read.ts';
 import type { Input } from '../node/input.ts';
@@ -12,7 +11,6 @@ import { Node } from '../node/node.ts';
 import type { MemberConfig } from '../ops/config.ts';
 import { endAtOnce } from '../ops/end-process.ts';
 import type { Log } from '../ops/log.ts';
-import { countedQuota } from '../ops/memory.ts';
 import { Metrics } from '../ops/metrics.ts';
 import type { RecentLines } from '../ops/recent-lines.ts';
 import { SlowCalls } from '../ops/slow-calls.ts';
@@ -33,6 +31,7 @@ import { LeaderNews } from './leader-news.ts';
 import { lostNews } from './lost-news.ts';
 import { MemberNews } from './member-news.ts';
 import { NodeMetrics } from './node-metrics.ts';
+import { nodeOptionsOf } from './node-options.ts';
 import { Pace } from './pace.ts';
 import type { PeerPort } from './peer-port.ts';
 import { publish } from './publishing.ts';
@@ -41,8 +40,6 @@ import { SpaceWatch } from './space-watch.ts';
 import { TurnLoop } from './turn-loop.ts';
 import { Upkeep } from './upkeep.ts';
 
-/** Lessor ticks in a Raft tick (a heartbeat interval): expiry is checked five times as often as heartbeats are sent. */
-const ticksPerRaftTick = 5;
 const leaderEveryMs = 100;
 const totalsEveryMs = 5_000;
 const handOverMsMax = 2_000;
@@ -85,33 +82,19 @@ export class RunningMember {
     const fatal = (error: Error): void => this.#fatal(error);
     const enqueue = (input: Input): void => this.#node.enqueue(input);
     this.#ended = new Promise((resolve) => (this.#end = resolve));
-    const tickMs = config.heartbeatMs / ticksPerRaftTick;
+    const options = nodeOptionsOf(config, booted, metrics);
     const catchingUp = new CatchingUp();
     const pace = new Pace(config, log.part('pace'));
-    this.#loop = new TurnLoop(tickMs, fatal, (node, beganMs) => {
+    this.#loop = new TurnLoop(options.tickMs, fatal, (node, beganMs) => {
       pace.turned(node.raft.role === 'leader', beganMs);
       readTurns.rightOfWay.turned();
       return catchingUp.restMs(node, beganMs);
     });
     const { disks, knownBoots, machine, hardState, base, entries, needsSnapshot } = booted;
-    const { configuration, change } = booted.membership;
-    const isNew = booted.identity.boot === 1 && change === undefined;
+    const { configuration } = booted.membership;
     this.#memberNews = new MemberNews(booted.membership, disks, log);
     this.#node = new Node(
-      {
-        member: memberId,
-        boot: booted.identity.boot,
-        isNew,
-        tickMs,
-        ticksPerRaftTick,
-        electionTicks: Math.round(config.electionMs / config.heartbeatMs),
-        learnersMax: config.learnersMax,
-        seed: randomBytes(8).readBigUInt64LE(),
-        quotaBytes: countedQuota(config.quotaBytes),
-        observeLag: (lagMs) => metrics.leaseExpired(lagMs),
-        observeMargin: (remainingMs, grantedMs) => metrics.keepAliveMargin(remainingMs, grantedMs),
-        observe: appliedNews(metrics, this.#memberNews, log),
-      },
+      { ...options, observe: appliedNews(metrics, this.#memberNews, log) },
       {
         machine,
         raft: { hardState, base, entries, configuration, applied: machine.appliedIndex, needsSnapshot },
@@ -164,7 +147,7 @@ export class RunningMember {
     peerPort.start(booted, {
       disks,
       knownBoots,
-      fresh: () => isNew && this.#node.raft.commit <= 1,
+      fresh: () => options.isNew === true && this.#node.raft.commit <= 1,
       membersForJoiner: () => new Promise((resolve) => tellMembers(this.#node, config.electionMs, resolve)),
       listNumber: () =>
         Math.max(listNumberOf(decodeMembership(this.#node.machine.configuration)), listNumberOf(booted.membership)),

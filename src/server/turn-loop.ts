@@ -7,6 +7,7 @@
 import { turnGatherMsMax, turnLooksMax } from '../base/limits.ts';
 import { stepsMsMax } from '../base/steps.ts';
 import type { Node } from '../node/node.ts';
+import { noteWork } from '../socket/long-turn.ts';
 
 /** After so many turns whose further polls brought nothing, a lone input waits for one only in one turn of as many. */
 export const vainLooksMax = 16;
@@ -110,6 +111,7 @@ export class TurnLoop {
     this.#wantedAtMs = Number.POSITIVE_INFINITY;
     try {
       node.turn(nowMs);
+      noteWork(nowMs);
       const restMs = this.#restMs(node, nowMs);
       if (restMs > 0) this.#restsUntilMs = performance.now() + restMs;
     } catch (error) {

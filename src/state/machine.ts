@@ -185,7 +185,12 @@ export class Machine {
   /** Length of a key's value; 0 without one. */
   readonly valueBytes = (key: Uint8Array): number => this.#kv.valueBytes(key);
 
-  /** Sets how much a step does, for tests. */
+  /** Sets how many changes a step makes. */
+  set changesPerStep(count: number) {
+    this.#kv.changesPerStep = count;
+  }
+
+  /** Sets how much any step does, for tests. */
   set stepSize(size: number) {
     this.#kv.keysPerStep = size;
     this.#kv.changesPerStep = size;

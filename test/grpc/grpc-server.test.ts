@@ -20,6 +20,7 @@ import { Prng } from '../../src/base/prng.ts';
 import { type AcceptOptions, ClientListener } from '../../src/grpc/accept.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../src/grpc/grpc-server.ts';
 import { readBytesPerTurnMax } from '../../src/socket/direct-socket.ts';
+import { longTurnMsMin, noteWork } from '../../src/socket/long-turn.ts';
 import { RpcError } from '../../src/wire/errors.ts';
 import type { Line, ServiceTable } from '../../src/wire/transport.ts';
 import { http2Opening } from '../cluster/wire.ts';
@@ -514,9 +515,13 @@ test('a client whose last bytes and end come in one read, as over TLS, gets what
   expect(written).toContain('lastword');
 });
 
-test.each([0, 2])(
-  'a turn reads a share of the large requests that wait in a socket, and all arrive: %i ms each',
-  async (eachMs) => {
+test.each([
+  [0, 0],
+  [2, 0],
+  [0, longTurnMsMin],
+])(
+  'a turn reads a share of the large requests that wait in a socket, and all arrive: %i ms each, %i for the node',
+  async (eachMs, nodeMs) => {
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => seen.ran * eachMs);
     onTestFinished(() => clock.mockRestore());
     const limits = { receiveBytesMax: 20_000, streamBufferBytesMax: 1_000, streamsPerConnectionMax: 1_000 };
@@ -531,9 +536,12 @@ test.each([0, 2])(
     socket.push(http2Opening);
     for (let id = 1; id < 2 * count; id += 4) socket.push(Buffer.concat([...call(id), ...call(id + 2)]));
     let turns = 0;
-    for (; seen.ran < count && turns < 1_000; turns++) await new Promise(setImmediate);
+    for (; seen.ran < count && turns < 1_000; turns++) {
+      noteWork(performance.now() - nodeMs);
+      await new Promise(setImmediate);
+    }
     expect(seen.ran).toBe(count);
-    const turnBytes = eachMs === 0 ? readBytesPerTurnMax : 2 * request.length;
+    const turnBytes = eachMs + nodeMs === 0 ? readBytesPerTurnMax : 2 * request.length;
     expect(turns).toBeGreaterThanOrEqual(Math.floor((count * request.length) / turnBytes) - 1);
   },
 );

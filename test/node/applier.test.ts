@@ -1,8 +1,8 @@
 /** How many steps of an entry a turn applies, and what their callers hear. */
 import { expect, test } from 'vitest';
-import { applyStepsPerTurnMax, type Steps } from '../../src/base/steps.ts';
+import { applyStepsPerTurnMax, changesPerColdStep, changesPerStep, type Steps } from '../../src/base/steps.ts';
 import { Applier } from '../../src/node/applier.ts';
-import { del, entryOf, put } from '../state/commands.ts';
+import { del, entryOf, put, txn } from '../state/commands.ts';
 import { LoneNode } from './lone-node.ts';
 
 test.each([
@@ -17,6 +17,29 @@ test.each([
   applier.add([entryOf(1, 1, [])]);
   applier.run(longFrom === undefined ? {} : { turnIsLong: () => made >= longFrom });
   expect([made, applier.busy]).toEqual([steps, true]);
+});
+
+test('the first steps of a process are small, and later ones as usual', () => {
+  const changes = 4 * changesPerStep * applyStepsPerTurnMax;
+  const turnsOfTxns = (coldSteps: number): number[] => {
+    const lone = new LoneNode({ coldSteps }).lead().ack();
+    return ['a', 'b'].map((name) => {
+      const before = lone.turns;
+      lone
+        .propose(
+          txn(
+            [],
+            Array.from({ length: changes }, (_, n) => put(`${name}${n}`, '')),
+          ),
+        )
+        .ack();
+      expect(lone.said()).toEqual(['outcome']);
+      return lone.turns - before;
+    });
+  };
+  const [[first = 0, second], [usual = 0]] = [turnsOfTxns(changes / changesPerColdStep), turnsOfTxns(0)];
+  expect(first).toBeGreaterThan(3 * usual);
+  expect(second).toBe(usual);
 });
 
 /** A leader that makes one step a turn, with keys whose deletion takes some hundred. */

@@ -1,7 +1,13 @@
 import { createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { peerConnectingBytesMax, peerJoinedBytesMax, peerQueueBytesMax } from '../../src/base/limits.ts';
+import {
+  peerConnectingBytesMax,
+  peerJoinedBytesMax,
+  peerQueueBytesMax,
+  peerSocketBytesMax,
+} from '../../src/base/limits.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
+import { longTurnMsMin, noteWork } from '../../src/socket/long-turn.ts';
 import { nowhere, pair, TestMember, until } from './member.ts';
 
 function append(from: bigint, to: bigint, payload: Uint8Array): PeerMessage {
@@ -57,6 +63,17 @@ test('an append of one largest entry arrives whole', async () => {
   await until('the append', () => b.messages.length === 1);
   const got = b.messages[0]!;
   expect(got.type === 'append' && Buffer.compare(got.entries[0]!.payload, payload)).toBe(0);
+});
+
+test('a long turn fills the socket once, and the rest follows', async () => {
+  const { a, b } = await pair();
+  await new Promise(setImmediate);
+  const payload = Buffer.alloc(peerSocketBytesMax);
+  noteWork(performance.now() - longTurnMsMin);
+  const queuedAtItsEnd = new Promise((resolve) => setImmediate(() => resolve(a.outgoing(2n).queuedBytes)));
+  for (let i = 0; i < 4; i++) a.peers.send(2n, append(1n, 2n, payload));
+  expect(await queuedAtItsEnd).toBeGreaterThan(3 * payload.length);
+  await until('all appends', () => b.messages.length === 4);
 });
 
 test('a heartbeat overtakes appends that wait', async () => {

@@ -1,7 +1,7 @@
 /** Large writes of a member whose image is behind: a node whose image the test writes, and its clients. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { waitingBytesMax } from '../../src/base/limits.ts';
-import { backlogBytesMax, largeBytesMin } from '../../src/server/large-writes.ts';
+import { backlogBytesMax, largeBytesMin, lotBytes } from '../../src/server/large-writes.ts';
 import { ServedMember } from '../../src/server/served-member.ts';
 import type { Command } from '../../src/state/command.ts';
 import type { UnavailableError } from '../../src/wire/errors.ts';
@@ -81,6 +81,13 @@ test('V6: large writes wait for the image, in order; small ones, grants and dele
   expect(vi.getTimerCount()).toBe(0);
 });
 
+test('writes that have waited go in lots', async () => {
+  const scene = new Scene();
+  for (const name of 'abcde') scene.ask(name, put(name, lotBytes / 2));
+  scene.lone.imageWritten();
+  expect([await scene.after(1), await scene.after(1), await scene.after(1)]).toEqual([['a', 'b'], ['c', 'd'], ['e']]);
+});
+
 test('an image that hangs costs a write half of its time, and does not fail it', async () => {
   const scene = new Scene();
   scene.ask('patient', put('a', mebibyte));
@@ -143,7 +150,7 @@ test('V6: writes beyond the bytes that may wait are refused, and there is room a
   expect(await scene.after(0)).toEqual(['one more: overloaded']);
   expect(scene.failures).toBe(1);
   scene.lone.imageWritten();
-  expect(await scene.after(2)).toEqual(['waits']);
+  expect(await scene.after(1)).toEqual(['waits']);
   scene.ask('later', large);
   expect(await scene.after(0)).toEqual([]);
 });

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { turnGatherMsMax, turnLooksMax } from '../../src/base/limits.ts';
 import type { Node } from '../../src/node/node.ts';
 import { TurnLoop, vainLooksMax } from '../../src/server/turn-loop.ts';
+import { isLongTurn, longTurnMsMin } from '../../src/socket/long-turn.ts';
 
 const tickMs = 20;
 /** Of these timers, between a wake and its turn in the check phase. */
@@ -171,4 +172,17 @@ test('no turn follows before the rest that the last one asks for is over; what c
   const [first = 0, second = 0, third = 0] = turns;
   expect(second - first).toBe(5);
   expect(third - second).toBeLessThanOrEqual(checkMs);
+});
+
+test.each([
+  [longTurnMsMin - 0.5, false],
+  [longTurnMsMin, true],
+])('after a turn of the node of %d ms, bulk work waits: %s', (tookMs, waits) => {
+  const { loop } = started(() => void vi.spyOn(performance, 'now').mockReturnValueOnce(performance.now() + tookMs));
+  loop.wake();
+  vi.advanceTimersByTime(0);
+  expect(isLongTurn()).toBe(waits);
+  vi.advanceTimersByTime(checkMs);
+  expect(isLongTurn()).toBe(false);
+  loop.stop();
 });

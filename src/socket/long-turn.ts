@@ -1,0 +1,23 @@
+/**
+ * Tells sockets and timers that the node has taken long in this turn of the event loop. Each has a budget of its own, and these would add
+ * up: so bulk work does the least until the node has had its next chance.
+ */
+import { stepsMsMax } from '../base/steps.ts';
+
+/** Steps alone end sooner: bulk work goes on beside a long command. */
+export const longTurnMsMin = 2 * stepsMsMax;
+
+let isLong = false;
+
+/** Call it in the check phase, after work that began at `beganMs` of `performance.now()`. Holds until the next check phase. */
+export function noteWork(beganMs: number): void {
+  if (isLong || performance.now() - beganMs < longTurnMsMin) return;
+  isLong = true;
+  setImmediate(() => {
+    isLong = false;
+  });
+}
+
+export function isLongTurn(): boolean {
+  return isLong;
+}
