@@ -9,7 +9,7 @@ import type { RecordPack } from '../../store/record-pack.ts';
 import { FileReader } from '../file-reader.ts';
 import { TimeSlice } from '../time-slice.ts';
 import { CatalogReader, fileName, isOfCatalog, type ListedFile, POSITION_BYTES } from './catalog.ts';
-import { VersionFileDamage } from './damage.ts';
+import { isMarkedDamaged, markDamaged, VersionFileDamage } from './damage.ts';
 import { RunReader } from './runs.ts';
 
 /** Some files of an image, in the order of their keys. */
@@ -25,16 +25,18 @@ type TakePack = (pack: RecordPack) => boolean;
 
 /**
  * For a start, which needs no pauses: passes the records, and returns whether all were taken. `isDigested`: the caller uses none before
- * their sum matches the image's digest. That covers every record of a file without swept ones, which then needs no second check.
+ * their sum matches the image's digest. That covers every record of a file without swept ones, which then needs no second check,
+ * unless a reader has found damage.
  */
 export async function passVersions(
   { directory, files }: ListedFiles,
   take: TakePack,
   isDigested = false,
 ): Promise<boolean> {
+  const checksAll = !isDigested || (await isMarkedDamaged(directory));
   const reader = readerOf({ directory, files });
   for (const listed of files) {
-    const versions = await LiveVersions.of(listed, reader, !isDigested || listed.swept.length > 0);
+    const versions = await LiveVersions.of(listed, reader, checksAll || listed.swept.length > 0);
     if (!versions.pass(take)) return false;
     reader.giveBack(versions.bytes);
   }
@@ -44,13 +46,18 @@ export async function passVersions(
 /** The records in chunks of limited size, none empty. The reader may keep them. */
 export async function* versionChunks(all: ListedFiles): AsyncGenerator<RecordPack[]> {
   const reader = readerOf(all);
-  for (const listed of all.files) {
-    const versions = await LiveVersions.of(listed, reader);
-    for (let chunk = versions.chunk(); chunk !== undefined; chunk = versions.chunk()) {
-      if (chunk.length > 0) yield chunk;
-      // Nothing else here waits.
-      await new Promise(setImmediate);
+  try {
+    for (const listed of all.files) {
+      const versions = await LiveVersions.of(listed, reader);
+      for (let chunk = versions.chunk(); chunk !== undefined; chunk = versions.chunk()) {
+        if (chunk.length > 0) yield chunk;
+        // Nothing else here waits.
+        await new Promise(setImmediate);
+      }
     }
+  } catch (error) {
+    if (error instanceof VersionFileDamage) await markDamaged(all.directory);
+    throw error;
   }
 }
 

@@ -72,7 +72,7 @@ export class RunWriter {
   }
 }
 
-/** Reads the records of a file, each run once its checksum matches. Throws `VersionFileDamage`. */
+/** Reads the records of a file, and checks each run before its first one. Throws `VersionFileDamage`. */
 export class RunReader {
   readonly #name: string;
   readonly #file: Viewed;

@@ -107,19 +107,27 @@ test('a start finds every flipped byte of a file that it leaves to the digest, a
   for (let at = 0; at < file.readUInt32BE(0); at++) {
     writeFileSync(path, Buffer.from(file).fill((file[at] as number) ^ (1 << (at % 8)), at, at + 1));
     expect(await foundIn(subject.image.directory)).toMatch(/000001.versions: the run at byte 0/);
+    rmSync(join(subject.image.directory, 'DAMAGED'));
   }
 });
 
-test('a start takes whole records behind a damaged checksum, which the next reader finds; not so beside swept ones', async () => {
+function clearChecksum(path: string): void {
+  const bytes = readFileSync(path);
+  writeFileSync(path, bytes.fill(0, bytes.readUInt32BE(0), bytes.readUInt32BE(0) + 4));
+}
+
+test('a damaged checksum of whole records passes a start, until another reader has found it', async () => {
   const subject = await filled();
-  const bendChecksum = (path: string): void => {
-    const bytes = readFileSync(path);
-    writeFileSync(path, bytes.fill(0, bytes.readUInt32BE(0), bytes.readUInt32BE(0) + 4));
-  };
-  bendChecksum(subject.paths[1] as string);
+  const text = /000002.versions: .* does not match its checksum/;
+  clearChecksum(subject.paths[1] as string);
   expect(await subject.reopen()).toBe(subject.machine.digest());
-  await expect(openSnapshotFile(subject.image)).rejects.toThrow(/000002.versions: .* does not match its checksum/);
-  bendChecksum(subject.paths[0] as string);
+  await expect(openSnapshotFile(subject.image)).rejects.toThrow(text);
+  expect(await subject.reopen()).toMatch(text);
+});
+
+test('a start checks the checksums of a file with swept versions', async () => {
+  const subject = await filled();
+  clearChecksum(subject.paths[0] as string);
   expect(await subject.reopen()).toMatch(/000001.versions: .* does not match its checksum/);
 });
 
