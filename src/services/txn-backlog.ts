@@ -11,12 +11,9 @@ import type { Soon } from '../wire/waiter.ts';
 
 /** A connection with less than this waiting is refused only at twice the limit, so that one client cannot shut others out. */
 export const modestBytesMax = 1024 * 1024;
-/** Once txns of so many bytes have ended in a turn, the others rest until the next one: the node copies each of them several times. */
-export const endedBytesPerTurnMax = 128 * 1024;
 
 export class TxnBacklog {
   #bytes = 0;
-  #endedBytes = 0;
   /** By the address of a connection, while some of its txns wait. */
   readonly #bytesOf = new Map<string, number>();
 
@@ -36,20 +33,12 @@ export class TxnBacklog {
       for (;;) {
         await readTurns.step(peer);
         if (ctx.over ?? ctx.signal.aborted) throw rpcError('callOver');
-        if (this.#endedBytes >= endedBytesPerTurnMax) continue;
         const step = steps.next();
-        if (step.done !== true) continue;
-        this.#ended(bytes);
-        return step.value;
+        if (step.done === true) return step.value;
       }
     } finally {
       this.#count(peer, -bytes);
     }
-  }
-
-  #ended(bytes: number): void {
-    if (this.#endedBytes === 0) setImmediate(() => (this.#endedBytes = 0));
-    this.#endedBytes += bytes;
   }
 
   #count(peer: string, more: number): void {

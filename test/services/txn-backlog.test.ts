@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { waitingBytesMax } from '../../src/base/limits.ts';
 import type { Steps } from '../../src/base/steps.ts';
 import { kvService } from '../../src/services/kv.ts';
-import { endedBytesPerTurnMax, modestBytesMax, TxnBacklog } from '../../src/services/txn-backlog.ts';
+import { modestBytesMax, TxnBacklog } from '../../src/services/txn-backlog.ts';
 import { wireType } from '../../src/wire/codec.ts';
 import { errorText } from '../../src/wire/errors.ts';
 import { wire } from '../../src/wire/messages.ts';
@@ -76,20 +76,6 @@ test('many connections have twice the room, and a huge txn counts a quarter of t
   const backlog = new TxnBacklog();
   const ends = Array.from({ length: 9 }, (_, n) => begun(backlog, 1, callOf(`${n}`), 2 * waitingBytesMax));
   expect((await Promise.all(ends)).flat()).toEqual([...times(8, 'ok'), refused]);
-});
-
-test.each([1, 2, 4])('a turn ends as many txns as make up its share of bytes: %i', async (count) => {
-  const backlog = new TxnBacklog();
-  let [inTurn, most] = [0, 0];
-  const ended = (): void => {
-    if (inTurn === 0) setImmediate(() => (inTurn = 0));
-    most = Math.max(most, ++inTurn);
-  };
-  const ends = ['a', 'b', 'c', 'd'].map((peer) =>
-    begun(backlog, 6, callOf(peer), endedBytesPerTurnMax / count, () => pausing(3, ended)),
-  );
-  expect((await Promise.all(ends)).flat()).toEqual(times(24, 'ok'));
-  expect(most).toBe(count);
 });
 
 const value = Buffer.alloc(mib / 128);
