@@ -24,7 +24,7 @@ export function memoryLimit(): number {
 
 /** What this process could still take. */
 export function availableMemory(): number {
-  // Each write of the image asks, and the files of a container take milliseconds to read.
+  // Each write of the image asks, and a container's other files take longer to read than its limit.
   if (memoryLimit() === totalmem()) return freemem();
   return Math.min(process.availableMemory() + cachedFileBytes(), freemem());
 }

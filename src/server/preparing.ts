@@ -7,6 +7,8 @@ import { loadsTypes, preparing } from '../wire/codec.ts';
 const afterMs = 1_000;
 /** Leaves nearly all the time to calls. */
 const everyMs = 10;
+/** A step waits for a turn that is not long, but not for ever. */
+export const longTurnsPassedMax = 20;
 /** Such as that of a member that waits for a snapshot. */
 const longStartMs = 5_000;
 
@@ -28,6 +30,7 @@ async function loadTypes(stop: AbortSignal): Promise<void> {
 }
 
 async function nextChance(): Promise<void> {
+  let passed = 0;
   do await pause(everyMs, undefined, { ref: false });
-  while (isLongTurn());
+  while (isLongTurn() && passed++ < longTurnsPassedMax);
 }

@@ -7,17 +7,16 @@ import { stepsMsMax } from '../base/steps.ts';
 /** Steps alone end sooner: bulk work goes on beside a long command. */
 export const longTurnMsMin = 2 * stepsMsMax;
 
-let isLong = false;
+/** The next turn's work may be noted before this one's is forgotten. */
+let notedCount = 0;
 
 /** Call it in the check phase, after work that began at `beganMs` of `performance.now()`. Holds until the next check phase. */
 export function noteWork(beganMs: number): void {
-  if (isLong || performance.now() - beganMs < longTurnMsMin) return;
-  isLong = true;
-  setImmediate(() => {
-    isLong = false;
-  });
+  if (performance.now() - beganMs < longTurnMsMin) return;
+  notedCount++;
+  setImmediate(() => notedCount--);
 }
 
 export function isLongTurn(): boolean {
-  return isLong;
+  return notedCount > 0;
 }

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { prepareDuringLongStart } from '../../src/server/preparing.ts';
+import { longTurnsPassedMax, prepareDuringLongStart } from '../../src/server/preparing.ts';
 import { isLongTurn } from '../../src/socket/long-turn.ts';
 import { loadsTypes } from '../../src/wire/codec.ts';
 
@@ -14,11 +14,14 @@ test('a long start leaves no loading of types to the first call, unless it is st
   expect(loadsTypes()).toBe(false);
 });
 
-test('no step adds to a long turn', async () => {
-  let longTurnsLeft = 5;
-  const leftAtSteps: number[] = [];
-  vi.mocked(isLongTurn).mockImplementation(() => longTurnsLeft > 0 && longTurnsLeft-- > 0);
-  vi.mocked(loadsTypes).mockImplementation(() => leftAtSteps.push(longTurnsLeft) < 2);
+test.each([
+  [5, [6, 7]],
+  [Number.POSITIVE_INFINITY, [longTurnsPassedMax + 1, 2 * (longTurnsPassedMax + 1)]],
+])('steps pass over some of %d long turns', async (longTurns, wanted) => {
+  let turns = 0;
+  const turnsOfSteps: number[] = [];
+  vi.mocked(isLongTurn).mockImplementation(() => ++turns <= longTurns);
+  vi.mocked(loadsTypes).mockImplementation(() => turnsOfSteps.push(turns) < 2);
   await prepareDuringLongStart(new AbortController().signal);
-  expect(leftAtSteps).toEqual([0, 0]);
+  expect(turnsOfSteps).toEqual(wanted);
 });
