@@ -8,7 +8,7 @@ import type { Node } from '../node/node.ts';
 import { keptBy } from '../node/space.ts';
 import type { HostClock } from '../services/host-clock.ts';
 import { encodeCommand } from '../state/codec.ts';
-import type { Command } from '../state/command.ts';
+import type { Command, Txn } from '../state/command.ts';
 import { growthBytes } from '../state/growth.ts';
 
 /** Bytes that wait for the next write of the image, from which on it is far behind. */
@@ -52,8 +52,7 @@ export class LargeWrites {
     const addedBytes = growthBytes(command) + keptBy(command, this.#node.machine);
     if (addedBytes < largeBytesMin) return undefined;
     if (this.#waitingBytes >= waitingBytesMax) return Promise.resolve('overloaded');
-    const ownBytes = encodeCommand({ origin: anyOrigin, command }).length;
-    const bytes = Math.min(Math.max(addedBytes, ownBytes), waitingBytesMax / 4);
+    const bytes = Math.min(Math.max(addedBytes, command.type === 'txn' ? sizeOf(command) : 0), waitingBytesMax / 4);
     if (this.#waiting.size === 0) this.#lookLater();
     this.#waitingBytes += bytes;
     const sinceMs = this.#clock.nowMs();
@@ -88,4 +87,9 @@ export class LargeWrites {
     this.#waitingBytes -= write.bytes;
     write.end(waited);
   }
+}
+
+/** With all that adds nothing to the state. */
+function sizeOf(txn: Txn): number {
+  return txn.encoded?.length ?? txn.aboutBytes ?? encodeCommand({ origin: anyOrigin, command: txn }).length;
 }
