@@ -13,6 +13,7 @@ import { healthService } from './health.ts';
 import { instrument } from './instrument.ts';
 import { leaseBatchService } from './keep-alive-batches.ts';
 import { kvService } from './kv.ts';
+import { limitLargeRequests } from './large-requests.ts';
 import { guardLeader } from './leader-guard.ts';
 import { leaseService } from './lease.ts';
 import { leaseGrantService } from './lease-grant.ts';
@@ -67,5 +68,5 @@ export function services(member: Member, { metrics, onBug, ...options }: Service
   };
   const all = { ...table, ...reflectionService(Object.keys(table)) };
   const guarded = guardCallers(guardClients(guardLeader(all, member), member), member, logins, metrics.access);
-  return instrument(guarded, metrics, onBug);
+  return instrument(limitLargeRequests(guarded), metrics, onBug);
 }

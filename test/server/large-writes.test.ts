@@ -1,9 +1,11 @@
 /** Large writes of a member whose image is behind: a node whose image the test writes, and its clients. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { waitingBytesMax } from '../../src/base/limits.ts';
+import { finish } from '../../src/base/steps.ts';
 import { backlogBytesMax, largeBytesMin, lotBytes } from '../../src/server/large-writes.ts';
 import { ServedMember } from '../../src/server/served-member.ts';
-import type { Command } from '../../src/state/command.ts';
+import { encodingAhead } from '../../src/state/codec.ts';
+import type { Command, Txn } from '../../src/state/command.ts';
 import type { UnavailableError } from '../../src/wire/errors.ts';
 import { LoneNode } from '../node/lone-node.ts';
 
@@ -133,10 +135,14 @@ test('a member that stops refuses those that wait at once', async () => {
   expect(await scene.after(10)).toEqual(['waits: stopped']);
 });
 
-test('V6: all bytes of a waiting write count, also those that add nothing', async () => {
+test.each([
+  ['as it is', (txn: Txn) => txn],
+  ['with its size', (txn: Txn) => finish(encodingAhead(txn, mebibyte))],
+  ['encoded ahead', (txn: Txn) => finish(encodingAhead({ ...txn, success: [txn], failure: [] }))],
+])('V6: all bytes of a waiting txn count, also those that add nothing: %s', async (_, prepared) => {
   const scene = new Scene();
   const large = { type: 'deleteRange', key: Buffer.alloc(mebibyte), rangeEnd: Buffer.alloc(0), prevKv: false } as const;
-  const txn: Command = { type: 'txn', compares: [], success: [put('a', largeBytesMin)], failure: [large] };
+  const txn = prepared({ type: 'txn', compares: [], success: [put('a', largeBytesMin)], failure: [large] });
   for (let n = 0; n < waitingBytesMax / mebibyte; n++) scene.ask('waits', txn);
   scene.ask('one more', txn);
   expect(await scene.after(0)).toEqual(['one more: overloaded']);
