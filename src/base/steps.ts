@@ -11,7 +11,7 @@ const comparesPerStep = 2_048;
 /** Changes that a command makes between two pauses, and the steps of commands in one turn. */
 export const changesPerStep = 48;
 export const applyStepsPerTurnMax = 8;
-/** The first steps of a process take ten times as long for each change, and make fewer. */
+/** The first steps of a process make fewer changes, as V8 still interprets their code. */
 export const coldSteps = 64;
 export const changesPerColdStep = 8;
 /** A turn of the event loop begins no further step after this long, as counts do not bound code that V8 has yet to optimize. */

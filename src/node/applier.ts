@@ -69,7 +69,7 @@ export class Applier {
     }
   }
 
-  /** Counts a step that was not its entry's last one. */
+  /** Only steps that pause count: short entries warm little of the code that long ones run. */
   #warmed(): void {
     if (--this.#coldStepsLeft === 0 && this.#machine !== undefined) this.#machine.changesPerStep = changesPerStep;
   }

@@ -89,7 +89,7 @@ export class LargeWrites {
   }
 }
 
-/** With all that adds nothing to the state. */
+/** Compares, deletions and the other branch add nothing to the state, but wait in memory too. */
 function sizeOf(txn: Txn): number {
   return txn.encoded?.length ?? txn.aboutBytes ?? encodeCommand({ origin: anyOrigin, command: txn }).length;
 }

@@ -44,6 +44,7 @@ function limited(method: Method, waiting: WaitingBytes): Method {
       return {
         kind: 'serverStream',
         call: (request, outgoing, ctx) => {
+          // A call that is over already would never give its room back.
           const counts = request.length >= largeRequestBytesMin && !(ctx.over ?? ctx.signal.aborted);
           if (counts) onceOver(ctx, waiting.enter(ctx.peer, request.length));
           method.call(request, outgoing, ctx);

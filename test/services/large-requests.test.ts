@@ -42,8 +42,12 @@ function tableOf(member: FakeMember): ServiceTable {
 }
 
 /** `ok`, `refused` or `failed`. */
-async function endOf(method: Method | undefined, request: Uint8Array, peer: string): Promise<string> {
-  const over = new AbortController();
+async function endOf(
+  method: Method | undefined,
+  request: Uint8Array,
+  peer: string,
+  over = new AbortController(),
+): Promise<string> {
   const ctx: CallContext = { peer, signal: over.signal, metadata: new Map(), timeoutMs: undefined };
   try {
     if (method?.kind === 'unary') await answerOf(method.call, request, ctx);
@@ -95,4 +99,16 @@ test('candidates that wait take no room of other calls, or of another member', a
   for (let n = 0; n < 2 * fitting; n++) void endOf(table[campaign], range, `${n}`);
   const others = [table[campaign], table[proclaim], limitLargeRequests({ [campaign]: answers })[campaign]];
   expect(await Promise.all(others.map((method) => endOf(method, range, 'a')))).toEqual(['refused', 'ok', 'ok']);
+});
+
+test('streams whose callers have left before they begin keep no room', async () => {
+  const name = '/etcdserverpb.KV/RangeStream';
+  const method = limitLargeRequests({ [name]: { kind: 'serverStream', call: (_request, outgoing) => outgoing.end() } })[
+    name
+  ];
+  for (let n = 0; n <= fitting; n++) {
+    const over = new AbortController();
+    over.abort();
+    expect(await endOf(method, range, 'a', over)).toBe('ok');
+  }
 });

@@ -3,8 +3,9 @@
  * in trailers. Obeys windows, SETTINGS and PING. No deadlines or retries.
  */
 import type { Socket } from 'node:net';
+import { readUint31 } from '../../../src/h2/frame-reader.ts';
 import { type DialOptions, dial } from './dial.ts';
-import { FrameWriter, flag, frameBytesMax, frameHeadBytes, initialWindow, setting, type, wordAt } from './frames.ts';
+import { FrameWriter, flag, frameBytesMax, frameHeadBytes, initialWindow, setting, type } from './frames.ts';
 import { HpackReader } from './hpack-read.ts';
 import { RequestHeads } from './request-heads.ts';
 
@@ -157,7 +158,7 @@ export class Connection {
     }
     let at = 0;
     while (end - at >= frameHeadBytes) {
-      const next = at + frameHeadBytes + (wordAt(bytes, at) >>> 8);
+      const next = at + frameHeadBytes + (readUint31(bytes, at) >>> 8);
       if (next > end) break;
       this.#frame(bytes, at, next);
       at = next;
@@ -169,7 +170,7 @@ export class Connection {
 
   #frame(bytes: Buffer, at: number, end: number): void {
     const flags = bytes[at + 4] as number;
-    const id = wordAt(bytes, at + 5) & 0x7fff_ffff;
+    const id = readUint31(bytes, at + 5);
     let from = at + frameHeadBytes;
     let to = end;
     const kind = bytes[at + 3];
@@ -215,7 +216,7 @@ export class Connection {
       call.part = undefined;
     }
     while (until - at >= messageHeadBytes) {
-      const next = at + messageHeadBytes + wordAt(data, at + 1);
+      const next = at + messageHeadBytes + readUint31(data, at + 1);
       if (next > until) break;
       call.message(data, at + messageHeadBytes, next);
       at = next;

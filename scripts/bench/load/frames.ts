@@ -109,9 +109,3 @@ export class FrameWriter {
     return this.#out;
   }
 }
-
-/** As `readInt32BE`, without its checks. */
-export function wordAt(bytes: Buffer, at: number): number {
-  const high = ((bytes[at] as number) << 24) | ((bytes[at + 1] as number) << 16);
-  return high | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
-}
