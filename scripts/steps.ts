@@ -58,9 +58,9 @@ export function runStep(step: Step, show = false, env: NodeJS.ProcessEnv = proce
 }
 
 /** Runs the static steps side by side, prints a line for each in order, and the output of failed ones, and returns their names. */
-export async function runStaticSteps(): Promise<readonly string[]> {
+export async function runStaticSteps(yields = false): Promise<readonly string[]> {
   const failed: string[] = [];
-  const running = staticSteps.map((step) => ({ step, done: runStep(step) }));
+  const running = staticSteps.map((step) => ({ step, done: runStep({ ...step, yields }) }));
   for (const { step, done } of running) {
     const result = await done;
     process.stdout.write(`${stepLine(result.ok, step.name, result.seconds)}\n`);

@@ -13,9 +13,9 @@ const filters = process.argv.slice(2);
 if (filters.includes('--help')) {
   process.stdout.write(`${help}\n`);
 } else {
-  const failedSteps = filters.length === 0 ? await runStaticSteps() : [];
+  const failedSteps: string[] = [];
   const steps = filters.length === 0 ? staticSteps.length : 0;
-  const counts = await runTests(filters);
+  const counts = await runTests(filters, async () => void failedSteps.push(...(await runStaticSteps(true))));
   const all = {
     passed: counts.passed + steps - failedSteps.length,
     failed: counts.failed + failedSteps.length,

@@ -5,7 +5,7 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { cacheHere, findEtcd, NoEtcd } from './etcd/program.ts';
+import { markBuild, markVariable } from './etcd/awaited.ts';
 import { root, runStep } from './steps.ts';
 
 /** Number of tests by result. */
@@ -39,13 +39,24 @@ const noRunner = '--experimental.viteModuleRunner=false';
  */
 const sharing = ['--no-isolate', noRunner, '--experimental.nodeLoader=false', '--execArgv=--import=tsx'];
 
-/** Runs all tests, or those in files whose path contains one of `filters`; prints their output at once. */
-export async function runTests(filters: readonly string[]): Promise<Counts> {
+const judge = { name: 'etcd', args: ['--import=tsx', join(root, 'scripts/judge.ts')], yields: true };
+
+/**
+ * Runs all tests, or those in files whose path contains one of `filters`; prints their output at once. Tests with real clocks take longest,
+ * so they begin at once. All else yields to them: first the build of the etcd that some wait for, then `chores`, then computing tests.
+ */
+export async function runTests(filters: readonly string[], chores?: () => Promise<void>): Promise<Counts> {
   if (filters.length > 0) return runVitest(filters, false);
-  haveJudge();
+  const build = markBuild();
   const others = computing.map((path) => `--exclude=${path.replace(/\/$/, '/**')}`);
   const patient = [`--testTimeout=${computingTimeoutMs}`, `--hookTimeout=${computingTimeoutMs}`];
-  return sum(await Promise.all([runVitest(others, false), runVitest([...patient, ...sharing, ...computing], true)]));
+  const yielding = async (): Promise<Counts> => {
+    const { ok } = await runStep(judge, true).finally(build.end);
+    await chores?.();
+    const counts = await runVitest([...patient, ...sharing, ...computing], true);
+    return settle(counts, ok);
+  };
+  return sum(await Promise.all([runVitest(others, false, { [markVariable]: build.mark }), yielding()]));
 }
 
 /** The counts of several runs together. */
@@ -54,7 +65,7 @@ export function sum(runs: readonly Counts[]): Counts {
   return { passed: total('passed'), failed: total('failed'), skipped: total('skipped') };
 }
 
-async function runVitest(choice: readonly string[], yields: boolean): Promise<Counts> {
+async function runVitest(choice: readonly string[], yields: boolean, env?: NodeJS.ProcessEnv): Promise<Counts> {
   const dir = mkdtempSync(join(tmpdir(), 'leasehold-test-'));
   const countsPath = join(dir, 'counts.json');
   try {
@@ -68,21 +79,12 @@ async function runVitest(choice: readonly string[], yields: boolean): Promise<Co
     ];
     const result = await runStep({ name: 'tests', args, yields }, true, {
       ...process.env,
+      ...env,
       [countsVariable]: countsPath,
     });
     return settle(readCounts(countsPath), result.ok);
   } finally {
     rmSync(dir, { recursive: true, force: true });
-  }
-}
-
-/** Builds the etcd that tests compare with, if possible. Without it, the tests report what they skip. */
-function haveJudge(): void {
-  try {
-    findEtcd({ ...process.env, BENCH_ETCD: '' }, cacheHere);
-  } catch (error) {
-    if (!(error instanceof NoEtcd)) throw error;
-    process.stdout.write(`${error.message}\n`);
   }
 }
 

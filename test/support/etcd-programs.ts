@@ -5,8 +5,11 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { buildEnded } from '../../scripts/etcd/awaited.ts';
 import { builtEtcd, cacheHere } from '../../scripts/etcd/program.ts';
+import { buildMark } from './etcd-build.ts';
 
+await buildEnded(buildMark);
 const built = builtEtcd(cacheHere);
 
 /** The program of the judge; undefined: there is none. */
