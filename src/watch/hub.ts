@@ -10,6 +10,7 @@ import { watchersMax, watchRevisionsPerPullMax, watchRunBytesMax } from '../base
 import { finish, Pauses, type Steps } from '../base/steps.ts';
 import type { EventView, KvEvent, LongEvents } from '../state/events.ts';
 import { LastRead, type Read } from './last-read.ts';
+import { LongKeys } from './long-keys.ts';
 import { looksPerStep, readingLong } from './long-revision.ts';
 import { Ranges } from './ranges.ts';
 import { type EventHistory, rangeOf, Watcher, type WatchSpec } from './watcher.ts';
@@ -19,7 +20,7 @@ export type WatchRefusal =
   | { readonly type: 'compacted'; readonly compacted: number }
   /** `key` is not below `rangeEnd`: no key can match. */
   | { readonly type: 'emptyRange' }
-  /** This member already has `watchersMax`. */
+  /** This member already has `watchersMax`, or no room for a long key. */
   | { readonly type: 'tooMany' };
 
 /** The result of a pull. */
@@ -46,6 +47,7 @@ export class Hub {
   readonly #watchers = new AscendingMap<Watcher>();
   #numbered = 0;
   readonly #watchersMax: number;
+  readonly #longKeys = new LongKeys();
   readonly #lastRead = new LastRead();
   /** Events delivered since this hub was created. */
   delivered = 0;
@@ -89,7 +91,7 @@ export class Hub {
     const start = spec.startRevision;
     const { compactRevision, revision } = this.#history;
     if (start !== 0 && start < compactRevision) return { type: 'compacted', compacted: compactRevision };
-    if (this.#watchers.size >= this.#watchersMax) return { type: 'tooMany' };
+    if (this.#watchers.size >= this.#watchersMax || !this.#longKeys.take(spec)) return { type: 'tooMany' };
     const next = start === 0 ? revision + 1 : start;
     const watcher = new Watcher(spec, range, wake, next, this.#advancingTo ?? this.#revision);
     watcher.number = ++this.#numbered;
@@ -102,6 +104,7 @@ export class Hub {
   cancel(watcher: Watcher): void {
     if (!this.#watchers.delete(watcher.number)) return;
     watcher.cancelled = true;
+    this.#longKeys.giveBack(watcher.spec);
     this.#ranges.remove(watcher.range, watcher);
   }
 
