@@ -28,6 +28,7 @@ import { MemberDisks } from './member-disks.ts';
 import { refreshMembers } from './members-file.ts';
 import { Ownership } from './ownership.ts';
 import { residentOf } from './resident.ts';
+import { remedyOfMark } from './version-files/damage.ts';
 
 export interface BootOptions {
   /** The members as the flags name them; used only if image, log and MEMBERS do not have them. */
@@ -124,7 +125,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
     throw new DataDirError(
       'damaged',
       generation.image,
-      `${lost}; nothing was changed: undo what happened to it, or restore a backup`,
+      `${lost}; nothing was changed: undo what happened to it, or restore a backup${await remedyOfMark(generation.image, why)}`,
     );
   }
   await KnownMarks.open(files.marks, before.memberId);

@@ -2,11 +2,14 @@
 import { cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
+import { versionFilesDataFormat } from '../../src/base/data-format.ts';
 import { createMember } from '../../src/disk/data-dir.ts';
 import { DataDirError } from '../../src/disk/data-dir-error.ts';
 import { type DataPaths, dataPaths, memberPaths } from '../../src/disk/data-paths.ts';
 import { isThere } from '../../src/disk/durable.ts';
+import { readIdentity, writeIdentity } from '../../src/disk/identity.ts';
 import * as tables from '../../src/disk/image-load.ts';
+import { markDamaged } from '../../src/disk/version-files/damage.ts';
 import { initialLog, initialMembership } from '../../src/raft/membership.ts';
 import type { SnapshotHead } from '../../src/raft/message.ts';
 import { bytesBelow } from './bytes-below.ts';
@@ -28,7 +31,7 @@ import {
 const lastIndex = 240;
 
 /** A member whose log no longer begins at 1; `alone`: the only one of its cluster. */
-async function cutMember(alone = false): Promise<DataPaths & { digest: string }> {
+async function cutMember(alone = false, dataFormat?: number): Promise<DataPaths & { digest: string }> {
   let paths = await freshMember();
   if (alone) {
     const { membership, payload } = initialMembership('alone', [
@@ -37,6 +40,8 @@ async function cutMember(alone = false): Promise<DataPaths & { digest: string }>
     paths = dataPaths(await scratchDirectory());
     await createMember(paths, { ...creation, membership, initial: initialLog(payload) });
   }
+  const { identity } = memberPaths(paths.member);
+  if (dataFormat !== undefined) await writeIdentity(identity, { ...(await readIdentity(identity)), dataFormat });
   return { ...paths, digest: await run(paths, { upTo: lastIndex, imageEvery: 20, dropLog: true }) };
 }
 
@@ -119,7 +124,7 @@ describe('a lost image whose log was cut', () => {
       const refused = boot(paths);
       await expect(refused).rejects.toMatchObject({ trouble: 'damaged', path: image });
       await expect(refused).rejects.toThrow(
-        /image is lost \(its file OWNER is missing\), .* no longer begins at 1, .* nothing was changed/,
+        /image is lost \(its file OWNER is missing\), .* no longer begins at 1, .* nothing was changed: .* a backup$/,
       );
       expect(await bytesBelow(paths.member)).toEqual(before);
     }
@@ -128,6 +133,19 @@ describe('a lost image whose log was cut', () => {
       digest: paths.digest,
       index: lastIndex,
     });
+  });
+
+  test('alone, with a damaged checksum that a reader has found: the error names the way out, and that works', async () => {
+    const paths = await cutMember(true, versionFilesDataFormat);
+    const { image } = generationOf(paths);
+    const file = join(image, '000001.versions');
+    const bytes = await readFile(file);
+    await writeFile(file, bytes.fill(0, bytes.readUInt32BE(0), bytes.readUInt32BE(0) + 4));
+    await markDamaged(image);
+    const mark = join(image, 'DAMAGED');
+    await expect(boot(paths)).rejects.toThrow(`If only that checksum is damaged, it starts once ${mark} is removed`);
+    await rm(mark);
+    expect(await stateAfterBoot(await boot(paths))).toEqual({ digest: paths.digest, index: lastIndex });
   });
 
   test('what is left of an install stays while the image is lost', async () => {

@@ -8,6 +8,8 @@ export class VersionFileDamage extends Error {
   override readonly name = 'VersionFileDamage';
 }
 
+export const checksumMisfit = 'does not match its checksum';
+
 /** Never rejects: if the disk takes no mark, the next reader finds the damage again. */
 export function markDamaged(image: string): Promise<void> {
   return writeFile(markPath(image), '', { mode: 0o600 }).catch(() => undefined);
@@ -15,6 +17,12 @@ export function markDamaged(image: string): Promise<void> {
 
 export function isMarkedDamaged(image: string): Promise<boolean> {
   return isThere(markPath(image));
+}
+
+/** For a member that nobody can send an image. `why`: what a start has found. */
+export async function remedyOfMark(image: string, why: string): Promise<string> {
+  const mayHelp = why.includes(checksumMisfit) && (await isMarkedDamaged(image));
+  return mayHelp ? `. If only that checksum is damaged, it starts once ${markPath(image)} is removed` : '';
 }
 
 function markPath(image: string): string {

@@ -14,7 +14,7 @@ import { VERSION_KEY_BYTES } from '../../state/version-record.ts';
 import type { ImagePiece } from '../../store/image.ts';
 import { sizeOfPiece } from '../../store/joined-record.ts';
 import { RecordPack, SIZE_BYTES } from '../../store/record-pack.ts';
-import { VersionFileDamage } from './damage.ts';
+import { checksumMisfit, VersionFileDamage } from './damage.ts';
 
 const PAGE_BYTES = 4_096;
 /** A run ends with the record or pack that brings it to this size. Its checksum is one step of the event loop. */
@@ -109,7 +109,7 @@ export class RunReader {
     this.#at = start;
     if (end + CRC_BYTES > bytes.length) throw this.#damage('run', 'reaches beyond the file');
     if (this.#checks && crc32(this.#file.part(start, end)) !== view.getUint32(end))
-      throw this.#damage('run', 'does not match its checksum');
+      throw this.#damage('run', checksumMisfit);
     this.#at += SIZE_BYTES;
     this.#end = end;
     this.#next = padded(end + CRC_BYTES);
