@@ -6,6 +6,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { markBuild, markVariable } from './etcd/awaited.ts';
+import { filesOf } from './lanes.ts';
 import { root, runStep } from './steps.ts';
 
 /** Number of tests by result. */
@@ -18,25 +19,11 @@ export interface Counts {
 /** The environment variable with the path for the reporter's counts. */
 export const countsVariable = 'VITEST_COUNTS_FILE';
 
-/**
- * Tests that only compute: no real clock or socket is in play, so a delay changes no result. They run beside the others, in the time that
- * those spend waiting.
- */
-const computing = [
-  ...['base', 'lock', 'model', 'node', 'primary', 'raft', 'sim', 'state', 'store', 'testing', 'watch'].map(
-    (folder) => `test/${folder}/`,
-  ),
-  'test/mutants/names.test.ts',
-];
-
-/** Such a test may get no processor for minutes. */
-const computingTimeoutMs = 10 * 60_000;
+/** A test that only computes may get no processor for minutes. */
+const patient = ['test', 'hook'].map((what) => `--${what}Timeout=${10 * 60_000}`);
 
 const noRunner = '--experimental.viteModuleRunner=false';
-/**
- * They leave nothing behind in a process, so two processes run them all, and keep what V8 has compiled. Node imports their modules itself:
- * in vitest's own runner each use of an import is a call.
- */
+/** Two processes run all files, and keep what V8 has compiled. Node imports them: in vitest's runner each use of an import is a call. */
 const sharing = ['--no-isolate', noRunner, '--experimental.nodeLoader=false', '--execArgv=--import=tsx'];
 
 const judge = { name: 'etcd', args: ['--import=tsx', join(root, 'scripts/judge.ts')], yields: true };
@@ -48,15 +35,18 @@ const judge = { name: 'etcd', args: ['--import=tsx', join(root, 'scripts/judge.t
 export async function runTests(filters: readonly string[], chores?: () => Promise<void>): Promise<Counts> {
   if (filters.length > 0) return runVitest(filters, false);
   const build = markBuild();
-  const others = computing.map((path) => `--exclude=${path.replace(/\/$/, '/**')}`);
-  const patient = [`--testTimeout=${computingTimeoutMs}`, `--hookTimeout=${computingTimeoutMs}`];
-  const yielding = async (): Promise<Counts> => {
-    const { ok } = await runStep(judge, true).finally(build.end);
-    await chores?.();
-    const counts = await runVitest([...patient, ...sharing, ...computing], true);
-    return settle(counts, ok);
+  const built = runStep(judge, true).finally(build.end);
+  const withClocks = async (): Promise<Counts> => {
+    const apart = await runVitest(filesOf('apart'), false, { [markVariable]: build.mark });
+    await built;
+    return sum([apart, await runVitest([...sharing, ...filesOf('shared')], false)]);
   };
-  return sum(await Promise.all([runVitest(others, false, { [markVariable]: build.mark }), yielding()]));
+  const yielding = async (): Promise<Counts> => {
+    const { ok } = await built;
+    await chores?.();
+    return settle(await runVitest([...patient, ...sharing, ...filesOf('computing')], true), ok);
+  };
+  return sum(await Promise.all([withClocks(), yielding()]));
 }
 
 /** The counts of several runs together. */

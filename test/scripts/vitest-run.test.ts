@@ -1,5 +1,6 @@
 /** Nothing may look green that was not run. */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { filesOf, laneOf } from '../../scripts/lanes.ts';
 import { runStep, stepLine } from '../../scripts/steps.ts';
 import { settle, sum, summaryLine } from '../../scripts/vitest-run.ts';
 
@@ -34,4 +35,22 @@ it('ends with the line CI reads', () => {
   expect(summaryLine({ passed: 12, failed: 0, skipped: 0 })).toBe('12 passed, 0 failed');
   expect(summaryLine({ passed: 12, failed: 3, skipped: 2 })).toBe('12 passed, 3 failed, 2 skipped');
   expect(stepLine(true, 'types', 1.25)).toMatch(/^ok {3}types +1\.[23] s$/);
+});
+
+describe('lanes', () => {
+  it('keeps a file apart that mocks or measures its process, or starts clusters', () => {
+    expect(laneOf('test/disk/a.test.ts', 'await vi.waitFor(done);')).toBe('shared');
+    for (const text of ["vi.spyOn(space, 'measure')", 'process.memoryUsage()', "import './suspended.ts';"])
+      expect(laneOf('test/disk/a.test.ts', text)).toBe('apart');
+    expect(laneOf('test/cluster/a.test.ts', '')).toBe('apart');
+    expect(laneOf('test/sim/a.test.ts', "process.env['SEED']")).toBe('computing');
+  });
+
+  it('has every file that vitest knows in one lane, also as a filter', async () => {
+    const args = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly'];
+    const known = (await runStep({ name: 'list', args })).output.trim().split('\n');
+    const filters = (['apart', 'shared', 'computing'] as const).flatMap(filesOf);
+    expect(known.length).toBeGreaterThan(400);
+    expect(known.filter((file) => filters.filter((filter) => file.includes(filter)).length !== 1)).toEqual([]);
+  });
 });
