@@ -11,21 +11,30 @@ import { VERSION_FAMILY } from '../state/version-record.ts';
 import type { ImagePiece } from '../store/image.ts';
 import type { ImageThreads } from './image-threads.ts';
 import { mergeTables, type TableRange } from './level-files/table-merge.ts';
+import { firstDamage } from './table-check.ts';
 import { CatalogReader, catalogRange, fileNumberOf, type ListedFile } from './version-files/catalog.ts';
 import { passVersions } from './version-files/read.ts';
 
 /** With more parts, threads end closer together; but each part reads the tables again that reach over all keys. */
 const partsPerThread = 8;
+/** Tables that are less of an image are not worth the wait for another thread's start. */
+const sharedTablesShareMin = 1 / 32;
 
-/** Starts the threads, and has them check every table. Returns the first damage, in one line. */
+/** Starts the threads, and checks every table. Returns the first damage, in one line. */
 export async function damagedTable(directory: string, threads: ImageThreads): Promise<string | undefined> {
   const all = await readdir(directory);
   const names = all.filter((name) => /\.(ldb|sst)$/.test(name)).sort();
   const read = names.concat(all.filter((name) => fileNumberOf(name) !== undefined));
   const sizes = await Promise.all(read.map(async (name) => (await stat(join(directory, name))).size));
-  threads.start(sizes.reduce((sum, size) => sum + size, 0));
+  threads.start(sumOf(sizes));
+  if (sumOf(sizes.slice(0, names.length)) < sharedTablesShareMin * sumOf(sizes))
+    return firstDamage({ directory, names });
   const parts = inParts(names, threads).map((some) => ({ directory, names: some }));
   return (await threads.all('check', parts, (damage) => damage === undefined)).find((damage) => damage !== undefined);
+}
+
+function sumOf(sizes: readonly number[]): number {
+  return sizes.reduce((sum, size) => sum + size, 0);
 }
 
 /** Passes all records of the image in key order, on this thread. Returns whether all were taken. `isDigested` as for `passVersions`. */
@@ -61,7 +70,7 @@ async function readInParts(all: TableRange, loader: MachineLoader, threads: Imag
     isWhole &&= await mergeTables(range, (record) => loader.add(record) === undefined);
     return isWhole;
   };
-  const cuts = cutsOf(all, partCount(threads));
+  const cuts = cutsOf(all, threads.count * partsPerThread);
   const inputs = [
     ...cuts.slice(1).map((to, i) => ({ ...all, from: cuts[i], to })),
     ...inParts(await listedFiles(all), threads).map((files) => ({ directory: all.directory, files })),
@@ -87,15 +96,12 @@ async function listedFiles(all: TableRange): Promise<ListedFile[]> {
   return files;
 }
 
+/** Each part is a share of what is left, so that threads end together. */
 function inParts<T>(items: readonly T[], threads: ImageThreads): T[][] {
-  const length = Math.ceil(items.length / partCount(threads));
   const parts = [];
-  for (let at = 0; at < items.length; at += length) parts.push(items.slice(at, at + length));
+  for (const left = [...items]; left.length > 0; )
+    parts.push(left.splice(0, Math.ceil(left.length / (threads.count === 1 ? 1 : 2 * threads.count))));
   return parts;
-}
-
-function partCount(threads: ImageThreads): number {
-  return threads.count === 1 ? 1 : threads.count * partsPerThread;
 }
 
 /** Ascending keys that cut the versions in the tables into about `count` parts of equal size. The last one is behind all of them. */

@@ -126,6 +126,16 @@ test('a flipped bit is found in whichever table it is', async () => {
   }
 });
 
+test('a flipped bit is found in tables that are a small part of the image, with no wait for a thread', async () => {
+  const { directory } = await written(undefined, 0);
+  const name = (await readdir(directory)).find((each) => each.endsWith('.ldb')) as string;
+  const table = await readFile(join(directory, name));
+  await writeFile(join(directory, name), table.fill((table[9] as number) ^ 1, 9, 10));
+  const threads = new ImageThreads(() => 1);
+  expect(await read(directory, threads)).toContain(`${name}: the checksum`);
+  expect(threads.helped).toBe(0);
+});
+
 test.each([
   [
     'is wrong',

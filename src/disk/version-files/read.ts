@@ -10,6 +10,7 @@ import { FileReader } from '../file-reader.ts';
 import { TimeSlice } from '../time-slice.ts';
 import { CatalogReader, fileName, isOfCatalog, type ListedFile, POSITION_BYTES } from './catalog.ts';
 import { isMarkedDamaged, markDamaged, VersionFileDamage } from './damage.ts';
+import { type FileBytes, FileWindow, ShortFile, wholeFile } from './file-bytes.ts';
 import { RunReader } from './runs.ts';
 
 /** Some files of an image, in the order of their keys. */
@@ -21,7 +22,9 @@ export interface ListedFiles {
 /** A chunk ends with the pack that brings it to this size. */
 const chunkBytes = 128 * 1024;
 
+/** It keeps none of the pack's memory. */
 type TakePack = (pack: RecordPack) => boolean;
+type Positions = ReadonlySet<ReturnType<typeof positionAt>>;
 
 /**
  * For a start, which needs no pauses: passes the records, and returns whether all were taken. `isDigested`: the caller uses none before
@@ -34,21 +37,28 @@ export async function passVersions(
   isDigested = false,
 ): Promise<boolean> {
   const checksAll = !isDigested || (await isMarkedDamaged(directory));
-  const reader = readerOf({ directory, files });
-  for (const listed of files) {
-    const versions = await LiveVersions.of(listed, reader, checksAll || listed.swept.length > 0);
-    if (!versions.pass(take)) return false;
-    reader.giveBack(versions.bytes);
+  const window = new FileWindow();
+  for (const { file, swept } of files) {
+    const name = fileName(file.number);
+    const positions = await positionsOf(swept);
+    const pass = (): boolean => new LiveVersions(name, window, positions, checksAll || swept.length > 0).pass(take);
+    try {
+      if (!window.over(join(directory, name), file.length, pass)) return false;
+    } catch (error) {
+      throw asDamage(name, error);
+    }
+    // Other threads wait for their next job, and signals for their handler.
+    await new Promise(setImmediate);
   }
   return true;
 }
 
 /** The records in chunks of limited size, none empty. The reader may keep them. */
 export async function* versionChunks(all: ListedFiles): AsyncGenerator<RecordPack[]> {
-  const reader = readerOf(all);
+  const reader = new FileReader(all.files.map(({ file }) => join(all.directory, fileName(file.number))));
   try {
     for (const listed of all.files) {
-      const versions = await LiveVersions.of(listed, reader);
+      const versions = await nextVersions(listed, reader);
       for (let chunk = versions.chunk(); chunk !== undefined; chunk = versions.chunk()) {
         if (chunk.length > 0) yield chunk;
         // Nothing else here waits.
@@ -77,41 +87,46 @@ export async function* withVersions(
   }
 }
 
-function readerOf({ directory, files }: ListedFiles): FileReader {
-  return new FileReader(files.map(({ file }) => join(directory, fileName(file.number))));
+/** The file is the reader's next one. */
+async function nextVersions({ file, swept }: ListedFile, reader: FileReader): Promise<LiveVersions> {
+  const name = fileName(file.number);
+  const bytes = await reader.next().catch((error: unknown) => Promise.reject(asDamage(name, error)));
+  if (bytes.length < file.length) throw asDamage(name, new ShortFile(bytes.length, file.length));
+  return new LiveVersions(name, wholeFile(bytes.subarray(0, file.length)), await positionsOf(swept), true);
+}
+
+/** Other errors stay as they are. */
+function asDamage(name: string, error: unknown): unknown {
+  const { code, message } = error as NodeJS.ErrnoException;
+  if (error instanceof ShortFile) return new VersionFileDamage(`${name}: ${message}`);
+  if (code === 'ENOENT') return new VersionFileDamage(`${name}: it is missing`);
+  return code === 'EIO' || code === 'EISDIR' ? new VersionFileDamage(`${name}: it cannot be read (${message})`) : error;
+}
+
+async function positionsOf(lists: ListedFile['swept']): Promise<Positions> {
+  const all = new Set<number | string>();
+  const slice = new TimeSlice();
+  for (const list of lists) {
+    const positions = asBuffer(list);
+    for (let at = 0; at < positions.length; at += POSITION_BYTES) {
+      all.add(positionAt(positions, at));
+      if (slice.isOver()) await slice.next();
+    }
+  }
+  return all;
 }
 
 /** Of one file. */
 class LiveVersions {
-  readonly bytes: Buffer;
+  readonly #file: FileBytes;
   readonly #runs: RunReader;
-  readonly #swept = new Set<number | string>();
+  readonly #swept: Positions;
 
-  private constructor(name: string, bytes: Buffer, checks: boolean) {
-    this.bytes = bytes;
-    this.#runs = new RunReader(name, bytes, checks);
-  }
-
-  /** The file is the reader's next one. `checks` as for `RunReader`. */
-  static async of({ file, swept }: ListedFile, reader: FileReader, checks = true): Promise<LiveVersions> {
-    const name = fileName(file.number);
-    const bytes = await reader.next().catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') throw new VersionFileDamage(`${name}: it is missing`);
-      const isDamage = error.code === 'EIO' || error.code === 'EISDIR';
-      throw isDamage ? new VersionFileDamage(`${name}: it cannot be read (${error.message})`) : error;
-    });
-    if (bytes.length < file.length)
-      throw new VersionFileDamage(`${name}: it has ${bytes.length} bytes instead of ${file.length}`);
-    const versions = new LiveVersions(name, bytes.subarray(0, file.length), checks);
-    const slice = new TimeSlice();
-    for (const list of swept) {
-      const positions = asBuffer(list);
-      for (let at = 0; at < positions.length; at += POSITION_BYTES) {
-        versions.#swept.add(positionAt(positions, at));
-        if (slice.isOver()) await slice.next();
-      }
-    }
-    return versions;
+  /** `checks` as for `RunReader`. */
+  constructor(name: string, file: FileBytes, swept: Positions, checks: boolean) {
+    this.#file = file;
+    this.#runs = new RunReader(name, file, checks);
+    this.#swept = swept;
   }
 
   /** Returns whether all were taken. */
@@ -139,7 +154,7 @@ class LiveVersions {
     return this.#runs.next(this.#swept.size === 0 ? undefined : this.#isSwept);
   }
 
-  readonly #isSwept = (keyStart: number): boolean => this.#swept.has(positionAt(this.bytes, keyStart + 1));
+  readonly #isSwept = (keyStart: number): boolean => this.#swept.has(positionAt(this.#file.room.bytes, keyStart + 1));
 }
 
 /** Revision and sub as a member of a set. Most revisions have one change. */

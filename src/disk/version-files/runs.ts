@@ -15,6 +15,7 @@ import type { ImagePiece } from '../../store/image.ts';
 import { sizeOfPiece } from '../../store/joined-record.ts';
 import { RecordPack, SIZE_BYTES } from '../../store/record-pack.ts';
 import { checksumMisfit, VersionFileDamage } from './damage.ts';
+import type { FileBytes } from './file-bytes.ts';
 
 const PAGE_BYTES = 4_096;
 /** A run ends with the record or pack that brings it to this size. Its checksum is one step of the event loop. */
@@ -75,7 +76,7 @@ export class RunWriter {
 /** Reads the records of a file, and checks each run before its first one. Throws `VersionFileDamage`. */
 export class RunReader {
   readonly #name: string;
-  readonly #file: Viewed;
+  readonly #file: FileBytes;
   readonly #checks: boolean;
   /** Where the next record's size stands. */
   #at = 0;
@@ -84,36 +85,48 @@ export class RunReader {
   #next = 0;
 
   /** `checks`: false leaves the checksums to a caller that has a stronger check of every record. */
-  constructor(name: string, file: Buffer, checks = true) {
+  constructor(name: string, file: FileBytes, checks = true) {
     this.#name = name;
     this.#checks = checks;
-    this.#file = new Viewed(file);
+    this.#file = file;
   }
 
-  /** The next versions as a view of the file; undefined behind the last one. `skips` as for `firstPack`: of each of those, its size. */
+  /** The next versions, in the file's room; undefined behind the last one. `skips` as for `firstPack`: of each of those, its size. */
   next(skips?: (keyStart: number) => boolean): RecordPack | number | undefined {
     if (this.#at === this.#end && !this.#nextRun()) return undefined;
-    const pack = firstPack(this.#file, this.#at, this.#end, skips);
-    const end = pack?.end ?? versionEnd(this.#file, this.#at, this.#end);
+    const file = this.#file;
+    if (this.#at + SIZE_BYTES <= this.#end) file.hold(this.#at, Math.min(this.#end, this.#at + this.#wordAt(this.#at)));
+    const from = this.#at - file.start;
+    const to = Math.min(this.#end, file.end) - file.start;
+    const pack = firstPack(file.room, from, to, skips);
+    const end = pack?.end ?? versionEnd(file.room, from, to);
     if (end < 0) throw this.#damage('record', 'has the wrong size');
-    const size = end - this.#at;
-    this.#at = end;
-    return pack ?? size;
+    this.#at += end - from;
+    return pack ?? end - from;
   }
 
   #nextRun(): boolean {
-    const { bytes, view } = this.#file;
+    const file = this.#file;
     const start = this.#next;
-    if (start + PAGE_BYTES > bytes.length) return false;
-    const end = start + view.getUint32(start);
+    if (start + PAGE_BYTES > file.length) return false;
+    const end = start + this.#wordAt(start);
     this.#at = start;
-    if (end + CRC_BYTES > bytes.length) throw this.#damage('run', 'reaches beyond the file');
-    if (this.#checks && crc32(this.#file.part(start, end)) !== view.getUint32(end))
-      throw this.#damage('run', checksumMisfit);
+    if (end + CRC_BYTES > file.length) throw this.#damage('run', 'reaches beyond the file');
+    if (this.#checks) {
+      file.hold(start, end + CRC_BYTES);
+      const sum = crc32(file.room.part(start - file.start, end - file.start));
+      if (sum !== this.#wordAt(end)) throw this.#damage('run', checksumMisfit);
+    }
     this.#at += SIZE_BYTES;
     this.#end = end;
     this.#next = padded(end + CRC_BYTES);
     return true;
+  }
+
+  #wordAt(at: number): number {
+    const file = this.#file;
+    file.hold(at, at + SIZE_BYTES);
+    return file.room.view.getUint32(at - file.start);
   }
 
   #damage(thing: string, what: string): VersionFileDamage {

@@ -10,6 +10,7 @@ import * as space from '../../../src/disk/space.ts';
 import { Appender } from '../../../src/disk/version-files/appender.ts';
 import { catalogRange } from '../../../src/disk/version-files/catalog.ts';
 import { VersionFileDamage } from '../../../src/disk/version-files/damage.ts';
+import { wholeFile } from '../../../src/disk/version-files/file-bytes.ts';
 import { RunReader } from '../../../src/disk/version-files/runs.ts';
 import { mergeRetryMs } from '../../../src/disk/version-files/version-files.ts';
 import { put } from '../../state/commands.ts';
@@ -92,9 +93,9 @@ test('every flipped bit of a run is found before any of its records is read', as
   for (let bit = 0; bit < 8 * (file.readUInt32BE(0) + 4); bit++) {
     const bent = Buffer.from(file);
     bent[bit >> 3] = (file[bit >> 3] as number) ^ (1 << (bit & 7));
-    expect(() => new RunReader('file', bent).next()).toThrow(VersionFileDamage);
+    expect(() => new RunReader('file', wholeFile(bent)).next()).toThrow(VersionFileDamage);
   }
-  expect(() => new RunReader('file', Buffer.alloc(4_096)).next()).toThrow(VersionFileDamage);
+  expect(() => new RunReader('file', wholeFile(Buffer.alloc(4_096))).next()).toThrow(VersionFileDamage);
 });
 
 test('a start finds every flipped byte of a file that it leaves to the digest, and names the file', async () => {

@@ -24,15 +24,16 @@ export class Subject {
   image: DiskImage;
   readonly #records = new Map<string, string>();
 
-  private constructor(level: LevelImage) {
-    this.image = new DiskImage(level, fileBytes);
+  private constructor(level: LevelImage, bytes: number) {
+    this.image = new DiskImage(level, bytes);
     this.image.mayUseFiles = true;
     this.machine.apply(entryAt(1));
     onTestFinished(() => this.image.close());
   }
 
-  static async create(): Promise<Subject> {
-    return new Subject((await createImage(join(await scratchDirectory(), 'image'), owner)).level);
+  /** `bytes`: of a file, until `reopen`. */
+  static async create(bytes = fileBytes): Promise<Subject> {
+    return new Subject((await createImage(join(await scratchDirectory(), 'image'), owner)).level, bytes);
   }
 
   /** As `textsOf` gives them. */
