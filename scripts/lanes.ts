@@ -13,8 +13,8 @@ const computing = /^test\/(base|lock|model|node|primary|raft|sim|state|store|tes
 const shared = /^test\/(cli|client|conformance|disk|gateway|grpc|h2|peer|services)\//;
 /** What changes modules, Node or the process, or measures the process. */
 const touchingProcess = [
-  /vi\.(mock|spyOn|stub|useFakeTimers)/,
-  /process\.(env\[|on\(|once\(|memoryUsage|getActiveResources)/,
+  /vi\.(mock|doMock|spyOn|stub|useFakeTimers)/,
+  /process\.(env\[|chdir|umask|on\(|once\(|memoryUsage|getActiveResources)/,
   /(suspended|crashing-calls|collect-garbage)\.ts/,
 ];
 

@@ -24,6 +24,8 @@ const parts = { etcd: 'server', etcdctl: 'etcdctl', etcdutl: 'etcdutl' } as cons
 const goMin = { major: 1, minor: 26 };
 /** The cache folder of this tree. */
 export const cacheHere: string = fileURLToPath(new URL('../../.cache', import.meta.url));
+/** Of one command of Go. Tests wait for the build, also while a proxy hangs. */
+const stepMsMax = 20 * 60_000;
 const variable = 'BENCH_ETCD';
 const otherwise = `or name an etcd of your own with ${variable}=path`;
 
@@ -58,7 +60,12 @@ function build(home: string, env: NodeJS.ProcessEnv): void {
   const making = mkdtempSync(`${home}-`);
   const run = (...args: string[]): void => {
     const own = goEnvironment(env, '-mod=mod');
-    const { status, stdout, stderr, error } = spawnSync('go', args, { cwd: making, env: own, encoding: 'utf8' });
+    const { status, stdout, stderr, error } = spawnSync('go', args, {
+      cwd: making,
+      env: own,
+      encoding: 'utf8',
+      timeout: stepMsMax,
+    });
     if (status === 0) return;
     const why = error?.message ?? `${stdout}${stderr}`.trim();
     throw new NoEtcd(

@@ -28,7 +28,7 @@ import { MemberDisks } from './member-disks.ts';
 import { refreshMembers } from './members-file.ts';
 import { Ownership } from './ownership.ts';
 import { residentOf } from './resident.ts';
-import { remedyOfMark } from './version-files/damage.ts';
+import { isMarkedDamaged, remedyOfMark } from './version-files/damage.ts';
 
 export interface BootOptions {
   /** The members as the flags name them; used only if image, log and MEMBERS do not have them. */
@@ -98,6 +98,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
   await refuseUnknownFormats(generation);
 
   // 2. The image, if it is intact. Its applied index proves how far the log reached.
+  const wasMarked = await isMarkedDamaged(generation.image).catch(() => false);
   const found = await readImage(generation.image, before, options.weigh, new ImageThreads(options.threadsFor));
   if (found.type === 'good') opened.push(found.image);
 
@@ -125,7 +126,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
     throw new DataDirError(
       'damaged',
       generation.image,
-      `${lost}; nothing was changed: undo what happened to it, or restore a backup${await remedyOfMark(generation.image, why)}`,
+      `${lost}; nothing was changed: undo what happened to it, or restore a backup${wasMarked ? remedyOfMark(generation.image, why) : ''}`,
     );
   }
   await KnownMarks.open(files.marks, before.memberId);

@@ -143,9 +143,17 @@ describe('a lost image whose log was cut', () => {
     await writeFile(file, bytes.fill(0, bytes.readUInt32BE(0), bytes.readUInt32BE(0) + 4));
     await markDamaged(image);
     const mark = join(image, 'DAMAGED');
-    await expect(boot(paths)).rejects.toThrow(`If only that checksum is damaged, it starts once ${mark} is removed`);
+    await expect(boot(paths)).rejects.toThrow(`${mark} made this start check every checksum: it may start once`);
     await rm(mark);
     expect(await stateAfterBoot(await boot(paths))).toEqual({ digest: paths.digest, index: lastIndex });
+  });
+
+  test('alone, with a damaged record: the start that finds it does not blame its own mark', async () => {
+    const paths = await cutMember(true, versionFilesDataFormat);
+    const file = join(generationOf(paths).image, '000001.versions');
+    const bytes = await readFile(file);
+    await writeFile(file, bytes.fill(0, bytes.readUInt32BE(0) - 1, bytes.readUInt32BE(0)));
+    await expect(boot(paths)).rejects.toThrow(/does not match its checksum.* a backup$/);
   });
 
   test('what is left of an install stays while the image is lost', async () => {

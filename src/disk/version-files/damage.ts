@@ -19,10 +19,10 @@ export function isMarkedDamaged(image: string): Promise<boolean> {
   return isThere(markPath(image));
 }
 
-/** For a member that nobody can send an image. `why`: what a start has found. */
-export async function remedyOfMark(image: string, why: string): Promise<string> {
-  const mayHelp = why.includes(checksumMisfit) && (await isMarkedDamaged(image));
-  return mayHelp ? `. If only that checksum is damaged, it starts once ${markPath(image)} is removed` : '';
+/** For a member that nobody can send an image, and whose start has found the mark. `why`: what else it has found. */
+export function remedyOfMark(image: string, why: string): string {
+  const remedy = `. ${markPath(image)} made this start check every checksum: it may start once that file is removed`;
+  return why.includes(checksumMisfit) ? remedy : '';
 }
 
 function markPath(image: string): string {
