@@ -98,6 +98,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
   await refuseUnknownFormats(generation);
 
   // 2. The image, if it is intact. Its applied index proves how far the log reached.
+  // Asked first, as a reading that finds damage leaves the mark itself. That reading also judges a disk that fails here.
   const wasMarked = await isMarkedDamaged(generation.image).catch(() => false);
   const found = await readImage(generation.image, before, options.weigh, new ImageThreads(options.threadsFor));
   if (found.type === 'good') opened.push(found.image);

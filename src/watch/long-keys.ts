@@ -1,4 +1,4 @@
-/** Limits the bytes of watchers with long keys, which a member holds three times. Those with short keys are limited by their number. V6. */
+/** Limits the bytes of watchers with long keys, as a member holds each in several copies. Others are limited by their number. Keeps V6. */
 import type { WatchSpec } from './watcher.ts';
 
 /** Of a key and the end of its range together. */

@@ -188,7 +188,8 @@ describe.skipIf(gitMissing !== undefined)('the first screen', () => {
 
   // A minute of work for npm: it installs what we need to compile, and compiles.
   test('npm install from git: the same', { timeout }, async (context) => {
-    if (!thorough) context.skip('a minute of work for npm: `npm run upgrades` does it');
+    if (process.env['CI'] === undefined && !thorough)
+      context.skip('a minute of work for npm: `npm run upgrades` does it');
     const { code, output } = await paste(block('CLONE='), clone);
     if (code !== 0 && /E(?:NOTFOUND|AI_AGAIN|CONNREFUSED|TIMEDOUT)/.test(output)) context.skip('no registry answers');
     expect(code, output).toBe(0);
