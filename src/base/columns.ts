@@ -52,6 +52,17 @@ export class Int32Column {
     }
     piece[slot & PIECE_MASK] = value;
   }
+
+  /** Sets `count` numbers, from slot `first` on. */
+  setAll(first: number, values: Int32Array, count: number): void {
+    for (let done = 0; done < count; ) {
+      this.set(first + done, 0);
+      const piece = this.#pieces[(first + done) >>> PIECE_BITS] as Int32Array;
+      const shift = ((first + done) & PIECE_MASK) - done;
+      const end = Math.min(count, PIECE_SLOTS - shift);
+      for (; done < end; done++) piece[(done + shift) | 0] = values[done] as number;
+    }
+  }
 }
 
 /** Whole numbers from 0 to 255. */

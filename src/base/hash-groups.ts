@@ -1,14 +1,11 @@
 /**
- * Groups slots by eight bits of their hashes, so that `hashed-slots.ts` fills one stretch of its memory after the other, each while it is
+ * Groups slots by some bits of their hashes, so that `hashed-slots.ts` fills one stretch of its memory after the other, each while it is
  * in the processor's cache. Takes no memory for that but rooms that it is lent. Each step yields its work.
  */
 import { assert } from './assert.ts';
 import type { Int32Column } from './columns.ts';
 import type { Pairs } from './pair-sort.ts';
 import { itemsPerRecord, itemsPerStep } from './passes.ts';
-
-const GROUP_BITS = 8;
-const GROUP_MASK = (1 << GROUP_BITS) - 1;
 
 /** Slots that follow each other, as `values`, with their hashes as `keys`. `ends`: by group. */
 interface Grouped {
@@ -17,14 +14,16 @@ interface Grouped {
 }
 
 export class HashGroups {
+  readonly count: number;
   readonly #hashes: Int32Column;
   readonly #shift: number;
   readonly #grouped: Grouped[] = [];
 
-  /** By the bits below bit `end`. */
-  constructor(hashes: Int32Column, end: number) {
+  /** By the bits from `shift` on. `count`: a power of two. */
+  constructor(hashes: Int32Column, shift: number, count: number) {
     this.#hashes = hashes;
-    this.#shift = end - GROUP_BITS;
+    this.#shift = shift;
+    this.count = count;
   }
 
   /** Writes the slots below `count` into the rooms. */
@@ -34,9 +33,9 @@ export class HashGroups {
       assert(pairs !== undefined, 'hash-groups: the rooms hold all slots');
       const to = Math.min(count, from + pairs.keys.length);
       // By group: its size, and then where its next pair goes.
-      const next = new Int32Array(GROUP_MASK + 1);
+      const next = new Int32Array(this.count);
       yield* this.#passing(from, to, (hashes) => countGroups(hashes, this.#shift, next));
-      for (let group = 0, end = 0; group <= GROUP_MASK; group++) {
+      for (let group = 0, end = 0; group < this.count; group++) {
         const start = end;
         end += next[group] as number;
         next[group] = start;
@@ -47,14 +46,16 @@ export class HashGroups {
     }
   }
 
-  /** All pairs, group by group, in portions [from, to) of at most `countMax`. */
-  *portions(countMax: number): Generator<{ readonly pairs: Pairs; readonly from: number; readonly to: number }> {
-    for (let group = 0; group <= GROUP_MASK; group++)
-      for (const { pairs, ends } of this.#grouped) {
-        const end = ends[group] as number;
-        for (let from = group === 0 ? 0 : (ends[group - 1] as number); from < end; from += countMax)
-          yield { pairs, from, to: Math.min(end, from + countMax) };
-      }
+  /** The pairs of a group, in portions [from, to) of at most `countMax`. */
+  *portions(
+    group: number,
+    countMax: number,
+  ): Generator<{ readonly pairs: Pairs; readonly from: number; readonly to: number }> {
+    for (const { pairs, ends } of this.#grouped) {
+      const end = ends[group] as number;
+      for (let from = group === 0 ? 0 : (ends[group - 1] as number); from < end; from += countMax)
+        yield { pairs, from, to: Math.min(end, from + countMax) };
+    }
   }
 
   /** As `passing`, with the hashes of each stretch. */
@@ -69,20 +70,22 @@ export class HashGroups {
 }
 
 function countGroups(hashes: Int32Array, shift: number, next: Int32Array): void {
+  const mask = next.length - 1;
   for (let at = 0; at < hashes.length; at++) {
-    const group = ((hashes[at] as number) >> shift) & GROUP_MASK;
-    next[group] = (next[group] as number) + 1;
+    const group = ((hashes[at] as number) >> shift) & mask;
+    next[group] = ((next[group] as number) + 1) | 0;
   }
 }
 
 /** `first`: the slot of the first hash. */
 function scatter(hashes: Int32Array, first: number, shift: number, next: Int32Array, { keys, values }: Pairs): void {
+  const mask = next.length - 1;
   for (let at = 0; at < hashes.length; at++) {
     const hash = hashes[at] as number;
-    const group = (hash >> shift) & GROUP_MASK;
+    const group = (hash >> shift) & mask;
     const to = next[group] as number;
     keys[to] = hash;
-    values[to] = first + at;
-    next[group] = to + 1;
+    values[to] = (first + at) | 0;
+    next[group] = (to + 1) | 0;
   }
 }

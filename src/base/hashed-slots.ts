@@ -4,40 +4,29 @@
  * and split one by one (extendible hashing), as growing them all would take long.
  */
 import { assert } from './assert.ts';
-import { stateMemory } from './bytes.ts';
 import { Int32Column } from './columns.ts';
 import { HashGroups } from './hash-groups.ts';
+import { cellsMax, isFull, newPart, PART_SHIFT, type Part, PartGroup, put, SLOT_MASK, tagOf } from './hash-parts.ts';
 import { IntPieces } from './int-pieces.ts';
 import { hashKey } from './key-hash.ts';
 import type { Pairs } from './pair-sort.ts';
 
-/** The upper half of a hash chooses the part, its lowest bits the cell. */
-const PART_SHIFT = 16;
 const partsMax = 2 ** (32 - PART_SHIFT);
 const cellsMin = 8;
-/** A part of so many splits instead of growing. */
-const cellsMax = 2_048;
 /** Slots of a part when their number is known ahead: few parts then get so many more that they split. */
 const reservedSlots = 1_440;
 const slotsPerStep = 512;
 const slotsPerSearch = 8;
-const cellsPerPage = 1_024;
+/** So many parts stay in the processor's second cache. A group has more only if there would be too many groups. */
+const groupPartsMin = 32;
+const groupsMax = 256;
 /** To get a part's memory takes as long as so many searches. */
 const searchesPerPart = 16;
-/** The bits of a cell that hold the slot, counted from 1; the others are of the hash. 0 is an empty cell. */
-const SLOT_MASK = 0x0fff_ffff;
 /** Slots are below this. */
 export const slotsMax = SLOT_MASK;
 
 export interface ComparedKeys {
   hasKey(slot: number, key: Uint8Array): boolean;
-}
-
-interface Part {
-  readonly cells: Int32Array;
-  size: number;
-  /** It stands at every so many places of the directory. */
-  stride: number;
 }
 
 export class HashedSlots {
@@ -89,9 +78,9 @@ export class HashedSlots {
     this.#ahead[0] = cells[hash & (cells.length - 1)] as number;
   }
 
-  /** Notes the `hashKey` of a slot's key, for `addingNoted`. */
-  note(hash: number, slot: number): void {
-    this.#hashes.set(slot, hash);
+  /** Notes the `hashKey`s of the keys of `count` slots from `first` on, for `addingNoted`. */
+  note(first: number, hashes: Int32Array, count: number): void {
+    this.#hashes.setAll(first, hashes, count);
   }
 
   /**
@@ -101,31 +90,44 @@ export class HashedSlots {
   *addingNoted(count: number, rooms: readonly Pairs[]): Generator<number, void> {
     let partCount = 1;
     while (partCount * reservedSlots < count && partCount < partsMax) partCount *= 2;
-    if (partCount > 1) this.#directory = [];
-    while (this.#directory.length < partCount) {
-      // The system gives a page at its first use: here, and not for thousands of them in one step below.
-      const cells = this.#pieces.take();
-      for (let at = 0; at < cellsMax; at += cellsPerPage) cells[at] = 0;
-      this.#directory.push({ cells, size: 0, stride: partCount });
-      yield searchesPerPart;
-    }
-    const groups = new HashGroups(this.#hashes, PART_SHIFT + Math.log2(partCount));
-    yield* groups.grouping(count, rooms);
-    for (const { pairs, from, to } of groups.portions(slotsPerStep)) {
-      this.#addNoted(pairs, from, to);
-      yield (to - from) / slotsPerSearch;
+    assert(count <= slotsMax, 'S5: a member holds fewer than 2^28 keys');
+    const left =
+      partCount === 1
+        ? Array.from({ length: count }, (_, slot) => slot)
+        : yield* this.#filling(count, partCount, rooms);
+    for (const [done, slot] of left.entries()) {
+      this.#add(this.#hashes.get(slot), slot);
+      if (done % slotsPerStep === 0) yield slotsPerStep / slotsPerSearch;
     }
   }
 
-  #addNoted({ keys, values }: Pairs, from: number, to: number): void {
-    for (let at = from; at < to; at++) this.#add(keys[at] as number, values[at] as number);
+  /** Makes so many parts. Returns the slots that they have no room for. */
+  *#filling(count: number, partCount: number, rooms: readonly Pairs[]): Generator<number, number[]> {
+    const groupParts = Math.min(partCount, Math.max(groupPartsMin, partCount / groupsMax));
+    const groups = new HashGroups(this.#hashes, PART_SHIFT + Math.log2(groupParts), partCount / groupParts);
+    yield* groups.grouping(count, rooms);
+    const left: number[] = [];
+    this.#directory = [];
+    for (let number = 0; number < groups.count; number++) {
+      const group = new PartGroup(groupParts);
+      for (let part = 0; part < groupParts; part++) {
+        group.touch(part);
+        yield searchesPerPart;
+      }
+      for (const { pairs, from, to } of groups.portions(number, slotsPerStep)) {
+        group.fill(pairs, from, to, left);
+        yield (to - from) / slotsPerSearch;
+      }
+      this.#directory.push(...group.parts(partCount));
+    }
+    return left;
   }
 
   #add(hash: number, slot: number): void {
     assert(slot < slotsMax, 'S5: a member holds fewer than 2^28 keys');
     const part = this.#partOf(hash);
     put(part, hash, slot);
-    if (part.size * 4 > part.cells.length * 3) this.#replace(part, (hash >>> PART_SHIFT) % part.stride);
+    if (isFull(part)) this.#replace(part, (hash >>> PART_SHIFT) % part.stride);
   }
 
   /** Removes a key that is there. Moves later cells back instead of leaving a mark, so that churn never slows a search down. */
@@ -188,21 +190,4 @@ export class HashedSlots {
   hashOf(key: Uint8Array): number {
     return hashKey(key, 0, key.length, this.#seed);
   }
-}
-
-function tagOf(hash: number): number {
-  return (hash << 16) & ~SLOT_MASK;
-}
-
-function newPart(cellCount: number, stride: number): Part {
-  return { cells: new Int32Array(stateMemory(4 * cellCount)), size: 0, stride };
-}
-
-function put(part: Part, hash: number, slot: number): void {
-  const { cells } = part;
-  part.size += 1;
-  const mask = cells.length - 1;
-  let at = hash & mask;
-  while (cells[at] !== 0) at = (at + 1) & mask;
-  cells[at] = tagOf(hash) | (slot + 1);
 }

@@ -51,7 +51,7 @@ export class NumberQueue {
       const piece = this.#pieces.at(-1) as Uint32Array;
       const start = ((this.#end - 1) & PIECE_MASK) + 1;
       const end = Math.min(PIECE_LENGTH, start + to - next);
-      for (let at = start; at < end; at++) piece[at] = (numbers[next++] as number) + more;
+      for (let at = start; at < end; at++) piece[at] = ((numbers[next++] as number) + (more | 0)) | 0;
       this.#end += end - start;
     }
   }
@@ -135,9 +135,9 @@ function numberIn(pieces: readonly Piece[], at: number): number {
 /** Undefined if some number is too far from its base, or below it. */
 function narrowed(piece: Uint32Array): Uint16Array | undefined {
   for (let first = 0; first < PIECE_LENGTH; first += GROUP_LENGTH) {
-    const base = piece[first] as number;
+    const base = (piece[first] as number) | 0;
     let distances = 0;
-    for (let i = first; i < first + GROUP_LENGTH; i++) distances |= (piece[i] as number) - base;
+    for (let i = first; i < first + GROUP_LENGTH; i++) distances |= ((piece[i] as number) | 0) - base;
     if (distances >>> 16 !== 0) return undefined;
   }
   const narrow = new Uint16Array(stateMemory(2 * baseOf(PIECE_LENGTH)));

@@ -51,11 +51,11 @@ export class SortedSlots {
     return this.#root.size;
   }
 
-  /** Adds slots whose keys ascend, above all others. Reads only the first key of each leaf. */
-  append(slots: ArrayLike<number>): void {
-    for (let at = 0; at < slots.length; ) {
+  /** Adds the first `count` slots, whose keys ascend, above all others. Reads only the first key of each leaf. */
+  append(slots: ArrayLike<number>, count = slots.length): void {
+    for (let at = 0; at < count; ) {
       this.add(undefined, slots[at++] as number);
-      at += fillLast(this.#root, slots, at);
+      at += fillLast(this.#root, slots, at, count);
     }
   }
 
@@ -206,14 +206,14 @@ function childIndex(separators: readonly ByteString[], key: ByteString): number 
   return low;
 }
 
-/** Adds slots from index `from` on to the last leaf, as far as it has room. Returns their number. */
-function fillLast(node: Tree, slots: ArrayLike<number>, from: number): number {
+/** Adds `slots[from, to)` to the last leaf, as far as it has room. Returns their number. */
+function fillLast(node: Tree, slots: ArrayLike<number>, from: number, to: number): number {
   if (node instanceof Leaf) {
-    const count = Math.min(slots.length - from, LEAF_MAX - node.size);
+    const count = Math.min(to - from, LEAF_MAX - node.size);
     node.append(slots, from, from + count);
     return count;
   }
-  const count = fillLast(node.children.at(-1) as Tree, slots, from);
+  const count = fillLast(node.children.at(-1) as Tree, slots, from, to);
   node.size += count;
   return count;
 }

@@ -2,8 +2,9 @@
  * The limit on open files, and the share left for client connections. Log, image, peers and clients draw on one limit, and a member that
  * cannot open its next log or image file ends. Owns the reserve.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { connectionsMax } from '../base/limits.ts';
+import { processLimit } from './process-limits.ts';
 
 /** Reserve for files, peers and connections being refused. If the limit is very low, half of it. */
 const keptBack = 500;
@@ -38,9 +39,5 @@ export function openFiles(): number | undefined {
 
 /** Node raises the soft limit to the hard one. Infinity if the system does not say. */
 export function openFilesMax(): number {
-  try {
-    return Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1] ?? Infinity);
-  } catch {
-    return Number.POSITIVE_INFINITY;
-  }
+  return processLimit('open files');
 }

@@ -3,6 +3,7 @@
  * and with others it compiles them anew.
  */
 import { setFlagsFromString } from 'node:v8';
+import { processLimit } from './process-limits.ts';
 
 /** The others keep their defaults: smaller semi-spaces and `--no-parallel-scavenge` shorten no pause. */
 export function setMemoryFlags(): void {
@@ -13,6 +14,8 @@ export function setMemoryFlags(): void {
   // After a burst V8 may take the objects of calls for long-lived, and make them in its old space from then on. There they keep all that
   // they point to until the next full collection. What does live long is outside the heap.
   setFlagsFromString('--no-allocation-site-pretenuring');
+  // For WebAssembly V8 reserves 10 GiB of addresses on each thread, which the state would lack. Loads then do without it.
+  if (Number.isFinite(processLimit('address space'))) setFlagsFromString('--wasm-max-mem-pages=0');
 }
 
 /** Call it once the state is loaded. The code of a load runs for seconds only, and to compile more of it takes longer than it saves. */

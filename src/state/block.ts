@@ -68,9 +68,9 @@ export function wideWord(flags: number): number {
   return HEAD_WORDS + (flags & (FLAG.lease | FLAG.counted));
 }
 
-const KEY_BITS = 9;
-const SUB_BITS = 7;
-const VALUE_SHIFT = KEY_BITS + SUB_BITS;
+export const KEY_BITS = 9;
+export const SUB_BITS = 7;
+export const VALUE_SHIFT = KEY_BITS + SUB_BITS;
 
 /** Whether these three need a word each. */
 export function isWide(keyLength: number, valueLength: number, sub: number): boolean {

@@ -9,7 +9,7 @@ import { Viewed, wordsBytesMax } from '../base/viewed.ts';
 import { apartWord, Block, FIRST_WORD, FLAG, flagsAt, roomFor, valueLengthAt, wordsAt } from './block.ts';
 import { type KeySlot, KeyVersion, type VersionContent } from './key-version.ts';
 import type { VersionRecord } from './version-record.ts';
-import { wordsOf, wordsOfRecord, writeRecord, writeUsualRecord, writeVersion } from './version-writer.ts';
+import { wordsOf, wordsOfRecord, writeRecord, writeVersion } from './version-writer.ts';
 
 /** Where a version stands; 0 means that there is none. */
 export type Place = number;
@@ -50,6 +50,11 @@ export class Blocks {
     return this.#bytes;
   }
 
+  /** Number of the block that is written to; -1 if there is none. */
+  get open(): number {
+    return this.#open;
+  }
+
   /** Memory that places can still name, but for a part that versions on the move and writes under way need. */
   get roomBytes(): number {
     return (blocksMax * 0.875 - this.#blocks.length + this.#unused.length) * blockBytesMax;
@@ -77,12 +82,6 @@ export class Blocks {
   addRecord(hash: number, record: VersionRecord): Place {
     const number = this.#roomFor(wordsOfRecord(record));
     return placeOf(number, writeRecord(this.#blocks[number] as Block, hash, record));
-  }
-
-  /** The same without an object, as `writeUsualRecord` does. Returns 0 if that does not take it. */
-  addUsualRecord(view: DataView, start: number, end: number): Place {
-    const at = this.#open < 0 ? 0 : writeUsualRecord(this.#blocks[this.#open] as Block, view, start, end);
-    return at === 0 ? 0 : placeOf(this.#open, at);
   }
 
   /** Takes a block in, written or not. Returns its number. */

@@ -9,6 +9,7 @@ import type { Pairs } from '../base/pair-sort.ts';
 import { SortedSlots } from '../base/sorted-slots.ts';
 import { workOfValue } from '../base/steps.ts';
 import type { Place } from './blocks.ts';
+import type { KeyBatch } from './key-batch.ts';
 import type { KeyTable } from './key-table.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
 import { Queues } from './queues.ts';
@@ -113,17 +114,12 @@ export class KeyIndex {
     return place;
   }
 
-  /** A slot for a key of an image, with this `hashKey`. Slots ascend from 0. */
-  newSlot(hash: number): KeySlot {
-    const slot = this.keys.newSlot();
-    this.#all.note(hash, slot);
-    return slot;
-  }
-
-  /** Enters such keys, whose versions `keys` has. They ascend. None is found before `restored`. */
-  restore(live: ArrayLike<KeySlot>, dead: ArrayLike<KeySlot>): void {
-    this.#live.append(live);
-    this.#dead.append(dead);
+  /** Enters the keys of an image that the batch has sorted out. They ascend, and their slots from 0. None is found before `restored`. */
+  restore({ first, hashes, newest, live, liveCount, dead, deadCount }: KeyBatch): void {
+    this.keys.restore(first, newest, liveCount + deadCount);
+    this.#all.note(first, hashes, liveCount + deadCount);
+    this.#live.append(live, liveCount);
+    this.#dead.append(dead, deadCount);
   }
 
   /** Steps as those of `KeyLoader`; `rooms` as for `HashedSlots.addingNoted`. */

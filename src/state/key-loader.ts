@@ -6,8 +6,9 @@ import { assert } from '../base/assert.ts';
 import { NO_SLOT } from '../base/id-table.ts';
 import { passing } from '../base/passes.ts';
 import { FLAG, flagsAt, haveOneKey, keyLengthAt } from './block.ts';
-import { type Place, wordOf } from './blocks.ts';
+import { deletionBytes, type Place, wordOf } from './blocks.ts';
 import type { History } from './history.ts';
+import { KeyBatch } from './key-batch.ts';
 import { fits, type KeyIndex } from './key-index.ts';
 import { KeyMerge, placeIn } from './key-merge.ts';
 import type { KeySlot } from './key-version.ts';
@@ -23,7 +24,9 @@ const versionsPerRecord = 2;
 const stepBytes = workPerStep * keyBytesPerRecord;
 /** The heads of so many versions stay in the processor's first cache. */
 const stretchMax = 256;
-/** Each version ends the key before it at most, and the last one its own too. */
+/** Versions that are so near each other on average, 512 bytes, the processor reads ahead by itself. */
+const rowPlacesMax = 64;
+/** Each version begins a key at most, and one is left of the step before. */
 const keysPerStepMax = workPerStep * versionsPerRecord + 1;
 
 export class KeyLoader {
@@ -37,16 +40,8 @@ export class KeyLoader {
   #at = 0;
   /** Takes what is read ahead. */
   readonly #ahead = new Int32Array(1);
-  /** Of the key that is being entered: its slot and hash, and its last version so far, with its flags. */
-  #slot: KeySlot = NO_SLOT;
-  #hash = 0;
-  #newest: Place = 0;
-  #flags = 0;
-  /** Keys that have all their versions, but are not in the index yet. */
-  readonly #live = new Int32Array(keysPerStepMax);
-  readonly #dead = new Int32Array(keysPerStepMax);
-  #liveCount = 0;
-  #deadCount = 0;
+  /** Keys that are not in the index yet. The last one may have more versions. */
+  readonly #batch = new KeyBatch(keysPerStepMax);
 
   constructor(loaded: LoadedVersions, history: History, index: KeyIndex, lessor: Lessor) {
     this.#loaded = loaded;
@@ -110,44 +105,49 @@ export class KeyLoader {
       if (more === undefined) return undefined;
       bytes += more;
     }
-    if (this.#left === 0 && !this.#endKey()) return undefined;
-    assert(this.#liveCount + this.#deadCount <= keysPerStepMax, 'K2: the index gets every key of a step');
-    this.#index.restore(this.#live.subarray(0, this.#liveCount), this.#dead.subarray(0, this.#deadCount));
-    this.#liveCount = 0;
-    this.#deadCount = 0;
+    const batch = this.#batch;
+    assert(batch.count <= keysPerStepMax, 'K2: the index gets every key of a step');
+    batch.sortOut(this.#left === 0 ? batch.count : batch.count - 1);
+    this.#index.restore(batch);
+    if (batch.hasLeases && !this.#attach(batch)) return undefined;
+    batch.keepLast();
     return bytes / keyBytesPerRecord;
   }
 
   /** Gives the next versions of the merge's stretch to their keys. Counts work in bytes of keys; else as `#step`. */
   #addVersions({ list, to }: KeyMerge, firstRevision: number, bytesMax: number): number | undefined {
-    const index = this.#index;
-    const { keys } = index;
+    const { keys } = this.#index;
+    const { blocks } = keys;
+    const batch = this.#batch;
+    const { first, hashes, newest, flags: flagsOfKeys } = batch;
     const from = this.#at;
+    let last = batch.count - 1;
     let at = from;
     let bytes = 0;
+    let deletions = 0;
     for (; at < to && bytes < bytesMax; at++) {
       const place = placeIn(list, at);
-      const { words } = keys.blocks.blockAt(place);
+      const { words } = blocks.blockAt(place);
       const word = wordOf(place);
       const hash = (words[word] as number) | 0;
       const flags = flagsAt(words, word);
       const keyLength = keyLengthAt(words, word);
-      const isNewKey = hash !== this.#hash || !this.#hasKeyOf(place);
+      const before = last >= 0 && hashes[last] === hash ? this.#ifOfSameKey((newest[last] as number) >>> 0, place) : 0;
       // The first put of a key always fits.
-      const isPlain = isNewKey && (flags & (FLAG.counted | FLAG.deletion)) === 0;
-      if (!isPlain && !this.#fits(place, isNewKey, firstRevision)) return undefined;
-      if (isNewKey) {
-        if (!this.#endKey()) return undefined;
-        this.#slot = index.newSlot(hash);
-        this.#hash = hash;
-      }
+      const isPlain = before === 0 && (flags & (FLAG.counted | FLAG.deletion)) === 0;
+      if (!isPlain && !this.#fits(place, before, firstRevision)) return undefined;
+      if (before === 0) {
+        hashes[++last] = hash;
+        deletions += deletionBytes(keyLength);
+      } else keys.addOlder(first + last, before);
       // The slot takes the place of the hash.
-      words[word] = this.#slot;
-      keys.enter(this.#slot, place, keyLength, isNewKey ? 0 : this.#newest);
-      this.#newest = place;
-      this.#flags = flags;
+      words[word] = first + last;
+      newest[last] = place;
+      flagsOfKeys[last] = flags;
       bytes += keyBytesPerRecord / versionsPerRecord + keyLength;
     }
+    keys.setAside(deletions);
+    batch.count = last + 1;
     this.#at = at;
     this.#left -= at - from;
     return bytes;
@@ -158,8 +158,9 @@ export class KeyLoader {
     const { blocks } = this.#loaded;
     merge.next(stretchMax);
     const { list, from, to } = merge;
+    const isInRow = (placeIn(list, to - 1) - placeIn(list, from)) >>> 0 < (to - from) * rowPlacesMax;
     let sum = 0;
-    for (let at = from + 1; at < to; at++) {
+    for (let at = isInRow ? to : from + 1; at < to; at++) {
       const place = placeIn(list, at);
       sum ^= blocks.blockAt(place).words[wordOf(place)] as number;
     }
@@ -167,29 +168,30 @@ export class KeyLoader {
     this.#at = from;
   }
 
-  #hasKeyOf(place: Place): boolean {
+  /** `before`, if the two versions have one key; else 0. */
+  #ifOfSameKey(before: Place, place: Place): Place {
     const { blocks } = this.#loaded;
-    const newest = this.#newest;
-    return newest !== 0 && haveOneKey(blocks.blockAt(newest), wordOf(newest), blocks.blockAt(place), wordOf(place));
+    return haveOneKey(blocks.blockAt(before), wordOf(before), blocks.blockAt(place), wordOf(place)) ? before : 0;
   }
 
-  #fits(place: Place, isNewKey: boolean, firstRevision: number): boolean {
+  /** `before`: the newest version of its key so far, or 0. */
+  #fits(place: Place, before: Place, firstRevision: number): boolean {
     const { blocks } = this.#loaded;
     const version = blocks.at(place);
-    if (!fits(isNewKey ? undefined : blocks.at(this.#newest), version, this.#history.compactRevision)) return false;
+    if (!fits(before === 0 ? undefined : blocks.at(before), version, this.#history.compactRevision)) return false;
     // A deletion of an otherwise unknown key is valid only where watchers can still see it, until the next sweep.
-    return !isNewKey || version.version > 0 || version.modRevision >= firstRevision;
+    return before !== 0 || version.version > 0 || version.modRevision >= firstRevision;
   }
 
-  /** The key has all its versions. Returns false if its lease is missing. */
-  #endKey(): boolean {
-    if (this.#newest === 0) return true;
-    const isLive = (this.#flags & FLAG.deletion) === 0;
-    if (isLive) this.#live[this.#liveCount++] = this.#slot;
-    else this.#dead[this.#deadCount++] = this.#slot;
-    if (!isLive || (this.#flags & FLAG.lease) === 0) return true;
-    const slot = this.#lessor.slotOf(this.#loaded.blocks.at(this.#newest).lease);
-    if (slot !== NO_SLOT) this.#lessor.move(this.#slot, slot);
-    return slot !== NO_SLOT;
+  /** Attaches the live keys to their leases. Returns false if one is missing. */
+  #attach({ first, live, liveCount, flags }: KeyBatch): boolean {
+    for (let i = 0; i < liveCount; i++) {
+      const key = live[i] as KeySlot;
+      if (((flags[key - first] as number) & FLAG.lease) === 0) continue;
+      const slot = this.#lessor.slotOf(this.#index.keys.newest(key).lease);
+      if (slot === NO_SLOT) return false;
+      this.#lessor.move(key, slot);
+    }
+    return true;
   }
 }

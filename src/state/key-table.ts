@@ -86,15 +86,29 @@ export class KeyTable implements KeysOfSlots, ComparedKeys {
   /** Adds the newest version of a key. */
   add(slot: KeySlot, content: VersionContent): Place {
     const place = this.blocks.add(slot, content);
-    this.enter(slot, place, content.key.length, this.#newestPlace(slot));
+    const before = this.#newestPlace(slot);
+    if (before === 0) this.#countKey(content.key.length, 1);
+    else this.addOlder(slot, before);
+    this.#newest.set(slot, place);
     return place;
   }
 
-  /** The same for a version that stands in its block already, and names this slot. `before`: the key's newest so far, or 0. */
-  enter(slot: KeySlot, place: Place, keyLength: number, before: Place): void {
-    if (before === 0) this.#countKey(keyLength, 1);
-    else this.#older.set(slot, this.#lists.push(this.#older.get(slot), before));
-    this.#newest.set(slot, place);
+  /** Adds the latest of a key's versions but the newest. */
+  addOlder(slot: KeySlot, place: Place): void {
+    this.#older.set(slot, this.#lists.push(this.#older.get(slot), place));
+  }
+
+  /** Takes in `count` keys of an image, from slot `first` on, with the places of their newest versions. Call `setAside` for them too. */
+  restore(first: KeySlot, newest: Int32Array, count: number): void {
+    assert(first === this.#slotCount, 'D3: the slots of an image follow each other');
+    this.#newest.setAll(first, newest, count);
+    this.#slotCount += count;
+    this.#keyCount += count;
+  }
+
+  /** `bytes`: the `deletionBytes` of such keys. */
+  setAside(bytes: number): void {
+    this.#deletionBytes += bytes;
   }
 
   /** A key comes or goes. */

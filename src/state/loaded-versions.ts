@@ -5,14 +5,13 @@
 
 import { assert } from '../base/assert.ts';
 import { hashKey } from '../base/key-hash.ts';
-import { compareViews } from '../base/key-order.ts';
 import { type RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
 import { Block, CAUSE_MAX } from './block.ts';
-import { type Blocks, placeOf, wordOf } from './blocks.ts';
+import { type Blocks, placeOf } from './blocks.ts';
 import { sortRoom } from './key-sort.ts';
-import { shortKeyBytesMax } from './version-marks.ts';
-import { FIELD, VERSION_HEAD_BYTES, VersionRecord } from './version-record.ts';
+import { VERSION_HEAD_BYTES, VersionRecord } from './version-record.ts';
 import { RunBuilder, type VersionRun } from './version-run.ts';
+import { type FastPacks, fastPacks } from './wasm/fast-packs.ts';
 
 /** The same versions as plain data. Blocks are shared memory, so a thread that gets this copies none. */
 export interface HandedVersions {
@@ -55,48 +54,40 @@ export class LoadedVersions {
       this.#runs.push(this.#open);
     }
     const hash = hashKey(record.room.bytes, record.keyStart, record.keyLength, this.seed, record.room.view);
-    this.#open.add(this.blocks.addRecord(hash, record), record.modRevision, record.sub);
+    this.#open.add(this.blocks.addRecord(hash, record), record);
     this.count += 1;
     this.contentBytes += record.keyLength + record.valueLength;
     return true;
   }
 
   /** The same for all versions of a pack. */
-  addPack(pack: RecordPack): boolean {
-    for (let at = this.#addUsual(pack, pack.start); at < pack.end; at = this.#addUsual(pack, pack.after(at)))
-      if (!this.add(new VersionRecord(pack.room, at + SIZE_BYTES, pack.after(at)))) return false;
+  addPack(given: RecordPack): boolean {
+    const fast = fastPacks();
+    const taken = fast?.take(given);
+    const pack = taken ?? given;
+    for (let at = pack.start; at < pack.end; ) {
+      const from = at;
+      if (fast !== undefined && taken !== undefined) at = this.#addMany(fast, taken, at);
+      if (at > from) continue;
+      at = pack.after(from);
+      if (!this.add(new VersionRecord(pack.room, from + SIZE_BYTES, at))) return false;
+    }
     return true;
   }
 
-  /** Adds versions from this byte of a pack on, as long as `Blocks.addUsualRecord` takes them. Returns where it has stopped. */
-  #addUsual(pack: RecordPack, from: number): number {
-    const run = this.#open;
-    if (run === undefined) return from;
-    const { bytes, view } = pack.room;
+  /** Adds versions from this byte of a pack on, as far as the open block and the open run take them. Returns where it has stopped. */
+  #addMany(fast: FastPacks, taken: RecordPack, from: number): number {
     const { blocks } = this;
-    // Above 2^31 it would be a double, and V8 would compile the hash anew.
-    const seed = this.seed | 0;
-    const countMax = this.#runVersionsMax - run.count;
-    let at = from;
-    let count = 0;
-    for (let keyBefore = 0, lengthBefore = 0; at < pack.end && count < countMax; count++) {
-      const start = at + SIZE_BYTES;
-      const end = pack.after(at);
-      const place = blocks.addUsualRecord(view, start, end);
-      if (place === 0) break;
-      const key = start + VERSION_HEAD_BYTES;
-      const length = view.getUint32(start + FIELD.keyLength);
-      blocks.blockAt(place).words[wordOf(place)] = hashKey(bytes, key, length, seed, view);
-      const ascends =
-        count > 0 && length <= shortKeyBytesMax && compareViews(view, key, length, view, keyBefore, lengthBefore) >= 0;
-      run.add(place, view.getUint32(start + FIELD.modRevision + 4), view.getUint32(start + FIELD.sub), ascends);
-      keyBefore = key;
-      lengthBefore = length;
-      at = end;
-    }
+    const run = this.#open;
+    if (run === undefined || run.count === this.#runVersionsMax || blocks.open < 0) return from;
+    const written = fast.write(taken, from, this.#runVersionsMax - run.count, blocks, this.seed);
+    if (written === undefined) return from;
+    const recordAt = (at: number): VersionRecord => new VersionRecord(taken.room, at + SIZE_BYTES, taken.after(at));
+    run.addAll(written, recordAt(from), recordAt(written.last));
+    const count = written.places.length;
     this.count += count;
-    this.contentBytes += at - from - count * (SIZE_BYTES + VERSION_HEAD_BYTES);
-    return at;
+    this.contentBytes += written.next - from - count * (SIZE_BYTES + VERSION_HEAD_BYTES);
+    return written.next;
   }
 
   /** Takes all runs out, in the order of history. Nothing may be added afterwards. Each step yields its work, counted in small records. */

@@ -6,7 +6,8 @@ import { RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
 import type { RecordSum } from './digest.ts';
 import { CRC_BYTES } from './image-fields.ts';
 import { UnsealedRecord } from './unsealed-record.ts';
-import { FIELD, isVersionAt, VERSION_KEY_BYTES } from './version-record.ts';
+import { isVersionAt, VERSION_KEY_BYTES } from './version-record.ts';
+import { fastPacks } from './wasm/fast-packs.ts';
 
 /** A pack that is read is taken in one step. It has so many records and bytes at most, unless it is a single record. */
 const packRecordsMax = 500;
@@ -41,27 +42,22 @@ export function versionEnd({ view }: Viewed, at: number, end: number): number {
 
 /** Adds the records to a sum, as long as their keys ascend from `lastKey`. Returns whether all do. */
 export function sumsInOrder(pack: RecordPack, sum: RecordSum, lastKey: LastKey): boolean {
+  const fast = fastPacks();
+  const taken = fast?.take(pack);
+  if (fast === undefined || taken === undefined) return sumsOneByOne(pack, sum, lastKey);
+  const { view } = taken.room;
+  if (!lastKey.ascendsTo(view, taken.start + SIZE_BYTES, VERSION_KEY_BYTES)) return false;
+  const last = fast.sum(taken, sum);
+  return last !== undefined && (taken.count === 1 || lastKey.ascendsTo(view, last, VERSION_KEY_BYTES));
+}
+
+function sumsOneByOne(pack: RecordPack, sum: RecordSum, lastKey: LastKey): boolean {
   const { bytes, view } = pack.room;
-  const first = pack.start + SIZE_BYTES;
-  if (!lastKey.ascendsTo(view, first, VERSION_KEY_BYTES)) return false;
-  let start = first;
-  // The three words of the record key before, behind its family.
-  let highBefore = -1;
-  let lowBefore = 0;
-  let subBefore = 0;
-  for (let at = pack.start; at < pack.end; ) {
-    start = at + SIZE_BYTES;
-    at = pack.after(at);
-    const high = view.getUint32(start + FIELD.modRevision);
-    const low = view.getUint32(start + FIELD.modRevision + 4);
-    const sub = view.getUint32(start + FIELD.sub);
-    if (high !== highBefore ? high < highBefore : low !== lowBefore ? low < lowBefore : sub <= subBefore) return false;
-    sum.add(bytes, start, at, view);
-    highBefore = high;
-    lowBefore = low;
-    subBefore = sub;
+  for (let at = pack.start; at < pack.end; at = pack.after(at)) {
+    if (!lastKey.ascendsTo(view, at + SIZE_BYTES, VERSION_KEY_BYTES)) return false;
+    sum.add(bytes, at + SIZE_BYTES, pack.after(at), view);
   }
-  return start === first || lastKey.ascendsTo(view, start, VERSION_KEY_BYTES);
+  return true;
 }
 
 /** A view of the key of the first record. */

@@ -8,8 +8,12 @@ import { roomFor } from './block.ts';
 import type { Blocks, Place } from './blocks.ts';
 import type { SortedPlaces } from './key-merge.ts';
 import { KeySort } from './key-sort.ts';
+import type { VersionContent } from './key-version.ts';
 import { StretchSort } from './stretch-sort.ts';
-import { ASCENDS, BEGINS } from './version-marks.ts';
+import { BEGINS } from './version-marks.ts';
+import type { Written } from './wasm/fast-packs.ts';
+
+type Change = Pick<VersionContent, 'modRevision' | 'sub'>;
 
 /** Plain data, in shared memory: a thread that gets it copies none. */
 export interface VersionRun extends SortedPlaces {
@@ -37,15 +41,31 @@ export class RunBuilder {
     return this.#count;
   }
 
-  /** `ascends`: it gets the mark `ASCENDS`. */
-  add(place: Place, modRevision: number, sub: number, ascends = false): void {
+  add(place: Place, change: Change): void {
     const at = this.#count++;
     if (at === this.#places.length) this.#grow();
     this.#places[at] = place;
-    this.#marks[at] = (sub === 0 ? BEGINS : 0) | (ascends ? ASCENDS : 0);
-    const follows =
-      sub === 0 ? modRevision === this.#revision + 1 : modRevision === this.#revision && sub === this.#sub + 1;
-    if (!follows) this.#wholeFrom = at;
+    this.#marks[at] = change.sub === 0 ? BEGINS : 0;
+    if (!this.#follows(change)) this.#wholeFrom = at;
+    this.#endWith(change);
+  }
+
+  /** The same for many, of which these are the first and the last. */
+  addAll({ places, marks, wholeFrom }: Written, first: Change, last: Change): void {
+    const at = this.#count;
+    this.#count += places.length;
+    while (this.#count > this.#places.length) this.#grow();
+    this.#places.set(places, at);
+    this.#marks.set(marks, at);
+    if (wholeFrom > 0 || !this.#follows(first)) this.#wholeFrom = at + wholeFrom;
+    this.#endWith(last);
+  }
+
+  #follows({ modRevision, sub }: Change): boolean {
+    return sub === 0 ? modRevision === this.#revision + 1 : modRevision === this.#revision && sub === this.#sub + 1;
+  }
+
+  #endWith({ modRevision, sub }: Change): void {
     this.#revision = modRevision;
     this.#sub = sub;
   }

@@ -13,11 +13,10 @@ import {
   loopBytesMax,
   narrowWord,
   roomFor,
-  wideWord,
 } from './block.ts';
 import { NO_LEASE } from './command.ts';
 import { type KeySlot, KeyVersion, type VersionContent } from './key-version.ts';
-import { FIELD, VERSION_HEAD_BYTES, type VersionRecord } from './version-record.ts';
+import type { VersionRecord } from './version-record.ts';
 
 type Numbers = Pick<VersionContent, 'modRevision' | 'sub' | 'createRevision' | 'version'>;
 
@@ -83,49 +82,6 @@ export function writeRecord(block: Block, slot: KeySlot, record: VersionRecord):
   const length = keyLength + valueLength;
   if (length <= wordsBytesMax) copyWords(room.view, keyStart, length, block.view, to);
   else copyBytes(room.part(keyStart, keyStart + length), 0, length, block.bytes, to);
-  return at;
-}
-
-/**
- * The same for the record in `view[start, end)`, without its slot, if it is a usual one and the block has room: a short put whose numbers
- * have 32 bits. Else returns 0. A load has millions, and this makes no object of one.
- */
-export function writeUsualRecord(block: Block, view: DataView, start: number, end: number): number {
-  const { words, end: at } = block;
-  const length = end - start - VERSION_HEAD_BYTES;
-  const keyLength = view.getUint32(start + FIELD.keyLength);
-  const sub = view.getUint32(start + FIELD.sub);
-  const modRevision = view.getInt32(start + FIELD.modRevision + 4);
-  const createRevision = view.getInt32(start + FIELD.createRevision + 4);
-  const version = view.getInt32(start + FIELD.version + 4);
-  const leaseHigh = view.getInt32(start + FIELD.lease);
-  const leaseLow = view.getInt32(start + FIELD.lease + 4);
-  const highs =
-    view.getInt32(start + FIELD.modRevision) |
-    view.getInt32(start + FIELD.createRevision) |
-    view.getInt32(start + FIELD.version);
-  if (highs !== 0 || version === 0 || length > wordsBytesMax || isWide(keyLength, 0, sub)) return 0;
-  const flags =
-    ((leaseHigh | leaseLow) === 0 ? 0 : FLAG.lease) |
-    (version === 1 && createRevision === modRevision ? 0 : FLAG.counted);
-  const size = wordsFor(flags, keyLength, length - keyLength);
-  if (at + size > words.length) return 0;
-  words[at + 1] = modRevision;
-  words[at + 2] = flags << 24;
-  words[at + 3] = narrowWord(keyLength, length - keyLength, sub);
-  let next = at + HEAD_WORDS;
-  if ((flags & FLAG.lease) !== 0) {
-    words[next++] = leaseLow;
-    words[next++] = leaseHigh;
-  }
-  // The high words stay 0: a block is cleared, and no part of it is written twice.
-  if ((flags & FLAG.counted) !== 0) {
-    words[next] = createRevision;
-    words[next + 2] = version;
-  }
-  copyWords(view, start + VERSION_HEAD_BYTES, length, block.view, 4 * wideWord(flags) + 4 * at);
-  block.end = at + size;
-  block.usedBytes += size * 4;
   return at;
 }
 

@@ -7,6 +7,7 @@ import { hashKey } from '../../src/base/key-hash.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { type KeysOfSlots, LEAF_MAX } from '../../src/base/slot-leaf.ts';
 import { SortedSlots } from '../../src/base/sorted-slots.ts';
+import { finish } from '../../src/base/steps.ts';
 
 /** Slots whose keys stand in an array. */
 class Slots {
@@ -170,12 +171,23 @@ test.each([1, 5_000, 2 ** 20 + 5])('HashedSlots finds each of %i keys that are n
   const key = Buffer.alloc(4);
   const keyOf = (slot: number): Buffer => key.subarray(0, key.writeInt32LE(slot));
   const slots = new HashedSlots({ hasKey: (slot) => key.readInt32LE() === slot }, 7);
-  for (let slot = 0; slot < count; slot++) slots.note(hashKey(keyOf(slot), 0, 4, 7), slot);
+  const hashes = Int32Array.from({ length: count }, (_, slot) => hashKey(keyOf(slot), 0, 4, 7));
+  for (let first = 0; first < count; first += 20_001)
+    slots.note(first, hashes.subarray(first), Math.min(20_001, count - first));
   const rooms = [3, 1_000, 2 ** 20].map((size) => ({ keys: new Int32Array(size), values: new Int32Array(size) }));
   expect([...slots.addingNoted(count, rooms)].filter((work) => work > 64)).toEqual([]);
   let found = 0;
   while (slots.find(keyOf(found)) === found) found++;
   expect(found).toBe(count);
+});
+
+test('HashedSlots finds noted keys that are more than their part holds', () => {
+  // All are of the first of four parts.
+  const hashes = Int32Array.from({ length: 5_000 }, (_, slot) => Math.imul(slot, 0x9e37_79b1) & ~0x3_0000);
+  const slots = new HashedSlots({ hasKey: () => true }, 7);
+  slots.note(0, hashes, hashes.length);
+  finish(slots.addingNoted(hashes.length, [{ keys: new Int32Array(5_000), values: new Int32Array(5_000) }]));
+  expect(Array.from(hashes, (hash) => slots.find(bytesOf(''), hash))).toEqual([...hashes.keys()]);
 });
 
 test('S5: the last slot that a cell can name is found, and the next one is refused', () => {

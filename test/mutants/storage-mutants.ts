@@ -25,7 +25,7 @@ export const storageMutants: readonly Mutant[] = [
   {
     id: 'M17',
     what: 'a restored image forgets which keys are attached to which lease',
-    edits: [edit('src/state/key-loader.ts', '    if (slot !== NO_SLOT) this.#lessor.move(this.#slot, slot);\n', '')],
+    edits: [edit('src/state/key-loader.ts', '      this.#lessor.move(key, slot);\n', '')],
     caughtBy: ['D1', 'D3', 'L5', 'R11'],
     hunts: ['sim:usual'],
   },

@@ -8,7 +8,7 @@ import { writeUint64, writeWord } from '../../src/state/image-fields.ts';
 import { type MetaRecord, metaRecord } from '../../src/state/image-meta.ts';
 import { sealed } from '../../src/state/image-records.ts';
 import { ImageDamage, ImageVerifier } from '../../src/state/image-verifier.ts';
-import { KeyIndex } from '../../src/state/key-index.ts';
+import { KeyBatch } from '../../src/state/key-batch.ts';
 import { KeySort, sortRoom } from '../../src/state/key-sort.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { loadingMachine } from '../../src/state/machine-loader.ts';
@@ -93,10 +93,10 @@ describe('a loaded state', () => {
       const feeder = new Feeder(new Machine());
       const keyAt = (n: number): string => String.fromCharCode(48 + (n >> 5), 48 + (n & 31)).padEnd(length, '-');
       for (let n = 0; n < 701; n++) feeder.do(put(keyAt(n), ''));
-      const restore = vi.spyOn(KeyIndex.prototype, 'restore');
+      const sortOut = vi.spyOn(KeyBatch.prototype, 'sortOut');
       expect(inShortSteps(feeder.machine, 198).keyCount).toBe(701);
-      const most = Math.max(...restore.mock.calls.map(([live]) => live.length));
-      restore.mockRestore();
+      const most = Math.max(...sortOut.mock.calls.map(([count]) => count));
+      sortOut.mockRestore();
       expect(most).toBe(Math.ceil((100 * 512) / (256 + length)));
     },
   );

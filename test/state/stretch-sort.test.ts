@@ -141,7 +141,7 @@ test.each([
   const keys = numbered(numberAt);
   const { blocks, places } = written(keys);
   const [run, room] = [new RunBuilder(), sortRoom(keys.length)];
-  for (const [at, place] of places.entries()) run.add(place, 2, at);
+  for (const [at, place] of places.entries()) run.add(place, { modRevision: 2, sub: at });
   expect(Array.from(finish(run.sorting(blocks, room)).sorted, (place) => blocks.at(place).slot)).toEqual(wanted(keys));
   expect(new Uint8Array(room).some((byte) => byte !== 0)).toBe(usesRoom);
 });

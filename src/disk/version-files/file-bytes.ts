@@ -29,15 +29,18 @@ export class ShortFile extends Error {
 /** Reads one file after the other into the same memory. It blocks its thread: libuv's would fill the cache of another core. */
 export class FileWindow implements FileBytes {
   length = 0;
-  room = new Viewed(Buffer.alloc(0));
+  room: Viewed;
   start = 0;
   end = 0;
   #fd = -1;
-  readonly #bytesMin: number;
+  readonly #usual: Viewed;
+  #large: Viewed;
 
-  /** `bytesMin`: lets tests have a small window. */
-  constructor(bytesMin = windowBytes) {
-    this.#bytesMin = bytesMin;
+  /** `usual`: the memory for all but large pieces. So much is read at once. */
+  constructor(usual = new Viewed(Buffer.alloc(windowBytes))) {
+    this.#usual = usual;
+    this.#large = usual;
+    this.room = usual;
   }
 
   /** Calls `read` while the window is on the first `length` bytes of a file. */
@@ -55,9 +58,10 @@ export class FileWindow implements FileBytes {
 
   hold(from: number, to: number): void {
     if (to <= this.end) return;
-    const end = Math.min(this.length, Math.max(to, from + this.#bytesMin));
+    const end = Math.min(this.length, Math.max(to, from + this.#usual.bytes.length));
     const before = this.room;
-    this.room = atLeast(before, end - from);
+    this.#large = atLeast(this.#large, end - from);
+    this.room = end - from > this.#usual.bytes.length ? this.#large : this.#usual;
     if (from < this.end) before.bytes.copy(this.room.bytes, 0, from - this.start, this.end - this.start);
     this.start = from;
     this.end = Math.max(from, this.end);

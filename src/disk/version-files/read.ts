@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { asBuffer } from '../../base/bytes.ts';
 import { imageScanRecordsMax } from '../../base/limits.ts';
 import { readUint64, readWord } from '../../state/image-fields.ts';
+import { fastPacks } from '../../state/wasm/fast-packs.ts';
 import type { ImagePiece, ImageRecord } from '../../store/image.ts';
 import type { RecordPack } from '../../store/record-pack.ts';
 import { FileReader } from '../file-reader.ts';
@@ -37,7 +38,7 @@ export async function passVersions(
   isDigested = false,
 ): Promise<boolean> {
   const checksAll = !isDigested || (await isMarkedDamaged(directory));
-  const window = new FileWindow();
+  const window = new FileWindow(fastPacks()?.window);
   for (const { file, swept } of files) {
     const name = fileName(file.number);
     const positions = await positionsOf(swept);

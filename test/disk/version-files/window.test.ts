@@ -3,6 +3,7 @@ import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
+import { Viewed } from '../../../src/base/viewed.ts';
 import { DiskImage } from '../../../src/disk/disk-image.ts';
 import { VersionFileDamage } from '../../../src/disk/version-files/damage.ts';
 import { type FileBytes, FileWindow, wholeFile } from '../../../src/disk/version-files/file-bytes.ts';
@@ -46,10 +47,12 @@ function linesOf(file: FileBytes, checks: boolean): string[] {
   return lines;
 }
 
+const windowOf = (bytes: number): FileWindow => new FileWindow(new Viewed(Buffer.alloc(bytes)));
+
 test.each([true, false])('records that end anywhere in a window, or exceed it; checksums: %s', async (checks) => {
   const prng = new Prng(1n, 'window');
   const path = join(await scratchDirectory(), 'file');
-  const windows = [1, 3, 47, 100, 4_095, 4_096, 4_099, undefined].map((bytes) => new FileWindow(bytes));
+  const windows = [...[1, 3, 47, 100, 4_095, 4_096, 4_099].map(windowOf), new FileWindow()];
   for (let round = 0; round < 12; round++) {
     const bytes = drawFile(prng, round % 4 === 0 ? [0, 9_000, 70_000] : [0, 1, 30, 700]);
     // What a crash has left behind the listed length is not read.
@@ -65,7 +68,7 @@ test.each([true, false])('damage reads alike; checksums: %s', async (checks) => 
   const prng = new Prng(2n, 'window');
   const path = join(await scratchDirectory(), 'file');
   const bytes = drawFile(prng, [0, 1, 30]);
-  const window = new FileWindow(100);
+  const window = windowOf(100);
   const endings = new Set<string>();
   for (let at = 0; at < 200; at++)
     for (const byte of [0, 3, 255]) {
@@ -97,7 +100,7 @@ test('a start leaves out the swept versions of a file of many windows', async ()
 test('a file that is short, or is cut while it is read, is an error', async () => {
   const path = join(await scratchDirectory(), 'file');
   writeFileSync(path, Buffer.alloc(1_000));
-  const window = new FileWindow(100);
+  const window = windowOf(100);
   expect(() => window.over(path, 1_001, () => 0)).toThrow('it has 1000 bytes instead of 1001');
   const cutAndRead = (): void => {
     truncateSync(path, 50);
