@@ -4,6 +4,7 @@
  * forward. Reads long ones in steps; messages behind them wait, in order. What was read of an entry is kept until it is applied, for that
  * payload only. Invariants: D1, D4.
  */
+import { emptyBytes } from '../base/bytes.ts';
 import { decodedBytesMax } from '../base/limits.ts';
 import { finish, type Steps } from '../base/steps.ts';
 import type { Append } from '../raft/message.ts';
@@ -14,8 +15,8 @@ import type { Entry, Index } from '../store/entry.ts';
 import type { ForwardCommands } from './peer-message.ts';
 
 interface Decoded {
-  readonly payload: Uint8Array;
-  /** Cleared when the entry is forgotten, as a `Map` keeps deleted values from the young generation's collections. */
+  /** Both are cleared when the entry is forgotten, as a `Map` keeps deleted values from the young generation's collections. */
+  payload: Uint8Array;
   commands: readonly OriginatedCommand[] | undefined;
 }
 
@@ -78,9 +79,9 @@ export class EntryCheck {
   take({ index, payload }: Entry): readonly OriginatedCommand[] | undefined {
     const decoded = this.#decoded.get(index);
     if (decoded === undefined) return undefined;
-    const { commands } = decoded;
+    const commands = decoded.payload === payload ? decoded.commands : undefined;
     this.#forget(index, decoded);
-    return decoded.payload === payload ? commands : undefined;
+    return commands;
   }
 
   *#checking(message: Append | ForwardCommands): Steps<Checked | undefined> {
@@ -114,8 +115,9 @@ export class EntryCheck {
   }
 
   #forget(index: Index, decoded: Decoded): void {
-    decoded.commands = undefined;
     this.#decoded.delete(index);
     this.#bytes -= decoded.payload.length;
+    decoded.payload = emptyBytes;
+    decoded.commands = undefined;
   }
 }

@@ -82,7 +82,7 @@ const partRoom = new ReusedRoom(2 * peerPartBytes);
 export interface Frame {
   readonly type: FrameType;
   readonly body: Buffer;
-  /** The body has its own memory. Otherwise it is a view of a whole socket read, and must be copied to be kept. */
+  /** The body has most of its memory for itself. Otherwise it is a small part of a socket's read, and must be copied to be kept. */
   readonly owned: boolean;
 }
 
@@ -178,7 +178,7 @@ export class FrameParser {
     if (total > this.#frameBytesMax) return this.#fail('frame too large');
     if (this.#held < total) return undefined;
     const isPart = first[this.#at + typeOffset] === typeNumbers.part;
-    const owned = !isPart && first.byteLength - this.#at < total;
+    const owned = !isPart && (first.byteLength - this.#at < total || 2 * total > first.buffer.byteLength);
     const frame = this.#take(total, isPart);
     const sum = crc32(frame.subarray(4));
     if (sum !== frame.readUInt32LE(0)) return this.#fail('frame checksum differs');

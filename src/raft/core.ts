@@ -19,20 +19,9 @@ import { Configurations } from './configurations.ts';
 import { RaftLog } from './log.ts';
 import type { Message, SnapshotHead } from './message.ts';
 import type { RaftOptions, RaftRestored } from './options.ts';
-import { type Campaign, type Installing, type Leading, newTickets, type Tickets } from './parts.ts';
+import { type Campaign, type Held, type Installing, type Leading, lastFed, newTickets, type Tickets } from './parts.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
 import type { Role } from './types.ts';
-
-/** A message that may have to wait for the disk. */
-interface Held {
-  readonly message: Message;
-  /** The sender's term; the message is dropped once that term is over. */
-  readonly bornTerm: Term;
-  /** The hard state that must be on disk first. */
-  readonly hardVersion: number;
-  /** The highest log index that must be on disk first; 0 for none. */
-  readonly vouchesFor: Index;
-}
 
 export class Core {
   readonly id: MemberId;
@@ -295,6 +284,7 @@ export class Core {
     const upTo = Math.min(this.commit, this.log.persisted);
     const entries = this.log.slice(this.handedOut + 1, upTo, applyBytesPerTurnMax);
     this.handedOut += entries.length;
+    this.log.shelve(Math.min(this.handedOut, lastFed(this.leading)));
     return entries;
   }
 }

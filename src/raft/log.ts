@@ -5,12 +5,39 @@
  * Invariants: R3, R6, R9 (callers cut only at a conflict, so matching entries stay).
  */
 import { assert } from '../base/assert.ts';
-import type { Entry, Index, LogBase, Term } from '../store/entry.ts';
+import { ByteShelf } from '../base/byte-shelf.ts';
+import type { Entry, EntryKind, Index, LogBase, Term } from '../store/entry.ts';
+
+/** Payload bytes that one call shelves. A larger payload stays where it is. */
+const shelvedBytesMax = 2 * 1024 * 1024;
+
+/** An entry is as much work as so many. */
+const entryWorkBytes = 1_024;
+
+/** An entry whose payload stands on the shelf. */
+class Shelved {
+  readonly term: Term;
+  readonly kind: EntryKind;
+  readonly position: number;
+  readonly size: number;
+
+  constructor({ term, kind, payload }: Entry, shelf: ByteShelf) {
+    this.term = term;
+    this.kind = kind;
+    this.position = shelf.add(payload);
+    this.size = payload.length;
+  }
+}
+
+type Kept = Entry | Shelved;
 
 /** Entries base.index + 1 … lastIndex, without a gap. */
 export class RaftLog {
   #base: LogBase;
-  #entries: Entry[];
+  #entries: Kept[];
+  readonly #shelf = new ByteShelf();
+  /** Last index that `shelve` has passed. */
+  #shelved: Index;
   #bytes: number;
   #written: Index;
   #persisted: Index;
@@ -28,6 +55,7 @@ export class RaftLog {
     this.#written = this.lastIndex;
     this.#persisted = this.lastIndex;
     this.#underWay = this.lastIndex;
+    this.#shelved = this.lastIndex;
   }
 
   get base(): LogBase {
@@ -92,18 +120,38 @@ export class RaftLog {
     let stop = start;
     let bytes = 0;
     while (stop < end) {
-      bytes += (this.#entries[stop] as Entry).payload.length;
+      bytes += sizeOf(this.#entries[stop] as Kept);
       if (bytes > bytesMax && stop > start) break;
       stop++;
     }
-    return this.#entries.slice(start, stop);
+    const entries = this.#entries.slice(start, stop);
+    return from > this.#shelved ? (entries as Entry[]) : entries.map((kept, i) => this.#entryOf(kept, from + i));
+  }
+
+  #entryOf(kept: Kept, index: Index): Entry {
+    if (!(kept instanceof Shelved)) return kept;
+    return { index, term: kept.term, kind: kept.kind, payload: this.#shelf.copyOf(kept.position, kept.size) };
+  }
+
+  /**
+   * Copies the payloads up to an index to memory that is used again; call it for those that are seldom needed. Their own memory then dies
+   * young. Else V8 would mark its whole heap after each 64 MiB of them.
+   */
+  shelve(upTo: Index): void {
+    for (let left = shelvedBytesMax; this.#shelved < upTo && left > 0; ) {
+      const at = this.#shelved++ - this.#base.index;
+      const entry = this.#entries[at] as Entry;
+      if (entry.payload.length > shelvedBytesMax) continue;
+      this.#entries[at] = new Shelved(entry, this.#shelf);
+      left -= entryWorkBytes + entry.payload.length;
+    }
   }
 
   /** Payload bytes of the entries `from` … `to`. */
   payloadBytes(from: Index, to: Index): number {
     let bytes = 0;
     for (let i = from - this.#base.index - 1; i < to - this.#base.index; i++) {
-      bytes += (this.#entries[i] as Entry).payload.length;
+      bytes += sizeOf(this.#entries[i] as Kept);
     }
     return bytes;
   }
@@ -113,7 +161,7 @@ export class RaftLog {
     const lowest = Math.max(0, this.#entries.length - entriesMax);
     let bytes = 0;
     for (let i = this.#bytes <= bytesMax ? 0 : this.#entries.length; i > lowest; i--) {
-      bytes += (this.#entries[i - 1] as Entry).payload.length;
+      bytes += sizeOf(this.#entries[i - 1] as Kept);
       if (bytes > bytesMax) return this.#base.index + i;
     }
     return this.#base.index + lowest;
@@ -136,6 +184,7 @@ export class RaftLog {
     this.#written = Math.min(this.#written, index - 1);
     this.#persisted = Math.min(this.#persisted, index - 1);
     this.#underWay = Math.min(this.#underWay, index - 1);
+    this.#shelved = Math.min(this.#shelved, index - 1);
   }
 
   /** Takes the entries for the next write: at most `bytesMax` payload bytes, but at least one entry if any waits. */
@@ -161,24 +210,38 @@ export class RaftLog {
     if (to.index <= this.#base.index) return;
     assert(this.term(to.index) === to.term, 'R3: the image and the log name another term for one index');
     assert(to.index <= this.#persisted, 'compaction of what is not on disk yet');
-    this.#bytes -= bytesOf(this.#entries.splice(0, to.index - this.#base.index));
+    this.#bytes -= bytesOf(this.#drop(to.index - this.#base.index));
     this.#base = to;
+    this.#shelved = Math.max(this.#shelved, to.index);
   }
 
   /** Starts the log at an installed snapshot's `base`. Later entries stay if this log held (`base.index`, `base.term`). */
   install(base: LogBase): void {
     const kept = this.term(base.index) === base.term ? this.#entries.slice(base.index - this.#base.index) : [];
+    this.#drop(this.#entries.length - kept.length);
+    this.#shelved = kept.length === 0 ? base.index : Math.max(this.#shelved, base.index);
     this.#base = base;
-    this.#entries = kept;
     this.#bytes = bytesOf(kept);
     this.#written = this.lastIndex;
     this.#persisted = this.lastIndex;
     this.#underWay = this.lastIndex;
   }
+
+  /** Removes the first entries, and returns them. */
+  #drop(count: number): Kept[] {
+    const dropped = this.#entries.splice(0, count);
+    const last = dropped.findLast((kept) => kept instanceof Shelved);
+    if (last !== undefined) this.#shelf.dropBelow(last.position + last.size);
+    return dropped;
+  }
 }
 
-function bytesOf(entries: readonly Entry[]): number {
+function sizeOf(kept: Kept): number {
+  return kept instanceof Shelved ? kept.size : kept.payload.length;
+}
+
+function bytesOf(entries: readonly Kept[]): number {
   let bytes = 0;
-  for (const { payload } of entries) bytes += payload.length;
+  for (const kept of entries) bytes += sizeOf(kept);
   return bytes;
 }

@@ -1,9 +1,9 @@
 /**
- * The parts of a core besides its log: state of a campaign, a leader, the readers' tickets and an install. Types only but for `newTickets`;
- * the files named after each part have its rules.
+ * The parts of a core besides its log: state of a campaign, a leader, the readers' tickets, an install and a held message. The files
+ * named after each part have its rules.
  */
-import type { Index, MemberId } from '../store/entry.ts';
-import type { SnapshotHead } from './message.ts';
+import type { Index, MemberId, Term } from '../store/entry.ts';
+import type { Message, SnapshotHead } from './message.ts';
 import type { Progress } from './progress.ts';
 import type { RoundAnswer } from './ready.ts';
 
@@ -87,4 +87,23 @@ export function newTickets(): Tickets {
     firstContext: 0,
     askedTicks: 0,
   };
+}
+
+/** A message that may have to wait for the disk. */
+export interface Held {
+  readonly message: Message;
+  /** The sender's term; the message is dropped once that term is over. */
+  readonly bornTerm: Term;
+  /** The hard state that must be on disk first. */
+  readonly hardVersion: number;
+  /** The highest log index that must be on disk first; 0 for none. */
+  readonly vouchesFor: Index;
+}
+
+/** The last entry that has gone to all followers that keep up. */
+export function lastFed(leading: Leading | undefined): Index {
+  let last = Number.POSITIVE_INFINITY;
+  if (leading === undefined) return last;
+  for (const { state, next } of leading.followers.values()) if (state === 'replicate') last = Math.min(last, next - 1);
+  return last;
 }

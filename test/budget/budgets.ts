@@ -4,7 +4,8 @@
  *
  * Txns, and lists of a lease's keys, are made in steps, which takes some objects more.
  *
- * Versions are written into blocks, which are made ahead: bufferBytes has a part of one.
+ * Versions are written into blocks, which are made ahead: bufferBytes has a part of one. It also has each member's copy of an entry, as
+ * these logs are too young to use their shelves again (`src/raft/log.ts`).
  *
  * heapBytes moves by some percent from run to run. Of a unary call's, counting calls by client and kind takes 100 to 300, and carrying who
  * calls about as much.
@@ -65,9 +66,9 @@ export const budgets: readonly Budget[] = [
   row('grant, follower', 1, 3, 3, 1536, 0.06, 0.18, 138, 7.04, 336, 9, 1, 43.05, 1, 154836, 773),
   row('grant, follower', 100, 0.03, 0.03, 108, 0.006, 0.102, 106, 0.074, 104, 0.09, 1, 43.05, 1, 16980, 518),
   row('put-lease', 1, 3, 3, 1536, 0.06, 3.06, 1011, 4.08, 788, 6, 1, 29.4, 1, 132465, 30217),
-  row('put-lease', 100, 0.03, 0.03, 922, 0.006, 3.006, 997, 0.048, 643, 0.06, 1, 30.45, 1, 23305, 5209),
+  row('put-lease', 100, 0.03, 0.03, 922, 0.006, 3.006, 997, 0.048, 643, 0.06, 1, 30.45, 1, 23305, 5800),
   row('lock', 1, 3, 3, 1536, 0.06, 3.06, 1011, 4.08, 910, 6, 1, 39.9, 1, 155751, 21049),
-  row('lock', 100, 0.03, 0.03, 1106, 0.006, 3.006, 997, 0.048, 765, 0.06, 1, 42, 1, 46577, 5798),
+  row('lock', 100, 0.03, 0.03, 1106, 0.006, 3.006, 997, 0.048, 765, 0.06, 1, 42, 1, 46577, 6350),
   row('revoke', 1, 3, 3, 1536, 0.06, 3.18, 205, 4.08, 207, 6, 1, 29.4, 1, 131299, 17956),
   row('revoke', 100, 0.03, 0.03, 92.16, 0.006, 3.102, 192, 0.048, 60.535, 0.06, 1, 30.45, 1, 23171, 2019),
   row('time-to-live', 1, 0, 0, 0, 0, 0, 0, 4, 122, 4, 1, 61.95, 1, 57288, 508),

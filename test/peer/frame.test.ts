@@ -116,6 +116,10 @@ test('whether a body owns its memory is told', () => {
   expect(parser.next()).toBeUndefined();
   parser.push(one.subarray(12));
   expect(parser.next()).toMatchObject({ owned: true });
+  // Most of a read.
+  const large = make(writer, 'message', Buffer.alloc(20_000));
+  parser.push(Buffer.concat([large, one]));
+  expect([parser.next(), parser.next()]).toMatchObject([{ owned: true }, { owned: false }]);
 });
 
 test('200,000 random streams never throw', () => {
