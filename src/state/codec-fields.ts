@@ -13,11 +13,17 @@ export class MalformedCommand extends Error {
   override readonly name = 'MalformedCommand';
 }
 
+const noBytes = Buffer.alloc(0);
+
 /** A read position in untrusted bytes. */
 export class Cursor extends Viewed {
   at: number;
   /** Reads stay below this offset. */
   end: number;
+
+  /** The last key, and where it begins. */
+  #key: Uint8Array = noBytes;
+  #keyStart = 0;
 
   constructor(bytes: Uint8Array) {
     super(asBuffer(bytes));
@@ -31,6 +37,22 @@ export class Cursor extends Viewed {
     if (count > this.end - at) throw new MalformedCommand('cut short');
     this.at = at + count;
     return at;
+  }
+
+  /** A view of the bytes from `start` up to `at`: that of the last key, if it is the same. A txn mostly names one key several times. */
+  keyFrom(start: number): Uint8Array {
+    const { view, at } = this;
+    const shift = this.#keyStart - start;
+    let end = at;
+    // Keys differ near their ends.
+    if (at - start === this.#key.length) {
+      while (end - start >= 4 && view.getInt32(end - 4) === view.getInt32(end - 4 + shift)) end -= 4;
+      while (end > start && view.getInt8(end - 1) === view.getInt8(end - 1 + shift)) end--;
+      if (end === start) return this.#key;
+    }
+    this.#key = this.part(start, at);
+    this.#keyStart = start;
+    return this.#key;
   }
 
   /** Checks that everything was read. */
@@ -110,6 +132,18 @@ export class Fields {
 
   /** A view of the bytes. */
   bytes(): Uint8Array {
+    const start = this.#takeBytes();
+    const cursor = this.#cursor;
+    return start === cursor.at ? noBytes : cursor.part(start, cursor.at);
+  }
+
+  /** The same for a key. */
+  key(): Uint8Array {
+    return this.#cursor.keyFrom(this.#takeBytes());
+  }
+
+  /** Returns where they begin. */
+  #takeBytes(): number {
     this.#count();
     const cursor = this.#cursor;
     const first = cursor.bytes[cursor.take(1)] as number;
@@ -119,8 +153,7 @@ export class Fields {
     else if (first === 0xc5) length = view.getUint16(cursor.take(2));
     else if (first === 0xc6) length = view.getUint32(cursor.take(4));
     else throw new MalformedCommand('bytes are expected');
-    const start = cursor.take(length);
-    return length === 0 ? noBytes : cursor.part(start, start + length);
+    return cursor.take(length);
   }
 
   text(): string {
@@ -187,7 +220,6 @@ export class Fields {
   }
 }
 
-const noBytes = Buffer.alloc(0);
 const INT64_MAX = 2n ** 63n - 1n;
 
 function lengthOfTuple(cursor: Cursor): number {

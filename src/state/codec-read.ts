@@ -154,7 +154,7 @@ function readOp(fields: Fields, kind: number): Put | DeleteRange | Range {
 }
 
 function readPut(fields: Fields): Put {
-  const key = fields.bytes();
+  const key = fields.key();
   const value = fields.bytes();
   const lease = fields.int64();
   const flags = fields.flags(3);
@@ -163,11 +163,11 @@ function readPut(fields: Fields): Put {
 }
 
 function readDeleteRange(fields: Fields): DeleteRange {
-  return { type: 'deleteRange', key: fields.bytes(), rangeEnd: fields.bytes(), prevKv: fields.flags(1) === 1 };
+  return { type: 'deleteRange', key: fields.key(), rangeEnd: fields.bytes(), prevKv: fields.flags(1) === 1 };
 }
 
 function readRange(fields: Fields): Range {
-  const key = fields.bytes();
+  const key = fields.key();
   const rangeEnd = fields.bytes();
   const limit = fields.whole();
   const revision = fields.whole();
@@ -194,7 +194,7 @@ function readRange(fields: Fields): Range {
 function readCompare(fields: Fields): Compare {
   const target = fields.choice(targets);
   const result = fields.choice(results);
-  return { target, result, key: fields.bytes(), rangeEnd: fields.bytes(), operand: fields.scalar() };
+  return { target, result, key: fields.key(), rangeEnd: fields.bytes(), operand: fields.scalar() };
 }
 
 function readNewLease(fields: Fields): NewLease {

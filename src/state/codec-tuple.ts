@@ -116,7 +116,10 @@ function writeOps(writer: TupleWriter, ops: readonly TxnOp[]): void {
 }
 
 function writeOpHead(writer: TupleWriter, { type }: TxnOp): void {
-  writer.tuple(fieldCount[type]).whole(KIND[type]);
+  // A look-up by a name that changes is slow.
+  if (type === 'put') writer.tuple(fieldCount.put).whole(KIND.put);
+  else if (type === 'range') writer.tuple(fieldCount.range).whole(KIND.range);
+  else writer.tuple(fieldCount[type]).whole(KIND[type]);
 }
 
 function writeOpFields(writer: TupleWriter, op: TxnOp): void {

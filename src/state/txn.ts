@@ -5,7 +5,7 @@
  * Invariants: K6, L9, K2.
  */
 import { unreachable } from '../base/assert.ts';
-import { byteString, compareBytes, isSameBytes } from '../base/bytes.ts';
+import { byteString, compareBytes } from '../base/bytes.ts';
 import { Pauses, type Steps, workOfValue } from '../base/steps.ts';
 import { type Compare, type DeleteRange, NO_LEASE, type Put, type Range, type Txn, type TxnOp } from './command.ts';
 import { covers, type Interval, intervalOf, type Page } from './key-index.ts';
@@ -37,7 +37,7 @@ function putAtOnce(kv: Kv, { compares, success }: Txn, leases?: TxnLeases): TxnR
   const sought = kv.index.seek(put.key);
   for (const compare of compares) {
     if (compare.rangeEnd.length > 0) return undefined;
-    const newest = isSameBytes(compare.key, put.key) ? sought.newest : kv.index.newest(compare.key);
+    const newest = compare.key === put.key ? sought.newest : kv.index.newest(compare.key);
     if (!satisfies(compare, newest?.version === 0 ? undefined : newest)) return undefined;
   }
   const refusal = leafRefusal(kv, put, [], leases);
