@@ -6,9 +6,10 @@
  */
 import { assert } from '../base/assert.ts';
 import { ByteShelf } from '../base/byte-shelf.ts';
+import { Viewed } from '../base/viewed.ts';
 import type { Entry, EntryKind, Index, LogBase, Term } from '../store/entry.ts';
 
-/** Payload bytes that one call shelves. A larger payload stays where it is. */
+/** A call of `shelve` ends once it has copied so many bytes. A larger payload stays where it is. */
 const shelvedBytesMax = 2 * 1024 * 1024;
 
 /** An entry is as much work as so many. */
@@ -36,7 +37,6 @@ export class RaftLog {
   #base: LogBase;
   #entries: Kept[];
   readonly #shelf = new ByteShelf();
-  /** Last index that `shelve` has passed. */
   #shelved: Index;
   #bytes: number;
   #written: Index;
@@ -70,6 +70,10 @@ export class RaftLog {
   /** Payload bytes of all entries. */
   get bytes(): number {
     return this.#bytes;
+  }
+  /** No entry behind this index is shelved. */
+  get shelved(): Index {
+    return this.#shelved;
   }
   /** Last index handed to the disk. */
   get written(): Index {
@@ -125,12 +129,20 @@ export class RaftLog {
       stop++;
     }
     const entries = this.#entries.slice(start, stop);
-    return from > this.#shelved ? (entries as Entry[]) : entries.map((kept, i) => this.#entryOf(kept, from + i));
+    return from > this.#shelved ? (entries as Entry[]) : this.#fetched(entries, from);
   }
 
-  #entryOf(kept: Kept, index: Index): Entry {
-    if (!(kept instanceof Shelved)) return kept;
-    return { index, term: kept.term, kind: kept.kind, payload: this.#shelf.copyOf(kept.position, kept.size) };
+  /** Whole entries, from index `from` on. The shelved ones share one copy. */
+  #fetched(all: readonly Kept[], from: Index): Entry[] {
+    const first = all.find(isShelved);
+    const last = all.findLast(isShelved);
+    if (first === undefined || last === undefined) return all as Entry[];
+    const copy = new Viewed(this.#shelf.copyOf(first.position, last.position + last.size - first.position));
+    return all.map((kept, i) => {
+      if (!isShelved(kept)) return kept;
+      const start = kept.position - first.position;
+      return { index: from + i, term: kept.term, kind: kept.kind, payload: copy.part(start, start + kept.size) };
+    });
   }
 
   /**
@@ -230,14 +242,18 @@ export class RaftLog {
   /** Removes the first entries, and returns them. */
   #drop(count: number): Kept[] {
     const dropped = this.#entries.splice(0, count);
-    const last = dropped.findLast((kept) => kept instanceof Shelved);
+    const last = dropped.findLast(isShelved);
     if (last !== undefined) this.#shelf.dropBelow(last.position + last.size);
     return dropped;
   }
 }
 
+function isShelved(kept: Kept): kept is Shelved {
+  return kept instanceof Shelved;
+}
+
 function sizeOf(kept: Kept): number {
-  return kept instanceof Shelved ? kept.size : kept.payload.length;
+  return isShelved(kept) ? kept.size : kept.payload.length;
 }
 
 function bytesOf(entries: readonly Kept[]): number {

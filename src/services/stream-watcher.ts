@@ -1,4 +1,5 @@
 /** The watchers of a stream, their ids, and whether its caller may have them. */
+import type { Linked } from '../base/linked-queue.ts';
 import type { Watcher, WatchSpec } from '../watch/watcher.ts';
 import { goErrorText } from '../wire/errors.ts';
 import type { CallContext } from '../wire/transport.ts';
@@ -16,7 +17,7 @@ export interface WatchShared {
   readonly denied: () => void;
 }
 
-export interface StreamWatcher {
+export interface StreamWatcher extends Linked<StreamWatcher> {
   readonly id: bigint;
   /** `id`, encoded. */
   readonly idField: FieldBytes;

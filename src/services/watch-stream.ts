@@ -5,6 +5,7 @@
  * that starts in the past is created with the revision before its start.
  */
 import { receiveSlackBytes, watchersPerStreamMax, watchPullBytesMax } from '../base/limits.ts';
+import { LinkedQueue } from '../base/linked-queue.ts';
 import type { Steps } from '../base/steps.ts';
 import { rangeOf, type WatchSpec } from '../watch/watcher.ts';
 import { onceOver } from '../wire/call-end.ts';
@@ -43,7 +44,7 @@ export class WatchStream implements Sender {
   readonly #ctx: CallContext;
   readonly #watchers = new StreamWatchers();
   /** Watchers with events to pull, in the order of their turns. While there are any, this stream is blocked or waits for its own turn. */
-  readonly #lagging = new Set<StreamWatcher>();
+  readonly #lagging = new LinkedQueue<StreamWatcher>();
   /** Pulled but not yet sent. */
   readonly #responses = new WatchResponses();
   readonly #progressTimer: HostTimer;
@@ -84,7 +85,7 @@ export class WatchStream implements Sender {
       this.#cancel(message.cancelRequest.watchId);
     } else if (message.requestUnion === 'progressRequest') {
       this.#progressAsked = true;
-      if (this.#lagging.size === 0 && !this.#blocked) this.#answerProgress();
+      if (this.#lagging.isEmpty && !this.#blocked) this.#answerProgress();
     }
   }
 
@@ -150,7 +151,7 @@ export class WatchStream implements Sender {
   #forget(entry: StreamWatcher): void {
     this.#member.hub.cancel(entry.watcher);
     this.#watchers.live.delete(entry.id);
-    this.#lagging.delete(entry);
+    this.#lagging.remove(entry);
   }
 
   /** W9: the watcher gets nothing more, and its caller learns why. */
@@ -162,7 +163,7 @@ export class WatchStream implements Sender {
   /** Called inside a turn of the node, so it only notes the watcher. Sending follows. */
   #wake(entry: StreamWatcher | undefined): void {
     if (entry === undefined || this.#over) return;
-    if (this.#lagging.size === 0 && !this.#blocked) this.#shared.turns.add(this);
+    if (this.#lagging.isEmpty && !this.#blocked) this.#shared.turns.add(this);
     this.#lagging.add(entry);
   }
 
@@ -170,15 +171,13 @@ export class WatchStream implements Sender {
   send(pullsMax: number): number {
     let pulls = 0;
     // A watcher that still lags after its pull is added again, and so comes last in this loop.
-    for (const entry of this.#lagging) {
-      if (pulls >= pullsMax || this.#blocked || this.#over) break;
-      this.#lagging.delete(entry);
-      pulls += this.#pull(entry);
+    while (!this.#lagging.isEmpty && pulls < pullsMax && !this.#blocked && !this.#over) {
+      pulls += this.#pull(this.#lagging.take() as StreamWatcher);
       if (this.#responses.bytes >= flushBytesMin) this.#flush();
     }
     this.#flush();
     if (this.#blocked || this.#over) return pulls;
-    if (this.#lagging.size > 0) this.#shared.turns.add(this);
+    if (!this.#lagging.isEmpty) this.#shared.turns.add(this);
     else this.#answerProgress();
     return pulls;
   }

@@ -11,7 +11,7 @@ import type { Lessor } from './lessor.ts';
 const lookedMax = 64;
 /** So few keys or leases stay in the processor's cache. */
 const cachedMax = 16_384;
-/** To hash a longer key once more takes longer than the wait. */
+/** Beside the hash of a longer key the wait counts little. */
 const keyBytesMax = 128;
 
 /** Looks at some commands from index `from` on. Returns the index behind them. */

@@ -190,6 +190,14 @@ test('HashedSlots finds noted keys that are more than their part holds', () => {
   expect(Array.from(hashes, (hash) => slots.find(bytesOf(''), hash))).toEqual([...hashes.keys()]);
 });
 
+test('HashedSlots gives each key its own hash, whichever keys were read ahead', () => {
+  const slots = new HashedSlots({ hasKey: () => true }, 7);
+  const [a, b, c, other] = ['a', 'b', 'c', 'other'].map((key) => bytesOf(key)) as [Buffer, Buffer, Buffer, Buffer];
+  slots.prefetch([a, b, c]);
+  const asked = [other, b, a, a, c, b, c, other];
+  expect(asked.map((key) => slots.hashOf(key))).toEqual(asked.map((key) => hashKey(key, 0, key.length, 7)));
+});
+
 test('S5: the last slot that a cell can name is found, and the next one is refused', () => {
   const slots = new HashedSlots({ hasKey: () => true }, 1);
   slots.add(bytesOf('last'), slotsMax - 1);

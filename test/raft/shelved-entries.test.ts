@@ -88,6 +88,46 @@ test('one call copies a limited number of bytes, and never a huge payload', () =
   ]);
 });
 
+test('one call shelves a limited number of small entries, and a slice of them is one copy', () => {
+  const log = new RaftLog({ index: 0, term: 0 }, []);
+  for (let i = 0; i < 5_000; i++) appended(log, 10);
+  log.shelve(5_000);
+  expect(log.shelved).toBe(2_029);
+  expect(new Set(log.slice(1, log.shelved, all).map(({ payload }) => payload.buffer)).size).toBe(1);
+});
+
+test('a log that was long gives most of its memory back', () => {
+  const log = new RaftLog({ index: 0, term: 0 }, []);
+  const round = (): void => {
+    for (let i = 0; i < 20; i++) log.shelve(appended(log, 2 ** 20).index);
+    log.compact({ index: log.lastIndex, term: 1 });
+  };
+  round();
+  const allocations = vi.spyOn(Buffer, 'allocUnsafeSlow');
+  onTestFinished(() => allocations.mockRestore());
+  round();
+  expect(allocations.mock.calls.reduce((sum, [bytes]) => sum + bytes, 0)).toBe(12 * 2 ** 20);
+});
+
+test('a follower that is far behind gets shelved entries two appends a turn, until it has all', () => {
+  const member = new LoneMember(restored(3));
+  member.lead([2n, 3n]);
+  member.ack(2n, 2);
+  const payloads = Array.from({ length: 9 }, (_, n) => Buffer.alloc(2 ** 20, n));
+  for (const payload of payloads) {
+    member.raft.propose('commands', payload);
+    member.turn();
+    member.ack(2n, member.raft.commit + 1);
+  }
+  const rest = { accepted: true, match: 2, hintIndex: 0, hintTerm: 0, needsSnapshot: false, round: 0 };
+  member.raft.step({ type: 'appendReply', from: 3n, to: 1n, term: member.raft.term, ...rest });
+  const turns = Array.from({ length: 6 }, () =>
+    (member.raft.takeReady()?.messages ?? []).flatMap((each) => (each.type === 'append' ? each.entries : [])),
+  );
+  expect(turns.map(({ length }) => length)).toEqual([2, 2, 2, 2, 1, 0]);
+  expect(turns.flat().map(({ payload }, n) => payloads[n]?.equals(payload))).toEqual(payloads.map(() => true));
+});
+
 test('a leader shelves an entry once it is applied and has gone to the followers that keep up', () => {
   const shelve = vi.spyOn(RaftLog.prototype, 'shelve');
   onTestFinished(() => shelve.mockRestore());

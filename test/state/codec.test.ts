@@ -305,3 +305,15 @@ describe('the bytes', () => {
     }
   });
 });
+
+it('keys that follow each other share a view only if they are the same, wherever they differ', () => {
+  for (let length = 1; length < 20; length++)
+    for (let at = 0; at <= length; at++) {
+      const key = 'k'.repeat(length);
+      const other = `${key.slice(0, at)}x${key.slice(at + 1)}`;
+      const commands = [key, key, other, key].map((each) => encodeCommand({ origin, command: put(each, 'v') }));
+      const keys = unpackCommands(packCommands(commands)).map(({ command }) => (command as { key: Uint8Array }).key);
+      expect(keys.map(String)).toEqual([key, key, other, key]);
+      expect(keys[1]).toBe(keys[0]);
+    }
+});

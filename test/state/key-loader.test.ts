@@ -67,6 +67,8 @@ describe('a loaded state', () => {
   }
   const seen = (machine: Machine): unknown[] => [
     [machine.digest(), machine.sizeBytes, machine.keyCount],
+    // What is set aside for deletions.
+    machine.lessor.keys.blocks.roomBytes - machine.lessor.keys.roomBytes,
     [...machine.liveVersions()].map(({ key, modRevision, lease }) => `${key} ${modRevision} ${lease}`).join(),
     Array.from({ length: 12_000 }, (_, n) => machine.valueBytes(bytes(keyOf(n)))).join(),
     [5n, -6n].map((id) => Buffer.concat(machine.leaseKeys(id)).toString()),
