@@ -23,6 +23,9 @@ import { type Campaign, type Held, type Installing, type Leading, lastFed, newTi
 import { hasQuorum, isVoter } from './quorum.ts';
 import type { Role } from './types.ts';
 
+/** Each takes time to be made again, so smaller entries are not shelved. */
+const shelvedPerAppendMax = 1_024;
+
 export class Core {
   readonly id: MemberId;
   readonly boot: number;
@@ -284,7 +287,7 @@ export class Core {
     const upTo = Math.min(this.commit, this.log.persisted);
     const entries = this.log.slice(this.handedOut + 1, upTo, applyBytesPerTurnMax);
     this.handedOut += entries.length;
-    this.log.shelve(Math.min(this.handedOut, lastFed(this.leading)));
+    this.log.shelve(Math.min(this.handedOut, lastFed(this.leading)), this.appendBytesMax / shelvedPerAppendMax);
     return entries;
   }
 }

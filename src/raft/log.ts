@@ -147,15 +147,17 @@ export class RaftLog {
 
   /**
    * Copies the payloads up to an index to memory that is used again; call it for those that are seldom needed. Their own memory then dies
-   * young. Else V8 would mark its whole heap after each 64 MiB of them.
+   * young. Else V8 would mark its whole heap after each 64 MiB of them. Those below `sizeMin` stay where they are.
    */
-  shelve(upTo: Index): void {
+  shelve(upTo: Index, sizeMin = 0): void {
     for (let left = shelvedBytesMax; this.#shelved < upTo && left > 0; ) {
       const at = this.#shelved++ - this.#base.index;
       const entry = this.#entries[at] as Entry;
-      if (entry.payload.length > shelvedBytesMax) continue;
+      const { length } = entry.payload;
+      left -= entryWorkBytes;
+      if (length < sizeMin || length > shelvedBytesMax) continue;
       this.#entries[at] = new Shelved(entry, this.#shelf);
-      left -= entryWorkBytes + entry.payload.length;
+      left -= length;
     }
   }
 

@@ -75,16 +75,16 @@ test.each(['compact', 'install'] as const)('a log of a steady size takes no new 
   expect(allocations).not.toHaveBeenCalled();
 });
 
-test('one call copies a limited number of bytes, and never a huge payload', () => {
+test('one call copies a limited number of bytes, and never a huge or a tiny payload', () => {
   const log = new RaftLog({ index: 0, term: 0 }, []);
-  const entries = [3, 1, 1, 1, 1].map((mib) => appended(log, mib * 2 ** 20));
+  const entries = [3, 1, 1, 1 / 1_024, 1].map((mib) => appended(log, mib * 2 ** 20));
   const shelved = (): boolean[] => {
-    log.shelve(5);
+    log.shelve(5, 1_025);
     return log.slice(1, 5, all).map(({ payload }, at) => payload !== entries[at]?.payload);
   };
   expect([shelved(), shelved()]).toEqual([
     [false, true, true, false, false],
-    [false, true, true, true, true],
+    [false, true, true, false, true],
   ]);
 });
 
@@ -141,12 +141,12 @@ test('a leader shelves an entry once it is applied and has gone to the followers
   // Member 3 has not answered yet.
   member.ack(2n, 2);
   commit();
-  expect([member.raft.commit, shelve.mock.lastCall]).toEqual([3, [3]]);
+  expect([member.raft.commit, shelve.mock.lastCall]).toEqual([3, [3, 1_024]]);
   member.ack(3n, 3);
   for (let i = 0; i < 40; i++) commit();
   const lastSent = member.lastTo(3n, 'append')?.entries.at(-1)?.index;
   expect(lastSent).toBeLessThan(member.raft.commit);
-  expect(shelve.mock.lastCall).toEqual([lastSent]);
+  expect(shelve.mock.lastCall).toEqual([lastSent, 1_024]);
 });
 
 test('a follower shelves what it has applied', () => {
@@ -155,5 +155,5 @@ test('a follower shelves what it has applied', () => {
   const member = new LoneMember(restored(3));
   const entries = [entry(2, 1), entry(3, 1)];
   member.hear({ type: 'append', from: 2n, to: 1n, term: 1, prevIndex: 1, prevTerm: 1, commit: 2, round: 0, entries });
-  expect(shelve.mock.lastCall).toEqual([2]);
+  expect(shelve.mock.lastCall).toEqual([2, 1_024]);
 });
