@@ -280,7 +280,7 @@ export class Core {
 
   /**
    * The next committed entries to apply, within a turn's budget. Only entries on our own disk, so that the image, which follows the applied
-   * state, never runs ahead of the log. None while the image is missing.
+   * state, never runs ahead of the log. None while the image is missing. Shelves those that no follower is about to get.
    */
   takeCommitted(): readonly Entry[] {
     if (!this.hasCommitted) return [];

@@ -99,7 +99,7 @@ export class FastPacks {
 }
 
 /** One for a thread. No call leaves anything in its memory for the next caller. */
-class Made {
+class PacksOnDemand {
   #fast: FastPacks | undefined;
   #isTried = false;
 
@@ -110,11 +110,11 @@ class Made {
   }
 }
 
-const made = new Made();
+const onDemand = new PacksOnDemand();
 
 /** Undefined where WebAssembly cannot be had. */
 export function fastPacks(): FastPacks | undefined {
-  return made.fast;
+  return onDemand.fast;
 }
 
 function tryToMake(): FastPacks | undefined {

@@ -41,7 +41,7 @@ const UNSAFE_BITS = 0xe0ff;
 /** The number 1 in such a word. */
 const BIG_ONE = 0x0100_0000;
 
-type Record = ReturnType<typeof recordIn>;
+type RecordCode = ReturnType<typeof recordIn>;
 
 /**
  * Takes the records in [at, end) into `VERSIONS`, each with the hash of its key for a slot, and returns their number. Stops at `countMax`,
@@ -133,7 +133,7 @@ function recordIn(scope: Scope, at: Int) {
   return { ...numbers, key, valueLength, headBytes: shiftLeft(headWords, 2), isOdd, raw, word, reading };
 }
 
-function writingHead(scope: Scope, record: Record, to: Int, slot: Int): Code {
+function writingHead(scope: Scope, record: RecordCode, to: Int, slot: Int): Code {
   const { next } = scope.variables('next');
   const { flags, keyLength, sub, valueLength, word } = record;
   const halves = (field: number): Code[] => [word(field + 4), word(field)];
@@ -151,7 +151,7 @@ function writingHead(scope: Scope, record: Record, to: Int, slot: Int): Code {
 }
 
 /** Whether no change is missing between two records. */
-function follows(record: Record, before: Record): Code {
+function follows(record: RecordCode, before: RecordCode): Code {
   const { revision, sub } = record;
   const step = not(sub);
   const carry = and(step, not(revision));
