@@ -22,6 +22,7 @@ export interface SizeOptions {
 
 const prefix = 'size/keys/';
 const connectionCount = 4;
+const overwrittenShare = 0.1;
 const lookMs = 20;
 const serveMsMax = 600_000;
 /** A member has its signal handlers by then. */
@@ -87,7 +88,9 @@ class Trial {
     });
     this.#noteMemory('started');
 
-    await this.#put(Math.ceil(keys / 10), 'w');
+    // The member builds its hash table meanwhile.
+    await this.#noted('overwrite', members, () => this.#put(Math.ceil(keys * overwrittenShare), 'w'));
+    this.#noteMemory('overwritten', 1 + overwrittenShare);
     await this.#noted('compaction', members, () => this.#onLeader(compact));
     if (others.length > 0) await this.#replaceImage(killed);
     return this.#figures;
@@ -143,9 +146,10 @@ class Trial {
     this.#figures[`seconds_${name}`] = (performance.now() - fromMs) / 1_000;
   }
 
-  #noteMemory(when: string): void {
+  /** `contents`: how many times the content the members hold, old values included. The figure is for one. */
+  #noteMemory(when: string, contents = 1): void {
     const mib = Math.max(...this.#cluster.members.map(({ pid }) => anonymousMib(pid)));
-    this.#figures[`residentMb_${when}`] = (mib * 2 ** 20) / 1e6;
+    this.#figures[`residentMb_${when}`] = (mib * 2 ** 20) / 1e6 / contents;
   }
 
   async #onLeader(work: (...connections: [Connection, ...Connection[]]) => Promise<void>): Promise<void> {

@@ -38,12 +38,6 @@ export class Int32Column {
     return piece === undefined ? 0 : (piece[slot & PIECE_MASK] as number);
   }
 
-  /** A view of the numbers from `from` on, up to `to` or the end of their piece. One of that piece was set. */
-  view(from: number, to: number): Int32Array {
-    const start = from & PIECE_MASK;
-    return (this.#pieces[from >>> PIECE_BITS] as Int32Array).subarray(start, start + to - from);
-  }
-
   set(slot: number, value: number): void {
     let piece = this.#pieces[slot >>> PIECE_BITS];
     if (piece === undefined) {
@@ -58,9 +52,10 @@ export class Int32Column {
     for (let done = 0; done < count; ) {
       this.set(first + done, 0);
       const piece = this.#pieces[(first + done) >>> PIECE_BITS] as Int32Array;
-      const shift = ((first + done) & PIECE_MASK) - done;
-      const end = Math.min(count, PIECE_SLOTS - shift);
-      for (; done < end; done++) piece[(done + shift) | 0] = values[done] as number;
+      const at = (first + done) & PIECE_MASK;
+      const end = Math.min(count, done + PIECE_SLOTS - at);
+      piece.set(values.subarray(done, end), at);
+      done = end;
     }
   }
 }

@@ -4,26 +4,32 @@
  * and split one by one (extendible hashing), as growing them all would take long.
  */
 import { assert } from './assert.ts';
+import { stateMemory } from './bytes.ts';
 import { Int32Column } from './columns.ts';
-import { HashGroups } from './hash-groups.ts';
-import { cellsMax, isFull, newPart, PART_SHIFT, type Part, PartGroup, put, SLOT_MASK, tagOf } from './hash-parts.ts';
 import { IntPieces } from './int-pieces.ts';
 import { hashKey } from './key-hash.ts';
-import type { Pairs } from './pair-sort.ts';
 
+/** The upper half of a hash chooses the part, its lowest bits the cell. */
+const PART_SHIFT = 16;
 const partsMax = 2 ** (32 - PART_SHIFT);
 const cellsMin = 8;
+/** A part of so many splits instead of growing. */
+const cellsMax = 2_048;
+const cellsPerPage = 1_024;
+/** The bits of a cell that hold the slot, counted from 1; the others are of the hash. 0 is an empty cell. */
+const SLOT_MASK = 0x0fff_ffff;
 /** Slots of a part when their number is known ahead: few parts then get so many more that they split. */
 const reservedSlots = 1_440;
-const slotsPerStep = 512;
-const slotsPerSearch = 8;
-/** So many parts stay in the processor's second cache. A group has more only if there would be too many groups. */
-const groupPartsMin = 32;
-const groupsMax = 256;
-/** To get a part's memory takes as long as so many searches. */
-const searchesPerPart = 16;
+const partsPerStep = 16;
 /** Slots are below this. */
 export const slotsMax = SLOT_MASK;
+
+interface Part {
+  readonly cells: Int32Array;
+  size: number;
+  /** It stands at every so many places of the directory. */
+  stride: number;
+}
 
 export interface ComparedKeys {
   hasKey(slot: number, key: Uint8Array): boolean;
@@ -34,7 +40,7 @@ export class HashedSlots {
   #directory = [newPart(cellsMin, 1)];
   /** By slot, so that moving a cell reads no key. */
   readonly #hashes = new Int32Column();
-  /** For parts that come of a split. None is given back, so all are cleared. */
+  /** For parts of the full size. None is given back, so all are cleared. */
   readonly #pieces = new IntPieces(cellsMax);
   /** Takes cells that are only read to have them in the processor's cache. */
   readonly #ahead = new Int32Array(1);
@@ -62,9 +68,33 @@ export class HashedSlots {
   }
 
   /** Adds a slot whose key is missing. */
-  add(key: Uint8Array, slot: number, hash = this.hashOf(key)): void {
+  add(slot: number, hash: number): void {
+    assert(slot < slotsMax, 'S5: a member holds fewer than 2^28 keys');
     this.#hashes.set(slot, hash);
-    this.#add(hash, slot);
+    const part = this.#partOf(hash);
+    put(part, hash, slot);
+    if (part.size * 4 > part.cells.length * 3) this.#replace(part, (hash >>> PART_SHIFT) % part.stride);
+  }
+
+  /** The same for the first `count` of these. */
+  addAll(slots: Int32Array, hashes: Int32Array, count: number): void {
+    for (let i = 0; i < count; i++) this.#fetch(hashes[i] as number);
+    for (let i = 0; i < count; i++) this.add(slots[i] as number, hashes[i] as number);
+  }
+
+  /** Gives an empty table the parts for so many slots, in steps. It stays empty until the last one. */
+  *reserving(count: number): Generator<void, void> {
+    let stride = 1;
+    while (stride * reservedSlots < count && stride < partsMax) stride *= 2;
+    if (stride === 1) return;
+    const directory: Part[] = [];
+    while (directory.length < stride) {
+      const cells = this.#pieces.take();
+      // The system gives a page at its first use: here, and not for hundreds of them in one `addAll`.
+      for (let at = 0; at < cellsMax; at += cellsPerPage) cells[at] = 0;
+      if (directory.push({ cells, size: 0, stride }) % partsPerStep === 0) yield;
+    }
+    this.#directory = directory;
   }
 
   /** Brings the cells of these keys into the processor's cache. Their bytes must not change. */
@@ -81,62 +111,9 @@ export class HashedSlots {
     this.#ahead[0] = cells[hash & (cells.length - 1)] as number;
   }
 
-  /** Notes the `hashKey`s of the keys of `count` slots from `first` on, for `addingNoted`. */
-  note(first: number, hashes: Int32Array, count: number): void {
-    this.#hashes.setAll(first, hashes, count);
-  }
-
-  /**
-   * Adds the slots below `count`, all noted and of different keys, to an empty table. Overwrites `rooms`, which hold at least so many pairs
-   * together. Each step yields its work, in searches of a key.
-   */
-  *addingNoted(count: number, rooms: readonly Pairs[]): Generator<number, void> {
-    let partCount = 1;
-    while (partCount * reservedSlots < count && partCount < partsMax) partCount *= 2;
-    assert(count <= slotsMax, 'S5: a member holds fewer than 2^28 keys');
-    const left =
-      partCount === 1
-        ? Array.from({ length: count }, (_, slot) => slot)
-        : yield* this.#filling(count, partCount, rooms);
-    for (const [done, slot] of left.entries()) {
-      this.#add(this.#hashes.get(slot), slot);
-      if (done % slotsPerStep === 0) yield slotsPerStep / slotsPerSearch;
-    }
-  }
-
-  /** Makes so many parts. Returns the slots that they have no room for. */
-  *#filling(count: number, partCount: number, rooms: readonly Pairs[]): Generator<number, number[]> {
-    const groupParts = Math.min(partCount, Math.max(groupPartsMin, partCount / groupsMax));
-    const groups = new HashGroups(this.#hashes, PART_SHIFT + Math.log2(groupParts), partCount / groupParts);
-    yield* groups.grouping(count, rooms);
-    const left: number[] = [];
-    this.#directory = [];
-    for (let number = 0; number < groups.count; number++) {
-      const group = new PartGroup(groupParts);
-      for (let part = 0; part < groupParts; part++) {
-        group.touch(part);
-        yield searchesPerPart;
-      }
-      for (const { pairs, from, to } of groups.portions(number, slotsPerStep)) {
-        group.fill(pairs, from, to, left);
-        yield (to - from) / slotsPerSearch;
-      }
-      this.#directory.push(...group.parts(partCount));
-    }
-    return left;
-  }
-
-  #add(hash: number, slot: number): void {
-    assert(slot < slotsMax, 'S5: a member holds fewer than 2^28 keys');
-    const part = this.#partOf(hash);
-    put(part, hash, slot);
-    if (isFull(part)) this.#replace(part, (hash >>> PART_SHIFT) % part.stride);
-  }
-
-  /** Removes a key that is there. Moves later cells back instead of leaving a mark, so that churn never slows a search down. */
-  delete(key: Uint8Array): void {
-    const hash = this.hashOf(key);
-    const slot = this.find(key, hash);
+  /** Removes a slot that is there. Moves later cells back instead of leaving a mark, so that churn never slows a search down. */
+  delete(slot: number): void {
+    const hash = this.#hashes.get(slot);
     const part = this.#partOf(hash);
     const { cells } = part;
     const mask = cells.length - 1;
@@ -195,4 +172,26 @@ export class HashedSlots {
     const isNext = fetched.next < fetched.keys.length && fetched.keys[fetched.next] === key;
     return isNext ? (fetched.hashes[fetched.next++] as number) : hashKey(key, 0, key.length, this.#seed);
   }
+
+  /** The same for a key among other bytes, with a view of them. */
+  hashIn(bytes: Uint8Array, start: number, length: number, view: DataView): number {
+    return hashKey(bytes, start, length, this.#seed, view);
+  }
+}
+
+function newPart(cellCount: number, stride: number): Part {
+  return { cells: new Int32Array(stateMemory(4 * cellCount)), size: 0, stride };
+}
+
+function tagOf(hash: number): number {
+  return (hash << 16) & ~SLOT_MASK;
+}
+
+function put(part: Part, hash: number, slot: number): void {
+  const { cells } = part;
+  part.size += 1;
+  const mask = cells.length - 1;
+  let at = hash & mask;
+  while (cells[at] !== 0) at = (at + 1) & mask;
+  cells[at] = tagOf(hash) | (slot + 1);
 }

@@ -2,7 +2,7 @@
 import { passing } from './passes.ts';
 
 /** By the same indexes. */
-export interface Pairs {
+interface Pairs {
   readonly keys: Int32Array;
   readonly values: Int32Array;
 }

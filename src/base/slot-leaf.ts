@@ -65,10 +65,9 @@ export class Leaf {
   }
 
   /** Adds `slots[from, to)` behind all others. */
-  append(slots: ArrayLike<number>, from: number, to: number): void {
-    const shift = this.size - from;
-    for (let at = from; at < to; at++) this.slots[at + shift] = slots[at] as number;
-    this.size = to + shift;
+  append(slots: Int32Array, from: number, to: number): void {
+    this.slots.set(slots.subarray(from, to), this.size);
+    this.size += to - from;
   }
 
   /**
@@ -109,7 +108,7 @@ export class Leaf {
 }
 
 /** Index of a key; if it is missing, `~` the index of the first greater one. That is known to be from `from` up to `to`. */
-function placeOf(keys: KeysOfSlots, { slots, size }: Leaf, key: ByteString, from = 0, to = size): number {
+export function placeOf(keys: KeysOfSlots, { slots, size }: Leaf, key: ByteString, from = 0, to = size): number {
   let low = from;
   let high = to;
   // What the keys left and right of the rest share with this one, all between them do.

@@ -6,7 +6,7 @@
 import { assert } from './assert.ts';
 import type { ByteString } from './bytes.ts';
 import { IntPieces } from './int-pieces.ts';
-import { type KeysOfSlots, LEAF_MAX, Leaf, lowerBound } from './slot-leaf.ts';
+import { type KeysOfSlots, LEAF_MAX, Leaf, lowerBound, placeOf } from './slot-leaf.ts';
 
 /** Most children of a branch. */
 const BRANCH_MAX = 64;
@@ -52,7 +52,7 @@ export class SortedSlots {
   }
 
   /** Adds the first `count` slots, whose keys ascend, above all others. Reads only the first key of each leaf. */
-  append(slots: ArrayLike<number>, count = slots.length): void {
+  append(slots: Int32Array, count = slots.length): void {
     for (let at = 0; at < count; ) {
       this.add(undefined, slots[at++] as number);
       at += fillLast(this.#root, slots, at, count);
@@ -76,6 +76,14 @@ export class SortedSlots {
     while (this.#root instanceof Branch && this.#root.children.length === 1)
       this.#root = this.#root.children[0] as Tree;
     return found;
+  }
+
+  /** The slot of a key; -1 if it is missing. */
+  find(key: ByteString): number {
+    let node = this.#root;
+    while (node instanceof Branch) node = node.children[childIndex(node.separators, key)] as Tree;
+    const at = placeOf(this.#keys, node, key);
+    return at < 0 ? -1 : (node.slots[at] as number);
   }
 
   /** Visits the slots of the keys in [from, to), ascending; without `to`, up to the end. */
@@ -207,7 +215,7 @@ function childIndex(separators: readonly ByteString[], key: ByteString): number 
 }
 
 /** Adds `slots[from, to)` to the last leaf, as far as it has room. Returns their number. */
-function fillLast(node: Tree, slots: ArrayLike<number>, from: number, to: number): number {
+function fillLast(node: Tree, slots: Int32Array, from: number, to: number): number {
   if (node instanceof Leaf) {
     const count = Math.min(to - from, LEAF_MAX - node.size);
     node.append(slots, from, from + count);

@@ -1,6 +1,6 @@
 /**
  * WebAssembly, written as expressions: each function here returns the bytes of one instruction with its operands. Has only what
- * `state/wasm` uses. A number is a constant; variables and results are i32, and comparisons take them without a sign.
+ * `state/wasm` uses. A number is a constant; variables and results are i32 or vectors, and comparisons take them without a sign.
  */
 
 export interface Code {
@@ -15,6 +15,7 @@ export interface Variable extends Code {
 export type Int = Code | number;
 
 const I32 = 0x7f;
+const V128 = 0x7b;
 const NO_RESULT = 0x40;
 const END = 0x0b;
 const VECTOR = 0xfd;
@@ -27,14 +28,14 @@ function leb(value: number): number[] {
 }
 
 function after(operands: readonly Int[], ...opcode: number[]): Code {
-  const bytes = operands.flatMap((each) => (typeof each === 'number' ? [0x41, ...leb(each | 0)] : each.bytes));
+  const bytes = operands.flatMap((one) => (typeof one === 'number' ? [0x41, ...leb(one | 0)] : one.bytes));
   return { bytes: bytes.concat(opcode) };
 }
 
 /** With more than two operands, from left to right. */
-function operator(opcode: number): (first: Int, second: Int, ...more: Int[]) => Code {
+function operator(...opcode: number[]): (first: Int, second: Int, ...more: Int[]) => Code {
   return (first, second, ...more) =>
-    more.reduce<Code>((left, right) => after([left, right], opcode), after([first, second], opcode));
+    more.reduce<Code>((left, right) => after([left, right], ...opcode), after([first, second], ...opcode));
 }
 
 export const equal = operator(0x46);
@@ -58,15 +59,33 @@ export const choose = (condition: Int, then: Int, otherwise: Int): Code => after
 export const load = (at: Int, offset = 0): Code => after([at], 0x28, 0, ...leb(offset));
 export const loadByte = (at: Int, offset = 0): Code => after([at], 0x2d, 0, ...leb(offset));
 export const store = (at: Int, offset: number, value: Int): Code => after([at, value], 0x36, 0, ...leb(offset));
-export const storeByte = (at: Int, offset: number, value: Int): Code => after([at, value], 0x3a, 0, ...leb(offset));
+export const storeHalf = (at: Int, offset: number, value: Int): Code => after([at, value], 0x3b, 0, ...leb(offset));
 
 export const VECTOR_BYTES = 16;
-const loadVector = (at: Int, offset: number): Code => after([at], VECTOR, 0x00, 0, ...leb(offset));
+export const loadVector = (at: Int, offset = 0): Code => after([at], VECTOR, 0x00, 0, ...leb(offset));
+export const storeVector = (at: Int, offset: number, value: Code): Code =>
+  after([at, value], VECTOR, 0x0b, 0, ...leb(offset));
 export const copyVector = (from: Int, to: Int, offset: number): Code =>
-  after([to, loadVector(from, offset)], VECTOR, 0x0b, 0, ...leb(offset));
+  storeVector(to, offset, loadVector(from, offset));
 /** A bit for each byte in which two vectors differ, the first one lowest. */
 export const differingBytes = (at: Int, otherAt: Int): Code =>
   after([loadVector(at, 0), loadVector(otherAt, 0)], VECTOR, 0x24, VECTOR, 0x64);
+
+/** Operations on each of a vector's four words. */
+export const each = {
+  add: operator(VECTOR, ...leb(0xae)),
+  multiply: operator(VECTOR, ...leb(0xb5)),
+  xor: operator(VECTOR, 0x51),
+  /** `words` is computed twice. */
+  rotateLeft: (words: Code, bits: number): Code =>
+    after([after([words, bits], VECTOR, ...leb(0xab)), after([words, 32 - bits], VECTOR, ...leb(0xad))], VECTOR, 0x50),
+} as const;
+/** With fewer than four words, the first one fills the rest. */
+export const vectorOf = (first: Int, ...others: Int[]): Code =>
+  others.reduce<Code>((vector, word, i) => after([vector, word], VECTOR, 0x1c, i + 1), after([first], VECTOR, 0x11));
+/** Four of the eight words of two vectors, by their indexes. */
+export const pickWords = (first: Code, second: Code, indexes: readonly number[]): Code =>
+  after([first, second], VECTOR, 0x0d, ...indexes.flatMap((index) => [0, 1, 2, 3].map((byte) => 4 * index + byte)));
 
 export const set = ({ index }: Variable, value: Int): Code => after([value], 0x21, ...leb(index));
 export const increase = (variable: Variable, by: Int): Code => set(variable, add(variable, by));
@@ -86,7 +105,8 @@ export function repeatWhile(condition: Int, ...body: Code[]): Code {
 
 /** The variables of one function. All but its parameters begin at 0. */
 export class Scope {
-  count = 0;
+  /** By index. */
+  readonly types: number[] = [];
   parameterCount = 0;
 
   /** Before any others. */
@@ -96,7 +116,18 @@ export class Scope {
   }
 
   variables<Name extends string>(...names: Name[]): Record<Name, Variable> {
-    const named = names.map((name) => [name, { index: this.count, bytes: [0x20, ...leb(this.count++)] }]);
+    return this.#declare(I32, names);
+  }
+
+  vectors<Name extends string>(...names: Name[]): Record<Name, Variable> {
+    return this.#declare(V128, names);
+  }
+
+  #declare<Name extends string>(type: number, names: Name[]): Record<Name, Variable> {
+    const named = names.map((name) => {
+      const index = this.types.push(type) - 1;
+      return [name, { index, bytes: [0x20, ...leb(index)] }];
+    });
     return Object.fromEntries(named) as Record<Name, Variable>;
   }
 }
@@ -112,14 +143,15 @@ export function moduleOf(functions: Readonly<Record<string, (scope: Scope) => Co
   const all = Object.entries(functions).map(([name, define], index) => {
     const scope = new Scope();
     const { bytes } = define(scope);
+    const locals = scope.types.slice(scope.parameterCount).map((type) => [1, type]);
     return {
       type: [0x60, ...sized(new Array<number>(scope.parameterCount).fill(I32)), 1, I32],
       number: leb(index),
       exported: [...text(name), 0, ...leb(index)],
-      body: sized([1, ...leb(scope.count - scope.parameterCount), I32].concat(bytes, END)),
+      body: sized(leb(locals.length).concat(...locals, bytes, END)),
     };
   });
-  const of = (part: keyof (typeof all)[number]): number[][] => all.map((each) => each[part]);
+  const of = (part: keyof (typeof all)[number]): number[][] => all.map((one) => one[part]);
   return Uint8Array.from(
     [0x00, 0x61, 0x73, 0x6d, 1, 0, 0, 0].concat(
       section(1, of('type')),

@@ -7,6 +7,7 @@ import type { Damage } from '../store/wal-format.ts';
 import { type RecoveredLog, type WalExpectation, WalRecovery } from '../store/wal-recovery.ts';
 import { lostSegment, repairNoteName, repairsNoted } from '../store/wal-repair.ts';
 import { DataDirError, rejoinRemedy } from './data-dir-error.ts';
+import { FileReader } from './file-reader.ts';
 import type { SegmentFiles } from './segment-files.ts';
 
 /** A process has the current segment and the spare open. */
@@ -53,8 +54,9 @@ async function recovered(files: SegmentFiles, expected: WalExpectation, fences: 
     for (const step of noted) await files.carryOut(step);
   }
   const fenced: [name: string, bytes: Buffer][] = [];
+  const reader = new FileReader(names.map((name) => join(files.directory, name)));
   for (const [at, name] of names.entries()) {
-    const bytes = await files.read(name);
+    const bytes = await reader.next();
     if (fences && at >= names.length - openSegmentsMax) fenced.push([name, bytes]);
     const damage = recovery.feed(name, bytes);
     if (damage !== undefined) throw new WalDamage(files.directory, damage);

@@ -6,19 +6,16 @@ import { mergeTables, type TableRange } from './level-files/table-merge.ts';
 import { firstDamage, type TableFiles } from './table-check.ts';
 import { type ListedFiles, passVersions } from './version-files/read.ts';
 
-/** `seed` as for `VersionPartLoader`. */
-type PartToRead = (TableRange | ListedFiles) & { readonly seed: number };
-
 export interface Jobs {
   readonly check: { readonly input: TableFiles; readonly output: string | undefined };
   /** No output unless all records are good versions. */
-  readonly read: { readonly input: PartToRead; readonly output: VersionPart | undefined };
+  readonly read: { readonly input: TableRange | ListedFiles; readonly output: VersionPart | undefined };
 }
 
 export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Promise<Jobs[K]['output']> } = {
   check: firstDamage,
   read: async (part) => {
-    const loader = new VersionPartLoader(part.seed);
+    const loader = new VersionPartLoader();
     const add = (piece: ImagePiece): boolean => loader.add(piece);
     return (await ('tables' in part ? mergeTables(part, add) : passVersions(part, add, true)))
       ? loader.finish()

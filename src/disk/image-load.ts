@@ -74,7 +74,7 @@ async function readInParts(all: TableRange, loader: MachineLoader, threads: Imag
   const inputs = [
     ...cuts.slice(1).map((to, i) => ({ ...all, from: cuts[i], to })),
     ...inParts(await listedFiles(all), threads).map((files) => ({ directory: all.directory, files })),
-  ].map((part) => ({ ...part, seed: loader.seed }));
+  ];
   const first = (): Promise<boolean> => read({ ...all, to: cuts[0] });
   const parts = await threads.all('read', inputs, (part) => part !== undefined, first);
   for (const at of inputs.keys()) {

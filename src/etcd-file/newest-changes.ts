@@ -57,10 +57,11 @@ export class NewestChanges {
 
   /** Notes the next change of the file: the one with this index, or a deletion. */
   note(key: Uint8Array, change: number | 'deletion'): void {
-    let slot = this.#slots.find(key);
+    const hash = this.#slots.hashOf(key);
+    let slot = this.#slots.find(key, hash);
     if (slot < 0) {
       slot = this.#keys.add(key);
-      this.#slots.add(key, slot);
+      this.#slots.add(slot, hash);
     }
     const newest = change === 'deletion' ? 0 : change + 1;
     this.#keyCount += Math.sign(newest) - Math.sign(this.#changes.get(slot));

@@ -69,6 +69,11 @@ export class Applier {
     }
   }
 
+  /** Does a tick's share of the work that a load leaves for later. A host without a clock takes one step. */
+  settle(host: Pick<Ports, 'turnIsLong'>): void {
+    while (this.#machine?.hashMoreKeys() === true) if (host.turnIsLong?.() !== false) return;
+  }
+
   /** Only steps that pause count: short entries warm little of the code that long ones run. */
   #warmed(): void {
     if (--this.#coldStepsLeft === 0 && this.#machine !== undefined) this.#machine.changesPerStep = changesPerStep;

@@ -246,6 +246,7 @@ export class Node {
   }
 
   #tick(nowMs: number): void {
+    this.#applier.settle(this.#ports);
     if (++this.#ticks % this.options.ticksPerRaftTick !== 0) return;
     this.raft.tick();
     if (!this.#applier.busy) this.agreement.tick(this.#machine, nowMs);

@@ -1,9 +1,14 @@
 /**
- * V8's flags for a member. None is set before its program is loaded: the code that Node brings for its own modules fits only the defaults,
- * and with others it compiles them anew.
+ * V8's flags for a member. They wait until its state is loaded: the code that Node brings for its own modules fits only the defaults, and
+ * with others it compiles them anew, on each thread.
  */
 import { setFlagsFromString } from 'node:v8';
 import { processLimit } from './process-limits.ts';
+
+/** Call it first. For WebAssembly V8 reserves 10 GiB of addresses on each thread, which the state would lack. Loads then do without it. */
+export function spareAddresses(): void {
+  if (Number.isFinite(processLimit('address space'))) setFlagsFromString('--wasm-max-mem-pages=0');
+}
 
 /** The others keep their defaults: smaller semi-spaces and `--no-parallel-scavenge` shorten no pause. */
 export function setMemoryFlags(): void {
@@ -14,11 +19,9 @@ export function setMemoryFlags(): void {
   // After a burst V8 may take the objects of calls for long-lived, and make them in its old space from then on. There they keep all that
   // they point to until the next full collection. What does live long is outside the heap.
   setFlagsFromString('--no-allocation-site-pretenuring');
-  // For WebAssembly V8 reserves 10 GiB of addresses on each thread, which the state would lack. Loads then do without it.
-  if (Number.isFinite(processLimit('address space'))) setFlagsFromString('--wasm-max-mem-pages=0');
 }
 
-/** Call it once the state is loaded. The code of a load runs for seconds only, and to compile more of it takes longer than it saves. */
+/** The code of a load runs for seconds only, and to compile more of it takes longer than it saves. */
 export function setCompilerFlags(): void {
   // They are for Node 20.
   if (!process.versions.v8.startsWith('11.')) return;

@@ -11,7 +11,7 @@ import type { MemberConfig } from '../ops/config.ts';
 import { endAtOnce } from '../ops/end-process.ts';
 import type { Log } from '../ops/log.ts';
 import { RecentLines } from '../ops/recent-lines.ts';
-import { setCompilerFlags } from '../ops/v8-flags.ts';
+import { setCompilerFlags, setMemoryFlags } from '../ops/v8-flags.ts';
 import { emptyLog, initialLog } from '../raft/membership.ts';
 import { encodeMembership } from '../store/membership.ts';
 import { TlsMistake } from '../tls/settings.ts';
@@ -107,6 +107,7 @@ async function runBehind(doors: Doors, given: Given, stop: AbortSignal): Promise
         await booted.disks.close();
         stop.throwIfAborted();
       }
+      setMemoryFlags();
       setCompilerFlags();
       checkStanding(paths.root, booted);
       if (!known.fresh || known.joins !== true) for (const line of disagreements(config, booted)) log.warn(line);

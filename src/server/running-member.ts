@@ -170,6 +170,7 @@ export class RunningMember {
     this.#loop.start(this.#node);
     try {
       await this.space.measure();
+      this.#hurryIfAlone();
       this.#every(this.space.everyMs, () => void this.space.measure());
       const { config, log, peerPort, booted } = this.#parts;
       const news = new LeaderNews(this.#node.raft, this.#nodeMetrics, log, this.#memberNews, peerPort.peers);
@@ -192,6 +193,13 @@ export class RunningMember {
       this.#loop.stop();
       await Promise.all(this.#listeners.map(({ listener }) => listener.close(0)));
     }
+  }
+
+  /** The only voter elects itself at Raft's first tick, and has nobody to listen for until then. */
+  #hurryIfAlone(): void {
+    const { raft, options } = this.#node;
+    if (raft.configuration.voters.some((id) => id !== raft.id)) return;
+    for (let ticks = 0; ticks < options.ticksPerRaftTick; ticks++) this.#node.enqueue({ type: 'tick' });
   }
 
   /** Returns the client URLs to advertise. */

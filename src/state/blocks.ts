@@ -7,7 +7,7 @@
 import { assert } from '../base/assert.ts';
 import { Viewed, wordsBytesMax } from '../base/viewed.ts';
 import { apartWord, Block, FIRST_WORD, FLAG, flagsAt, roomFor, valueLengthAt, wordsAt } from './block.ts';
-import { type KeySlot, KeyVersion, type VersionContent } from './key-version.ts';
+import { type KeySlot, KeyVersion, UNKNOWN_SLOT, type VersionContent } from './key-version.ts';
 import type { VersionRecord } from './version-record.ts';
 import { wordsOf, wordsOfRecord, writeRecord, writeVersion } from './version-writer.ts';
 
@@ -78,10 +78,10 @@ export class Blocks {
     return placeOf(number, writeVersion(this.#blocks[number] as Block, slot, content, this.#joined));
   }
 
-  /** The same for a record of an image. `hash` stands for its slot until that is known. */
-  addRecord(hash: number, record: VersionRecord): Place {
+  /** The same for a record of an image, whose slot is not known yet. */
+  addRecord(record: VersionRecord): Place {
     const number = this.#roomFor(wordsOfRecord(record));
-    return placeOf(number, writeRecord(this.#blocks[number] as Block, hash, record));
+    return placeOf(number, writeRecord(this.#blocks[number] as Block, UNKNOWN_SLOT, record));
   }
 
   /** Takes a block in, written or not. Returns its number. */

@@ -12,7 +12,7 @@
 import { Pauses, type Steps } from '../base/steps.ts';
 import type { History } from './history.ts';
 import { versionRecordBytes } from './image-records.ts';
-import type { KeyTable } from './key-table.ts';
+import type { KeyIndex } from './key-index.ts';
 import type { KeySlot, KeyVersion } from './key-version.ts';
 import type { Refusal } from './outcome.ts';
 import { isBefore, type Position, type Revisions } from './revision.ts';
@@ -24,6 +24,7 @@ const FIRST_REVISION = 2;
 export interface CompactedKeys {
   readonly revisions: Revisions;
   readonly history: History;
+  readonly index: KeyIndex;
   readonly changesPerStep: number;
   /** Removes the oldest `count` versions of a key. */
   forget(slot: KeySlot, count: number): void;
@@ -102,7 +103,7 @@ export class Compaction {
   next(changesMax: number, bytesMax: number): Position | undefined {
     const from = this.#position;
     if (from === undefined) return undefined;
-    const { history, revisions } = this.#kv;
+    const { history, index, revisions } = this.#kv;
     let [changes, bytes] = [0, 0];
     for (let { revision, sub } = from; revision <= revisions.compacted; revision++, sub = 0) {
       const first = history.firstSubOf(revision);
@@ -110,7 +111,7 @@ export class Compaction {
       for (let at = sub; at < end; at++) {
         if (changes >= changesMax || bytes >= bytesMax) return { revision, sub: at };
         changes += 1;
-        bytes += bytesBefore(history.keys, history.changeAt(revision, at - first));
+        bytes += bytesBefore(index, history.changeAt(revision, at - first));
       }
     }
     return { revision: revisions.compacted + 1, sub: 0 };
@@ -126,12 +127,12 @@ export class Compaction {
   /** Visits the keys changed in [from, to), up to the compacted revision. Returns the position of the first unvisited change. */
   #walk(from: Position, to: Position, visit: (slot: KeySlot) => void): Position {
     let { revision, sub } = from;
-    const { history, revisions } = this.#kv;
+    const { history, index, revisions } = this.#kv;
     while (revision <= revisions.compacted && isBefore({ revision, sub }, to)) {
       const count = history.countOf(revision);
       const first = history.firstSubOf(revision);
       const end = revision < to.revision ? count : Math.min(count, to.sub - first);
-      for (let i = sub - first; i < end; i++) visit(history.changeAt(revision, i).slot);
+      for (let i = sub - first; i < end; i++) visit(index.slotOf(history.changeAt(revision, i)));
       if (end < count) return { revision, sub: first + end };
       revision += 1;
       sub = 0;
@@ -160,7 +161,8 @@ export class Compaction {
 }
 
 /** Size of the record that a visit to this version removes: the previous version of the same key, if any. */
-function bytesBefore(keys: KeyTable, { slot, modRevision, sub }: KeyVersion): number {
-  const before = keys.firstAfter(slot, modRevision, sub - 1);
-  return before === 0 ? 0 : versionRecordBytes(keys.versionAt(slot, before - 1));
+function bytesBefore(index: KeyIndex, version: KeyVersion): number {
+  const slot = index.slotOf(version);
+  const before = index.keys.firstAfter(slot, version.modRevision, version.sub - 1);
+  return before === 0 ? 0 : versionRecordBytes(index.keys.versionAt(slot, before - 1));
 }

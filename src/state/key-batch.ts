@@ -5,8 +5,7 @@ import type { KeySlot } from './key-version.ts';
 export class KeyBatch {
   first: KeySlot = 0;
   count = 0;
-  /** By key: its `hashKey`, and the place and flags of its newest version. */
-  readonly hashes: Int32Array;
+  /** By key: the place and flags of its newest version. */
   readonly newest: Int32Array;
   readonly flags: Uint8Array;
   /** Slots, as `sortOut` has found them. */
@@ -18,7 +17,6 @@ export class KeyBatch {
   hasLeases = false;
 
   constructor(keysMax: number) {
-    this.hashes = new Int32Array(keysMax);
     this.newest = new Int32Array(keysMax);
     this.flags = new Uint8Array(keysMax);
     this.live = new Int32Array(keysMax);
@@ -44,7 +42,6 @@ export class KeyBatch {
   /** Drops all keys but the last, which may have more versions. */
   keepLast(): void {
     const last = this.count - 1;
-    this.hashes[0] = this.hashes[last] as number;
     this.newest[0] = this.newest[last] as number;
     this.flags[0] = this.flags[last] as number;
     this.first += last;

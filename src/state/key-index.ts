@@ -4,14 +4,13 @@
  */
 import { assert } from '../base/assert.ts';
 import { type ByteString, byteString } from '../base/bytes.ts';
-import { HashedSlots } from '../base/hashed-slots.ts';
-import type { Pairs } from '../base/pair-sort.ts';
 import { SortedSlots } from '../base/sorted-slots.ts';
 import { workOfValue } from '../base/steps.ts';
 import type { Place } from './blocks.ts';
 import type { KeyBatch } from './key-batch.ts';
+import { KeyLookup } from './key-lookup.ts';
 import type { KeyTable } from './key-table.ts';
-import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
+import { type KeySlot, type KeyVersion, UNKNOWN_SLOT, type VersionContent } from './key-version.ts';
 import { Queues } from './queues.ts';
 
 /** Keys in [from, to); without `to`, up to the end. */
@@ -50,7 +49,7 @@ export interface Sought {
 
 export class KeyIndex {
   readonly keys: KeyTable;
-  readonly #all: HashedSlots;
+  readonly #all: KeyLookup;
   readonly #live: SortedSlots;
   readonly #dead: SortedSlots;
   readonly queues = new Queues();
@@ -60,9 +59,9 @@ export class KeyIndex {
   /** `seed` as for `HashedSlots`. */
   constructor(keys: KeyTable, seed = 0) {
     this.keys = keys;
-    this.#all = new HashedSlots(keys, seed);
     this.#live = new SortedSlots(keys);
     this.#dead = new SortedSlots(keys);
+    this.#all = new KeyLookup(keys, this.#live, this.#dead, seed);
   }
 
   /** Number of live keys. */
@@ -88,6 +87,11 @@ export class KeyIndex {
     return { hash, newest: slot < 0 ? undefined : this.keys.newest(slot) };
   }
 
+  /** The slot of a version that the store has. */
+  slotOf(version: KeyVersion): KeySlot {
+    return version.slot === UNKNOWN_SLOT ? (this.newest(version.keyBytes) as KeyVersion).slot : version.slot;
+  }
+
   /** As `HashedSlots.prefetch`. */
   prefetch(keys: readonly Uint8Array[]): void {
     this.#all.prefetch(keys);
@@ -106,7 +110,7 @@ export class KeyIndex {
     const place = this.keys.add(slot, content);
     if (before !== undefined && wasLive === isLive) return place;
     const key = byteString(content.key);
-    if (before === undefined) this.#all.add(content.key, slot, hash);
+    if (before === undefined) this.#all.add(slot, hash ?? this.#all.hashOf(content.key));
     else (wasLive ? this.#live : this.#dead).delete(key, slot);
     (isLive ? this.#live : this.#dead).add(key, slot);
     if (isLive) this.queues.born(key, slot, content.createRevision);
@@ -115,16 +119,19 @@ export class KeyIndex {
   }
 
   /** Enters the keys of an image that the batch has sorted out. They ascend, and their slots from 0. None is found before `restored`. */
-  restore({ first, hashes, newest, live, liveCount, dead, deadCount }: KeyBatch): void {
+  restore({ first, newest, live, liveCount, dead, deadCount }: KeyBatch): void {
     this.keys.restore(first, newest, liveCount + deadCount);
-    this.#all.note(first, hashes, liveCount + deadCount);
     this.#live.append(live, liveCount);
     this.#dead.append(dead, deadCount);
   }
 
-  /** Steps as those of `KeyLoader`; `rooms` as for `HashedSlots.addingNoted`. */
-  restored(rooms: readonly Pairs[]): Generator<number, void> {
-    return this.#all.addingNoted(this.#live.size + this.#dead.size, rooms);
+  restored(): void {
+    this.#all.restored();
+  }
+
+  /** As in `KeyLookup`. */
+  hashMore(keysMax: number): boolean {
+    return this.#all.hashMore(keysMax);
   }
 
   /** Removes the oldest `count` versions of a key; a dead key disappears with its last one. */
@@ -134,7 +141,7 @@ export class KeyIndex {
     assert(!isGone || newest.version === 0, 'K6: a live key keeps its newest version');
     if (isGone) {
       this.#dead.delete(newest.key, slot);
-      this.#all.delete(newest.keyBytes);
+      this.#all.delete(slot);
     }
     this.keys.forget(slot, count);
   }

@@ -4,7 +4,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { NO_SLOT } from '../base/id-table.ts';
-import { passing } from '../base/passes.ts';
+import { numbersPerItem, passing } from '../base/passes.ts';
 import { FLAG, flagsAt, haveOneKey, keyLengthAt } from './block.ts';
 import { deletionBytes, type Place, wordOf } from './blocks.ts';
 import type { History } from './history.ts';
@@ -15,19 +15,23 @@ import type { KeySlot } from './key-version.ts';
 import type { Lessor } from './lessor.ts';
 import type { LoadedVersions } from './loaded-versions.ts';
 import { isBefore, type Position } from './revision.ts';
-import { bytesOfRun, roomOfRun, type VersionRun } from './version-run.ts';
+import { bytesOfRun, type VersionRun } from './version-run.ts';
 
 /** Work of one step, in small records. One is as much as so many bytes of a key, or versions that get their key. */
 const workPerStep = 100;
 const keyBytesPerRecord = 512;
 const versionsPerRecord = 2;
 const stepBytes = workPerStep * keyBytesPerRecord;
+/** The same for those that are not read. */
+const freshPerRecord = 64;
 /** The heads of so many versions stay in the processor's first cache. */
-const stretchMax = 256;
+const aheadMax = 256;
 /** Versions that are so near each other on average, 512 bytes, the processor reads ahead by itself. */
 const rowPlacesMax = 64;
 /** Each version begins a key at most, and one is left of the step before. */
-const keysPerStepMax = workPerStep * versionsPerRecord + 1;
+const keysPerStepMax = workPerStep * freshPerRecord + 1;
+
+type Merge = KeyMerge<VersionRun>;
 
 export class KeyLoader {
   readonly #loaded: LoadedVersions;
@@ -38,6 +42,8 @@ export class KeyLoader {
   #left: number;
   /** Index of the next one in the merge's stretch. */
   #at = 0;
+  /** Those before this index are read ahead. */
+  #readTo = 0;
   /** Takes what is read ahead. */
   readonly #ahead = new Int32Array(1);
   /** Keys that are not in the index yet. The last one may have more versions. */
@@ -60,14 +66,14 @@ export class KeyLoader {
       blocks.givenUpBytes += bytesOfRun(run);
       if (!(yield* this.#addingChanges(run, start))) return false;
     }
-    const merge = new KeyMerge(blocks);
+    const merge = new KeyMerge<VersionRun>(blocks);
     for (const run of runs) merge.add(run);
     while (this.#left > 0) {
       const work = this.#step(merge, start.revision);
       if (work === undefined) return false;
       yield work;
     }
-    yield* this.#index.restored(runs.map(roomOfRun));
+    this.#index.restored();
     return true;
   }
 
@@ -76,11 +82,11 @@ export class KeyLoader {
     const { places, base } = run;
     const first = this.#firstFrom(run, start);
     if (first === places.length) return true;
-    const place = (places[first] as Place) + base;
+    const place = ((places[first] as Place) + base) >>> 0;
     const change = this.#loaded.blocks.at(place);
     if (run.wholeFrom > first || !this.#history.follows(change)) return false;
     this.#history.append(change, place);
-    yield* passing(first + 1, places.length, (from, to) => this.#history.restore(run, from, to));
+    yield* passing(first + 1, places.length, (from, to) => this.#history.restore(run, from, to), numbersPerItem);
     return true;
   }
 
@@ -89,7 +95,7 @@ export class KeyLoader {
     let [low, high] = [0, places.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const { modRevision: revision, sub } = this.#loaded.blocks.at((places[middle] as Place) + base);
+      const { modRevision: revision, sub } = this.#loaded.blocks.at(((places[middle] as Place) + base) >>> 0);
       if (isBefore({ revision, sub }, start)) low = middle + 1;
       else high = middle;
     }
@@ -97,11 +103,17 @@ export class KeyLoader {
   }
 
   /** Gives some versions to their keys, and the keys that are whole to the index. Returns the work; undefined if one does not fit. */
-  #step(merge: KeyMerge, firstRevision: number): number | undefined {
+  #step(merge: Merge, firstRevision: number): number | undefined {
     let bytes = 0;
     while (bytes < stepBytes && this.#left > 0) {
-      if (this.#at === merge.to) this.#nextStretch(merge);
-      const more = this.#addVersions(merge, firstRevision, stepBytes - bytes);
+      if (this.#at === merge.to) {
+        merge.next(keysPerStepMax);
+        this.#at = merge.from;
+        this.#readTo = merge.from;
+      }
+      const more = isFresh(merge, this.#at)
+        ? this.#addFresh(merge, stepBytes - bytes)
+        : this.#addVersions(merge, firstRevision, stepBytes - bytes);
       if (more === undefined) return undefined;
       bytes += more;
     }
@@ -114,58 +126,84 @@ export class KeyLoader {
     return bytes / keyBytesPerRecord;
   }
 
-  /** Gives the next versions of the merge's stretch to their keys. Counts work in bytes of keys; else as `#step`. */
-  #addVersions({ list, to }: KeyMerge, firstRevision: number, bytesMax: number): number | undefined {
+  /** Makes keys of the next versions of the merge's stretch while they are fresh, and reads none. Returns the work, in bytes of keys. */
+  #addFresh({ list, to }: Merge, bytesMax: number): number {
+    const { sorted, fresh, base } = list;
+    const batch = this.#batch;
+    const { newest } = batch;
+    const from = this.#at;
+    const shift = batch.count - from;
+    const end = Math.min(to, from + Math.ceil((bytesMax * freshPerRecord) / keyBytesPerRecord)) | 0;
+    let at = from;
+    let deletions = 0;
+    for (; at < end && fresh[at] !== 0; at++) {
+      newest[at + shift] = ((sorted[at] as number) + base) | 0;
+      deletions += deletionBytes(fresh[at] as number);
+    }
+    batch.flags.fill(0, batch.count, at + shift);
+    this.#advance(at, at + shift, deletions);
+    return ((at - from) * keyBytesPerRecord) / freshPerRecord;
+  }
+
+  /** The same for those up to the next fresh one, which it reads. Undefined if one does not fit. */
+  #addVersions(merge: Merge, firstRevision: number, bytesMax: number): number | undefined {
+    if (this.#at >= this.#readTo) this.#readAhead(merge);
+    const { list } = merge;
+    const to = this.#readTo;
     const { keys } = this.#index;
     const { blocks } = keys;
     const batch = this.#batch;
-    const { first, hashes, newest, flags: flagsOfKeys } = batch;
-    const from = this.#at;
+    const { first, newest, flags: flagsOfKeys } = batch;
     let last = batch.count - 1;
-    let at = from;
+    let at = this.#at;
     let bytes = 0;
     let deletions = 0;
-    for (; at < to && bytes < bytesMax; at++) {
+    for (; at < to && bytes < bytesMax && !isFresh(merge, at); at++) {
       const place = placeIn(list, at);
       const { words } = blocks.blockAt(place);
       const word = wordOf(place);
-      const hash = (words[word] as number) | 0;
       const flags = flagsAt(words, word);
       const keyLength = keyLengthAt(words, word);
-      const before = last >= 0 && hashes[last] === hash ? this.#ifOfSameKey((newest[last] as number) >>> 0, place) : 0;
+      const before = last >= 0 ? this.#ifOfSameKey((newest[last] as number) >>> 0, place) : 0;
       // The first put of a key always fits.
       const isPlain = before === 0 && (flags & (FLAG.counted | FLAG.deletion)) === 0;
       if (!isPlain && !this.#fits(place, before, firstRevision)) return undefined;
       if (before === 0) {
-        hashes[++last] = hash;
+        last += 1;
         deletions += deletionBytes(keyLength);
       } else keys.addOlder(first + last, before);
-      // The slot takes the place of the hash.
       words[word] = first + last;
       newest[last] = place;
       flagsOfKeys[last] = flags;
       bytes += keyBytesPerRecord / versionsPerRecord + keyLength;
     }
-    keys.setAside(deletions);
-    batch.count = last + 1;
-    this.#at = at;
-    this.#left -= at - from;
+    this.#advance(at, last + 1, deletions);
     return bytes;
   }
 
-  /** Takes the merge's next stretch. The processor waits for the heads of all its versions at once. */
-  #nextStretch(merge: KeyMerge): void {
+  /** The versions before index `at` have their keys. `deletions`: the `deletionBytes` of the new ones. */
+  #advance(at: number, keyCount: number, deletions: number): void {
+    this.#index.keys.setAside(deletions);
+    this.#batch.count = keyCount;
+    this.#left -= at - this.#at;
+    this.#at = at;
+  }
+
+  /** Has the processor wait for the heads of the stretch's next versions at once, as far as they will be read. */
+  #readAhead(merge: Merge): void {
     const { blocks } = this.#loaded;
-    merge.next(stretchMax);
-    const { list, from, to } = merge;
+    const { list } = merge;
+    const from = this.#at;
+    const to = Math.min(merge.to, from + aheadMax);
     const isInRow = (placeIn(list, to - 1) - placeIn(list, from)) >>> 0 < (to - from) * rowPlacesMax;
     let sum = 0;
     for (let at = isInRow ? to : from + 1; at < to; at++) {
+      if (isFresh(merge, at)) continue;
       const place = placeIn(list, at);
       sum ^= blocks.blockAt(place).words[wordOf(place)] as number;
     }
     this.#ahead[0] = sum;
-    this.#at = from;
+    this.#readTo = to;
   }
 
   /** `before`, if the two versions have one key; else 0. */
@@ -194,4 +232,9 @@ export class KeyLoader {
     }
     return true;
   }
+}
+
+/** Before the first version of a stretch, another list may have had the same key. */
+function isFresh({ list, from }: Merge, at: number): boolean {
+  return at > from && list.fresh[at] !== 0;
 }

@@ -10,7 +10,7 @@ import { NumberLists } from '../base/number-lists.ts';
 import type { KeysOfSlots } from '../base/slot-leaf.ts';
 import { compareKeyAt, hasKeyAt } from './block.ts';
 import { Blocks, deletionBytes, type Place, wordOf } from './blocks.ts';
-import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
+import { type KeySlot, type KeyVersion, UNKNOWN_SLOT, type VersionContent } from './key-version.ts';
 
 /** What a free slot counts in `roomBytes`: about what a small key takes. */
 const slotBytes = 128;
@@ -27,6 +27,13 @@ export class KeyTable implements KeysOfSlots, ComparedKeys {
   #keyCount = 0;
   /** What it takes to delete all keys. */
   #deletionBytes = 0;
+  /** Takes what is read ahead. */
+  readonly #ahead = new Int32Array(1);
+
+  /** Slots are below this. */
+  get slotCount(): number {
+    return this.#slotCount;
+  }
 
   /** How much the state may grow, whatever the machine has. Deletes are never refused, so their room is set aside (S5). */
   get roomBytes(): number {
@@ -42,14 +49,28 @@ export class KeyTable implements KeysOfSlots, ComparedKeys {
     return slot;
   }
 
-  /** The newest version of a key that has any. */
+  isFree(slot: KeySlot): boolean {
+    return this.#newestPlace(slot) === 0;
+  }
+
+  /** The newest version of a key that has any. It knows its slot from now on. */
   newest(slot: KeySlot): KeyVersion {
-    return this.blocks.at(this.#newestPlace(slot));
+    const version = this.blocks.at(this.#newestPlace(slot));
+    if (version.slot === UNKNOWN_SLOT) version.block.words[version.at] = slot;
+    return version;
+  }
+
+  /** Has the processor wait for the newest versions of the slots in [from, to) at once. */
+  readAhead(from: KeySlot, to: KeySlot): void {
+    for (let slot = from; slot < to; slot++) {
+      const place = this.#newestPlace(slot);
+      if (place !== 0) this.#ahead[0] = this.blocks.blockAt(place).words[wordOf(place)] as number;
+    }
   }
 
   /** Number of a key's versions; 0 for a free slot. */
   count(slot: KeySlot): number {
-    return this.#newestPlace(slot) === 0 ? 0 : this.#lists.length(this.#older.get(slot)) + 1;
+    return this.isFree(slot) ? 0 : this.#lists.length(this.#older.get(slot)) + 1;
   }
 
   #placeAt(slot: KeySlot, index: number): Place {
@@ -101,6 +122,7 @@ export class KeyTable implements KeysOfSlots, ComparedKeys {
   /** Takes in `count` keys of an image, from slot `first` on, with the places of their newest versions. Call `setAside` for them too. */
   restore(first: KeySlot, newest: Int32Array, count: number): void {
     assert(first === this.#slotCount, 'D3: the slots of an image follow each other');
+    assert(first + count <= slotsMax, 'S5: a member holds fewer than 2^28 keys');
     this.#newest.setAll(first, newest, count);
     this.#slotCount += count;
     this.#keyCount += count;
@@ -131,9 +153,9 @@ export class KeyTable implements KeysOfSlots, ComparedKeys {
     this.#free = slot + 1;
   }
 
-  /** A version has moved to another place. */
-  moved(from: Place, to: Place): void {
-    const { slot, modRevision, sub } = this.blocks.at(to);
+  /** A version of this key has moved to another place. */
+  moved(slot: KeySlot, from: Place, to: Place): void {
+    const { modRevision, sub } = this.blocks.at(to);
     if (this.#newestPlace(slot) === from) this.#newest.set(slot, to);
     else this.#lists.set(this.#older.get(slot), this.firstAfter(slot, modRevision, sub) - 1, to);
   }

@@ -26,6 +26,8 @@ import { type LeaseId, NO_LEASE } from './command.ts';
 
 /** A slot of the key table. Another key may take it when this one has no version left. */
 export type KeySlot = number;
+/** The slot that a load may leave in a first put, until `KeyTable.newest` gives that out. */
+export const UNKNOWN_SLOT = -1;
 
 /** What a version says. Key and value are only read. */
 export interface VersionContent {
@@ -54,9 +56,9 @@ export class KeyVersion {
     this.at = at;
   }
 
-  /** The key's slot, valid while the store has this version. */
+  /** The key's slot, valid while the store has this version. For one out of history, ask `KeyIndex.slotOf`. */
   get slot(): KeySlot {
-    return this.#word(0);
+    return this.#word(0) | 0;
   }
 
   get modRevision(): number {

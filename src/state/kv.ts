@@ -187,7 +187,7 @@ export class Kv {
       for (const from of keys.blocks.placesIn(block)) {
         const to = keys.blocks.move(from);
         const version = keys.blocks.at(to);
-        keys.moved(from, to);
+        keys.moved(this.index.slotOf(version), from, to);
         this.history.moved(version, to);
         // A kilobyte is as much work as a version.
         if (pauses.due(1 + (wordsAt(version.block, version.at) >>> 8))) yield true;

@@ -1,21 +1,19 @@
 /**
- * The versions of an image as they are read: written into blocks, in their order, while no key knows them yet. In the place of its slot,
- * each has the hash of its key. `key-loader.ts` goes on.
+ * The versions of an image as they are read: written into blocks, in their order, while no key knows them yet, and none its slot.
+ * `key-loader.ts` goes on.
  */
 
 import { assert } from '../base/assert.ts';
-import { hashKey } from '../base/key-hash.ts';
 import { type RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
 import { Block, CAUSE_MAX } from './block.ts';
 import { type Blocks, placeOf } from './blocks.ts';
 import { sortRoom } from './key-sort.ts';
 import { VERSION_HEAD_BYTES, VersionRecord } from './version-record.ts';
-import { RunBuilder, type VersionRun } from './version-run.ts';
+import { RunBuilder, runAt, type VersionRun } from './version-run.ts';
 import { type FastPacks, fastPacks } from './wasm/fast-packs.ts';
 
 /** The same versions as plain data. Blocks are shared memory, so a thread that gets this copies none. */
 export interface HandedVersions {
-  readonly seed: number;
   readonly blocks: readonly HandedBlock[];
   readonly runs: readonly VersionRun[];
   readonly contentBytes: number;
@@ -30,7 +28,6 @@ const runVersionsMax = 2 ** 18;
 
 export class LoadedVersions {
   readonly blocks: Blocks;
-  readonly seed: number;
   count = 0;
   /** Of keys and values. */
   contentBytes = 0;
@@ -38,11 +35,10 @@ export class LoadedVersions {
   #runs: (VersionRun | RunBuilder)[] = [];
   #open: RunBuilder | undefined;
 
-  /** `seed`: that of the state's `HashedSlots`. `runSize`: lets tests have many runs. */
-  constructor(blocks: Blocks, seed: number, runSize = runVersionsMax) {
+  /** `runSize`: lets tests have many runs. */
+  constructor(blocks: Blocks, runSize = runVersionsMax) {
     this.#runVersionsMax = runSize;
     this.blocks = blocks;
-    this.seed = seed;
   }
 
   /** Adds the next version. Returns false if no block can say what it says. */
@@ -53,8 +49,7 @@ export class LoadedVersions {
       this.#open = new RunBuilder();
       this.#runs.push(this.#open);
     }
-    const hash = hashKey(record.room.bytes, record.keyStart, record.keyLength, this.seed, record.room.view);
-    this.#open.add(this.blocks.addRecord(hash, record), record);
+    this.#open.add(this.blocks.addRecord(record), record);
     this.count += 1;
     this.contentBytes += record.keyLength + record.valueLength;
     return true;
@@ -80,7 +75,7 @@ export class LoadedVersions {
     const { blocks } = this;
     const run = this.#open;
     if (run === undefined || run.count === this.#runVersionsMax || blocks.open < 0) return from;
-    const written = fast.write(taken, from, this.#runVersionsMax - run.count, blocks, this.seed);
+    const written = fast.write(taken, from, this.#runVersionsMax - run.count, blocks);
     if (written === undefined) return from;
     const recordAt = (at: number): VersionRecord => new VersionRecord(taken.room, at + SIZE_BYTES, taken.after(at));
     run.addAll(written, recordAt(from), recordAt(written.last));
@@ -106,12 +101,11 @@ export class LoadedVersions {
     const blocks = (this.blocks.all() as readonly Block[]).map(({ memory, end, usedBytes, apart }) => {
       return { memory, end, usedBytes, apart: apart.map(({ buffer }) => buffer as SharedArrayBuffer) };
     });
-    return { seed: this.seed, blocks, runs: yield* this.sorting(), contentBytes: this.contentBytes };
+    return { blocks, runs: yield* this.sorting(), contentBytes: this.contentBytes };
   }
 
   /** Adds the next versions with their blocks. */
-  adopt({ seed, blocks, runs, contentBytes }: HandedVersions): void {
-    assert(seed === this.seed, 'K2: all keys are hashed alike');
+  adopt({ blocks, runs, contentBytes }: HandedVersions): void {
     const numbers = blocks.map(({ memory, end, usedBytes, apart }) => {
       const block = Object.assign(new Block(memory), { end, usedBytes });
       for (const value of apart) block.apart.push(Buffer.from(value, 0, value.byteLength));
@@ -123,7 +117,7 @@ export class LoadedVersions {
       'D3: no block is given up during a load',
     );
     for (const run of runs) {
-      this.#runs.push({ ...run, base: placeOf(first, 0) });
+      this.#runs.push(runAt(run, placeOf(first, 0)));
       this.count += run.places.length;
     }
     this.#open = undefined;

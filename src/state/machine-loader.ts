@@ -32,12 +32,7 @@ export class MachineLoader {
   /** `seed` as for `Machine`, `runSize` as for `LoadedVersions`. */
   constructor(seed?: number, runSize?: number) {
     this.#machine = new Machine(seed);
-    this.#versions = new LoadedVersions(this.#machine.lessor.keys.blocks, seed ?? 0, runSize);
-  }
-
-  /** For the `VersionPartLoader`s of its parts. */
-  get seed(): number {
-    return this.#versions.seed;
+    this.#versions = new LoadedVersions(this.#machine.lessor.keys.blocks, runSize);
   }
 
   /** The image's format, once its first record was added. */

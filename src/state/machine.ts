@@ -256,6 +256,9 @@ export class Machine {
     return true;
   }
 
+  /** One step of the work that a load leaves for later (`key-lookup.ts`). Returns whether more are needed. */
+  readonly hashMoreKeys = (): boolean => this.#kv.index.hashMore(this.#kv.keysPerStep);
+
   /** As `Kv.restoring`. */
   readonly restoringKeys = (loaded: LoadedVersions, sum: RecordSum) => this.#kv.restoring(loaded, sum);
 

@@ -15,17 +15,18 @@ const packBytesMax = 128 * 1024;
 
 /**
  * The first pack of `room.bytes[start, end)`; undefined unless these begin with a whole version. It ends before a record that is none, or
- * that `skips` names by the start of its key.
+ * that `skips` names by the start of its key. `countMax`: for a reader that needs no steps.
  */
 export function firstPack(
   room: Viewed,
   start: number,
   end: number,
   skips?: (keyStart: number) => boolean,
+  countMax = packRecordsMax,
 ): RecordPack | undefined {
   let at = start;
   let count = 0;
-  for (; count < packRecordsMax; count++) {
+  for (; count < countMax; count++) {
     const next = versionEnd(room, at, end);
     if (next < 0 || (count > 0 && next - start > packBytesMax) || skips?.(at + SIZE_BYTES)) break;
     at = next;

@@ -22,13 +22,8 @@ export interface VersionPart {
 export class VersionPartLoader {
   readonly #opener = new Opener();
   readonly #sum = new RecordSum();
-  readonly #versions: LoadedVersions;
+  readonly #versions = new LoadedVersions(new Blocks(true));
   readonly #lastKey = new LastKey();
-
-  /** `seed`: that of the `MachineLoader`. */
-  constructor(seed: number) {
-    this.#versions = new LoadedVersions(new Blocks(true), seed);
-  }
 
   /** Adds the next records, in key order. Returns false unless they are good versions. */
   add(piece: ImagePiece): boolean {

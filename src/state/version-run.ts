@@ -2,7 +2,6 @@
  * Versions that follow each other in an image, with what a load must know of them before any key does: their order in history, and that of
  * their keys. Both are found on the thread that has just read them. `key-merge.ts` joins the runs.
  */
-import type { Pairs } from '../base/pair-sort.ts';
 import { passing } from '../base/passes.ts';
 import { roomFor } from './block.ts';
 import type { Blocks, Place } from './blocks.ts';
@@ -20,7 +19,12 @@ export interface VersionRun extends SortedPlaces {
   /** In the order of history; `base` is added to these too. */
   readonly places: Uint32Array;
   /** By the same indexes, as `version-marks.ts` has them. */
-  readonly marks: Uint8Array;
+  readonly marks: Uint16Array;
+  /**
+   * By the indexes of `sorted`. A version is fresh if it is known to be a first put without a lease, and of another key than the one before
+   * it. This is then its key's length, else 0.
+   */
+  readonly fresh: Uint8Array;
   /** From this index on, no change is missing between two versions. */
   readonly wholeFrom: number;
 }
@@ -31,7 +35,7 @@ const roomGrowth = 16;
 
 export class RunBuilder {
   #places = new Uint32Array(0) as Uint32Array;
-  #marks = new Uint8Array(0) as Uint8Array;
+  #marks = new Uint16Array(0) as Uint16Array;
   #count = 0;
   #wholeFrom = 0;
   #revision = 0;
@@ -75,18 +79,19 @@ export class RunBuilder {
     const count = this.#count;
     const places = this.#places.subarray(0, count);
     const marks = this.#marks.subarray(0, count);
-    const sorted = new Uint32Array(roomFor(4 * count), 0, count);
-    if (!(yield* new StretchSort(blocks, places, marks).sorting(sorted))) {
+    const memory = roomFor(5 * count);
+    const [sorted, fresh] = [new Uint32Array(memory, 0, count), new Uint8Array(memory, 4 * count, count)];
+    if (!(yield* new StretchSort(blocks, places, marks).sorting(sorted, fresh))) {
       yield* passing(0, count, (from, to) => sorted.set(places.subarray(from, to), from));
       yield* new KeySort(blocks, sorted, room).sorting();
     }
-    return { places, marks, wholeFrom: this.#wholeFrom, sorted, base: 0 };
+    return runAt({ places, marks, wholeFrom: this.#wholeFrom, sorted, fresh }, 0);
   }
 
   #grow(): void {
     const length = Math.max(roomMin, roomGrowth * this.#places.length);
-    const room = roomFor(5 * length);
-    const [places, marks] = [new Uint32Array(room, 0, length), new Uint8Array(room, 4 * length, length)];
+    const room = roomFor(6 * length);
+    const [places, marks] = [new Uint32Array(room, 0, length), new Uint16Array(room, 4 * length, length)];
     places.set(this.#places);
     marks.set(this.#marks);
     this.#places = places;
@@ -94,14 +99,12 @@ export class RunBuilder {
   }
 }
 
-/** The memory of a run that is used up, as room for a pair of numbers for each version. */
-export function roomOfRun({ places, sorted }: VersionRun): Pairs {
-  const signed = ({ buffer, byteOffset, length }: Uint32Array): Int32Array =>
-    new Int32Array(buffer, byteOffset, length);
-  return { keys: signed(places), values: signed(sorted) };
+/** All runs are made here, so that V8 sees one shape. For the same reason `base` has a sign. */
+export function runAt({ places, marks, wholeFrom, sorted, fresh }: Omit<VersionRun, 'base'>, base: Place): VersionRun {
+  return { places, marks, wholeFrom, sorted, fresh, base: base | 0 };
 }
 
 /** Memory that is free when nobody holds the run any more. */
-export function bytesOfRun({ places, marks, sorted }: VersionRun): number {
-  return places.byteLength + marks.byteLength + sorted.byteLength;
+export function bytesOfRun({ places, marks, sorted, fresh }: VersionRun): number {
+  return places.byteLength + marks.byteLength + sorted.byteLength + fresh.byteLength;
 }

@@ -63,6 +63,7 @@ describe('SortedSlots', () => {
         const wanted = [...model].filter((each) => each >= from && (to === undefined || each < to)).sort();
         expect(slots.between(from, to)).toEqual(wanted);
         expect(slots.sorted.count(from, to)).toBe(wanted.length);
+        expect(slots.sorted.find(from)).toBe(model.has(from) ? slots.keys.lastIndexOf(from) : -1);
       }),
       { numRuns: 200 },
     );
@@ -84,6 +85,7 @@ describe('SortedSlots', () => {
       slots.sorted.check();
       const all = [...keys].sort();
       expect(slots.between('', undefined)).toEqual(all);
+      expect(keys.filter((each, slot) => slots.sorted.find(each) !== slot)).toEqual([]);
       for (let i = 0; i < 200; i++) {
         const [a, b] = [prng.below(count), prng.below(count)];
         expect(slots.sorted.count(all[a] as string, all[b] as string)).toBe(Math.max(0, b - a));
@@ -131,7 +133,7 @@ describe('SortedSlots', () => {
     const [slots, prng] = [new Slots(), new Prng(7, 'append')];
     const next = (): number => slots.keys.push(String(slots.keys.length).padStart(5, '0')) - 1;
     while (slots.keys.length < 100 * LEAF_MAX)
-      slots.sorted.append(Array.from({ length: prng.pick([0, 1, 200, LEAF_MAX, 700]) }, next));
+      slots.sorted.append(Int32Array.from({ length: prng.pick([0, 1, 200, LEAF_MAX, 700]) }, next));
     slots.sorted.check();
     expect(slots.between('', undefined)).toEqual(slots.keys);
     expect(take).toHaveBeenCalledTimes(Math.ceil(slots.keys.length / LEAF_MAX));
@@ -156,10 +158,10 @@ test('HashedSlots finds each key that is there, while others come and go', () =>
       throw new Error(`${each} is at ${slots.hashed.find(bytesOf(each))}, not ${known}`);
     if (known === undefined) {
       const slot = slots.keys.push(each) - 1;
-      slots.hashed.add(bytesOf(each), slot);
+      slots.hashed.add(slot, slots.hashed.hashOf(bytesOf(each)));
       model.set(each, slot);
     } else if (prng.chance(0.7)) {
-      slots.hashed.delete(bytesOf(each));
+      slots.hashed.delete(known);
       model.delete(each);
     }
   }
@@ -167,26 +169,33 @@ test('HashedSlots finds each key that is there, while others come and go', () =>
   for (const [each, slot] of model) expect(slots.hashed.find(bytesOf(each))).toBe(slot);
 });
 
-test.each([1, 5_000, 2 ** 20 + 5])('HashedSlots finds each of %i keys that are noted and added together', (count) => {
+test.each([1, 5_000, 2 ** 20 + 5])('HashedSlots finds each of %i keys that it has reserved its parts for', (count) => {
   const key = Buffer.alloc(4);
   const keyOf = (slot: number): Buffer => key.subarray(0, key.writeInt32LE(slot));
   const slots = new HashedSlots({ hasKey: (slot) => key.readInt32LE() === slot }, 7);
-  const hashes = Int32Array.from({ length: count }, (_, slot) => hashKey(keyOf(slot), 0, 4, 7));
-  for (let first = 0; first < count; first += 20_001)
-    slots.note(first, hashes.subarray(first), Math.min(20_001, count - first));
-  const rooms = [3, 1_000, 2 ** 20].map((size) => ({ keys: new Int32Array(size), values: new Int32Array(size) }));
-  expect([...slots.addingNoted(count, rooms)].filter((work) => work > 64)).toEqual([]);
+  const take = vi.spyOn(IntPieces.prototype, 'take');
+  const steps = [...slots.reserving(count)].length;
+  const reserved = take.mock.calls.length;
+  expect(reserved).toBeLessThan(16 * (steps + 1));
+  const all = Int32Array.from({ length: count }, (_, slot) => slot);
+  slots.addAll(
+    all,
+    all.map((slot) => slots.hashOf(keyOf(slot))),
+    count,
+  );
+  expect(take, 'no part splits').toHaveBeenCalledTimes(reserved);
+  take.mockRestore();
   let found = 0;
   while (slots.find(keyOf(found)) === found) found++;
   expect(found).toBe(count);
 });
 
-test('HashedSlots finds noted keys that are more than their part holds', () => {
+test('HashedSlots finds keys that are more than their reserved part holds', () => {
   // All are of the first of four parts.
   const hashes = Int32Array.from({ length: 5_000 }, (_, slot) => Math.imul(slot, 0x9e37_79b1) & ~0x3_0000);
   const slots = new HashedSlots({ hasKey: () => true }, 7);
-  slots.note(0, hashes, hashes.length);
-  finish(slots.addingNoted(hashes.length, [{ keys: new Int32Array(5_000), values: new Int32Array(5_000) }]));
+  finish(slots.reserving(hashes.length));
+  slots.addAll(Int32Array.from(hashes.keys()), hashes, hashes.length);
   expect(Array.from(hashes, (hash) => slots.find(bytesOf(''), hash))).toEqual([...hashes.keys()]);
 });
 
@@ -200,7 +209,7 @@ test('HashedSlots gives each key its own hash, whichever keys were read ahead', 
 
 test('S5: the last slot that a cell can name is found, and the next one is refused', () => {
   const slots = new HashedSlots({ hasKey: () => true }, 1);
-  slots.add(bytesOf('last'), slotsMax - 1);
+  slots.add(slotsMax - 1, slots.hashOf(bytesOf('last')));
   expect(slots.find(bytesOf('last'))).toBe(slotsMax - 1);
-  expect(() => slots.add(bytesOf('beyond'), slotsMax)).toThrow('S5');
+  expect(() => slots.add(slotsMax, 0)).toThrow('S5');
 });

@@ -76,3 +76,12 @@ test('without a quorum a member gives a backup of what it knows to be committed'
   expect(revision).toBeGreaterThan(puts - 200);
   expect(revision).toBeLessThanOrEqual(puts + 1);
 });
+
+test('the only voter leads without waiting for a heartbeat', async () => {
+  const flags = ['--heartbeat-interval=10000', '--election-timeout=50000'];
+  const fromMs = performance.now();
+  const cluster = await ProcessCluster.start({ members: 1, proxied: false, flags });
+  open.push(cluster);
+  await cluster.ready(60_000);
+  expect(performance.now() - fromMs).toBeLessThan(10_000);
+});

@@ -1,7 +1,8 @@
 /** How many steps of an entry a turn applies, and what their callers hear. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { applyStepsPerTurnMax, changesPerColdStep, changesPerStep, type Steps } from '../../src/base/steps.ts';
 import { Applier } from '../../src/node/applier.ts';
+import { Machine } from '../../src/state/machine.ts';
 import { del, entryOf, put, txn } from '../state/commands.ts';
 import { LoneNode } from './lone-node.ts';
 
@@ -17,6 +18,25 @@ test.each([
   applier.add([entryOf(1, 1, [])]);
   applier.run(longFrom === undefined ? {} : { turnIsLong: () => made >= longFrom });
   expect([made, applier.busy]).toEqual([steps, true]);
+});
+
+test.each([
+  { host: 'has no clock', longFrom: undefined, steps: 1 },
+  { host: 'finds the turn long after three steps', longFrom: 3, steps: 3 },
+  { host: 'never finds it long', longFrom: 99, steps: 10 },
+])('where the host $host, a tick makes $steps of the ten steps that a load has left', ({ longFrom, steps }) => {
+  let made = 0;
+  const applier = new Applier(() => expect.unreachable());
+  applier.fit(Object.assign(new Machine(), { hashMoreKeys: () => ++made < 10 }));
+  applier.settle(longFrom === undefined ? {} : { turnIsLong: () => made >= longFrom });
+  expect(made).toBe(steps);
+});
+
+test("every tick goes on with that work, not only Raft's", () => {
+  const lone = new LoneNode({ ticksPerRaftTick: 5 });
+  const hashMoreKeys = vi.spyOn(lone.node.machine, 'hashMoreKeys');
+  lone.tick(3).turn();
+  expect(hashMoreKeys).toHaveBeenCalledTimes(3);
 });
 
 test('the first steps of a process are small, and later ones as usual', () => {

@@ -4,6 +4,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { snapshotStepsPerTurnMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { finish } from '../../src/base/steps.ts';
+import { Blocks } from '../../src/state/blocks.ts';
 import { writeUint64, writeWord } from '../../src/state/image-fields.ts';
 import { type MetaRecord, metaRecord } from '../../src/state/image-meta.ts';
 import { sealed } from '../../src/state/image-records.ts';
@@ -17,14 +18,8 @@ import { VersionPartLoader } from '../../src/state/version-part.ts';
 import { VERSION_KEY_BYTES } from '../../src/state/version-record.ts';
 import type { ImageRecord } from '../../src/store/image.ts';
 import { bytes, del, Feeder, put, range, txn } from './commands.ts';
-import { ImageDouble } from './image-double.ts';
+import { piecesOf, recordsOf } from './packs.ts';
 import { wanted, written } from './written-keys.ts';
-
-function recordsOf(machine: Machine): ImageRecord[] {
-  const [image, batch] = [new ImageDouble(), machine.takeImageBatch()];
-  if (batch !== undefined) image.write(batch);
-  return image.records();
-}
 
 describe('the sort', () => {
   /** Indexes of the keys in the order that the sort gives them. */
@@ -76,7 +71,7 @@ describe('a loaded state', () => {
   ];
 
   function inShortSteps(writer: Machine, run?: number): Machine {
-    const steps = loadingMachine(recordsOf(writer), 99, run);
+    const steps = loadingMachine(piecesOf(writer), 99, run);
     let step = steps.next();
     for (; step.done !== true; step = steps.next())
       if (!(step.value > 0 && step.value <= snapshotStepsPerTurnMax)) throw new Error(`a step of ${step.value}`);
@@ -93,8 +88,9 @@ describe('a loaded state', () => {
     'gives keys of %i bytes their versions in steps of one size, wherever runs end',
     (length) => {
       const feeder = new Feeder(new Machine());
+      feeder.do({ type: 'grant', id: 5n, ttlMs: 1_000 });
       const keyAt = (n: number): string => String.fromCharCode(48 + (n >> 5), 48 + (n & 31)).padEnd(length, '-');
-      for (let n = 0; n < 701; n++) feeder.do(put(keyAt(n), ''));
+      for (let n = 0; n < 701; n++) feeder.do(put(keyAt(n), '', { lease: 5n }));
       const sortOut = vi.spyOn(KeyBatch.prototype, 'sortOut');
       expect(inShortSteps(feeder.machine, 198).keyCount).toBe(701);
       const most = Math.max(...sortOut.mock.calls.map(([count]) => count));
@@ -103,10 +99,36 @@ describe('a loaded state', () => {
     },
   );
 
-  it('takes less than eleven bytes for each version that it gives up again', () => {
+  it('reads few of the first puts whose keys ascend, and sets aside as much for their deletion', () => {
+    const feeder = new Feeder(new Machine());
+    for (let n = 0; n < 20_000; n++) feeder.do(put(`${String(n ^ 1_024).padStart(5, '0')}${'-'.repeat(n % 4)}`, ''));
+    const blockAt = vi.spyOn(Blocks.prototype, 'blockAt');
+    const loaded = inShortSteps(feeder.machine);
+    const looks = blockAt.mock.calls.length;
+    blockAt.mockRestore();
+    expect(looks).toBeLessThan(2_000);
+    expect(seen(loaded)).toEqual(seen(feeder.machine));
+  });
+
+  it.each([
+    ['ascend', (n: number) => n],
+    ['ascend in stretches that alternate at each key', (n: number) => (n % 1_024) * 16 + (n >> 10)],
+    ['come again after their deletion', (n: number) => n % 3_000],
+  ])('is the one that wrote the image if keys %s, and only some are first puts without a lease', (_, numberAt) => {
+    const feeder = new Feeder(new Machine());
+    feeder.do({ type: 'grant', id: 5n, ttlMs: 1_000 });
+    for (let n = 0; n < 9_000; n++) {
+      const key = `/${String(numberAt(n)).padStart(5, '0')}${'-'.repeat(n % 3)}`;
+      feeder.do(put(key, '', { lease: n % 11 === 0 ? 5n : 0n }));
+      if (n % 5 === 0) feeder.do(del(key));
+    }
+    expect(seen(inShortSteps(feeder.machine, 3_600))).toEqual(seen(feeder.machine));
+  });
+
+  it('takes less than thirteen bytes for each version that it gives up again', () => {
     const feeder = new Feeder(new Machine());
     for (let i = 0; i < 20_000; i++) feeder.do(put(i.toString(36), ''));
-    expect(inShortSteps(feeder.machine, 1_024).lessor.keys.blocks.givenUpBytes).toBeLessThan(11 * 20_000);
+    expect(inShortSteps(feeder.machine, 1_024).lessor.keys.blocks.givenUpBytes).toBeLessThan(13 * 20_000);
   });
 
   it.each([2 ** 20, 700])(
@@ -161,7 +183,7 @@ it('a part that a thread reads takes no version twice, and none out of order', (
   feeder.entry(txn([], [put('a', ''), put('b', '')]), put('c', ''));
   const [, ...versions] = recordsOf(feeder.machine);
   const takes = (...order: number[]): boolean => {
-    const part = new VersionPartLoader(0);
+    const part = new VersionPartLoader();
     return order.every((at) => part.add(versions[at] as ImageRecord));
   };
   expect([takes(0, 1, 2), takes(0, 0), takes(1, 0), takes(2, 1)]).toEqual([true, false, false, false]);

@@ -8,7 +8,7 @@ import { Blocks } from '../../src/state/blocks.ts';
 import { RecordSum } from '../../src/state/digest.ts';
 import { CRC_BYTES } from '../../src/state/image-fields.ts';
 import { LoadedVersions } from '../../src/state/loaded-versions.ts';
-import { ASCENDS, BEGINS } from '../../src/state/version-marks.ts';
+import { ASCENDS, BEGINS, PLAIN_SHIFT } from '../../src/state/version-marks.ts';
 import { sumsInOrder } from '../../src/state/version-pack.ts';
 import {
   FIELD,
@@ -64,8 +64,8 @@ function all(loaded: LoadedVersions): unknown[] {
   ];
 }
 
-function expectAlike(records: readonly Buffer[], packs: readonly RecordPack[], seed = 9, runSize?: number): void {
-  const [single, packed] = [0, 1].map(() => new LoadedVersions(new Blocks(), seed, runSize)) as LoadedVersions[];
+function expectAlike(records: readonly Buffer[], packs: readonly RecordPack[], runSize?: number): void {
+  const [single, packed] = [0, 1].map(() => new LoadedVersions(new Blocks(), runSize)) as LoadedVersions[];
   const takes = records.every((bytes) =>
     single!.add(new VersionRecord(new Viewed(bytes), 0, bytes.length - CRC_BYTES)),
   );
@@ -97,7 +97,7 @@ const content: fc.Arbitrary<Content> = fc
   );
 
 test('versions of a pack need no object, but for the first of a block', () => {
-  const loaded = new LoadedVersions(new Blocks(true), 9);
+  const loaded = new LoadedVersions(new Blocks(true));
   const add = vi.spyOn(loaded, 'add');
   for (const pack of packsIn(packBytesOf(imageWith(Array<number>(600).fill(100)).versions))) loaded.addPack(pack);
   const others = [{ version: 0n }, { version: 5n, lease: 7n }, { sub: 200 }, { modRevision: 2n ** 40n }];
@@ -107,10 +107,9 @@ test('versions of a pack need no object, but for the first of a block', () => {
 
 test('D3: versions of packs give the blocks and runs that they give one by one', () => {
   const contents = fc.array(content, { minLength: 1, maxLength: 150, size: 'max' });
-  const seeds = fc.integer({ min: 0, max: 2 ** 32 - 1 });
-  const trial = fc.property(contents, seeds, fc.integer({ min: 1, max: 200 }), (drawn, seed, runSize) => {
+  const trial = fc.property(contents, fc.integer({ min: 1, max: 200 }), (drawn, runSize) => {
     const records = drawn.map(recordOf);
-    expectAlike(records, packsIn(bytesOf(records)), seed, runSize);
+    expectAlike(records, packsIn(bytesOf(records)), runSize);
   });
   fc.assert(trial, { numRuns: 200 });
 });
@@ -155,22 +154,36 @@ test('W3: a gap in history is found between any two changes, wherever a pack end
     }
 });
 
-test('a version is marked if its key is short, and not below the one before it', () => {
+test('a version is marked if its key is short, and above the one before it', () => {
   const tail = fc.array(fc.constantFrom(0, 1, 255), { maxLength: 3 });
   const key = fc
-    .tuple(fc.constantFrom(0, 14, 15, 16, 31, 254, 255), tail)
+    .tuple(fc.constantFrom(0, 14, 15, 16, 31, 253, 254), tail)
     .map(([shared, bytes]) => Buffer.concat([Buffer.alloc(shared, 1), Buffer.from(bytes)]));
   const trial = fc.property(
     fc.array(fc.record({ key, value: tail.map((bytes) => Buffer.from(bytes)) }), { maxLength: 50, size: 'max' }),
     (drawn) => {
-      const loaded = new LoadedVersions(new Blocks(true), 9);
+      const loaded = new LoadedVersions(new Blocks(true));
       loaded.addPack(packOf([{}, ...drawn].map(recordOf)));
       const marked = Array.from(finish(loaded.handing()).runs[0]!.marks.subarray(1), (mark) => (mark & ASCENDS) !== 0);
       expect(marked).toEqual(
-        drawn.map(({ key }, at) => at > 0 && key.length <= 256 && key.compare(drawn[at - 1]!.key) >= 0),
+        drawn.map(({ key }, at) => at > 0 && key.length <= 255 && key.compare(drawn[at - 1]!.key) > 0),
       );
     },
   );
+  fc.assert(trial, { numRuns: 200 });
+});
+
+test('a version is marked with the length of a short key if it is a first put without a lease', () => {
+  const key = fc.constantFrom(1, 255, 256, 257).map((length) => Buffer.alloc(length));
+  const trial = fc.property(fc.array(fc.tuple(content, key), { maxLength: 50, size: 'max' }), (drawn) => {
+    const loaded = new LoadedVersions(new Blocks(true));
+    const contents = drawn.map(([each, bytes]) => ({ ...each, key: bytes }));
+    for (const each of [{}, ...contents]) loaded.addPack(packOf([recordOf(each)]));
+    const lengths = Array.from(finish(loaded.handing()).runs[0]!.marks.subarray(1), (mark) => mark >>> PLAIN_SHIFT);
+    const isPlain = (each: Content): boolean =>
+      each.version === 1n && each.createRevision === each.modRevision && each.lease === 0n && each.key.length <= 255;
+    expect(lengths).toEqual(contents.map((each) => (isPlain(each) ? each.key.length : 0)));
+  });
   fc.assert(trial, { numRuns: 200 });
 });
 

@@ -2,9 +2,11 @@
 import { Viewed } from '../../src/base/viewed.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { firstPack } from '../../src/state/version-pack.ts';
-import type { ImageRecord } from '../../src/store/image.ts';
+import { VERSION_FAMILY } from '../../src/state/version-record.ts';
+import type { ImagePiece, ImageRecord } from '../../src/store/image.ts';
 import type { RecordPack } from '../../src/store/record-pack.ts';
 import { Feeder, put } from './commands.ts';
+import { ImageDouble } from './image-double.ts';
 
 /** A key for each size of a value. */
 export function imageWith(sizes: readonly number[]): { meta: ImageRecord; versions: ImageRecord[]; digest: string } {
@@ -12,6 +14,20 @@ export function imageWith(sizes: readonly number[]): { meta: ImageRecord; versio
   feeder.entry(...sizes.map((size, n) => put(`k${n}`, String(n % 10).repeat(size))));
   const versions = [...(feeder.machine.takeImageBatch()?.ops ?? [])] as ImageRecord[];
   return { meta: versions.pop() as ImageRecord, versions, digest: feeder.machine.digest() };
+}
+
+/** Of a state whose image was never written. */
+export function recordsOf(machine: Machine): ImageRecord[] {
+  const [image, batch] = [new ImageDouble(), machine.takeImageBatch()];
+  if (batch !== undefined) image.write(batch);
+  return image.records();
+}
+
+/** The same with its versions in packs of a hundred. */
+export function piecesOf(machine: Machine): ImagePiece[] {
+  const records = recordsOf(machine);
+  const of = (side: number): ImageRecord[] => records.filter(({ key }) => Math.sign(key[0]! - VERSION_FAMILY) === side);
+  return [...of(-1), ...packsIn(packBytesOf(of(0)), 100), ...of(1)];
 }
 
 /** The layout, written a second time. */
@@ -26,11 +42,11 @@ export function packBytesOf(versions: readonly ImageRecord[]): Buffer {
 }
 
 /** As far as the bytes are versions. */
-export function packsIn(bytes: Buffer): RecordPack[] {
+export function packsIn(bytes: Buffer, countMax?: number): RecordPack[] {
   const room = new Viewed(bytes);
   const packs: RecordPack[] = [];
-  for (let pack = firstPack(room, 0, bytes.length); pack; pack = firstPack(room, pack.end, bytes.length))
-    packs.push(pack);
+  const packAt = (at: number) => firstPack(room, at, bytes.length, undefined, countMax);
+  for (let pack = packAt(0); pack; pack = packAt(pack.end)) packs.push(pack);
   return packs;
 }
 

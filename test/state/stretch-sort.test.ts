@@ -8,7 +8,7 @@ import { KeyRanks, rankedBytesMax } from '../../src/state/key-rank.ts';
 import { sortRoom } from '../../src/state/key-sort.ts';
 import type { KeyVersion } from '../../src/state/key-version.ts';
 import { StretchSort } from '../../src/state/stretch-sort.ts';
-import { ASCENDS } from '../../src/state/version-marks.ts';
+import { ASCENDS, PLAIN_SHIFT } from '../../src/state/version-marks.ts';
 import { RunBuilder } from '../../src/state/version-run.ts';
 import { wanted, written } from './written-keys.ts';
 
@@ -17,7 +17,10 @@ function sorted(keys: readonly string[], mark = 0): { order: number[] | undefine
   const { blocks, places } = written(keys);
   const blockAt = vi.spyOn(blocks, 'blockAt');
   const into = new Uint32Array(keys.length);
-  const steps = new StretchSort(blocks, places, new Uint8Array(keys.length).fill(mark)).sorting(into);
+  const steps = new StretchSort(blocks, places, new Uint16Array(keys.length).fill(mark)).sorting(
+    into,
+    new Uint8Array(keys.length),
+  );
   let step = steps.next();
   let looks = 0;
   for (; ; step = steps.next()) {
@@ -113,6 +116,24 @@ test('keys that are marked as ascending are not compared again', () => {
   expect(looks).toBeLessThan(keys.length / 100);
 });
 
+test('a plain version is fresh unless the one before it in the order of keys has its key', () => {
+  const stretch = fc.array(fc.integer({ min: 10, max: 40 }), { minLength: 1, maxLength: 20 }).map((all) => all.sort());
+  const trial = fc.property(fc.array(stretch, { minLength: 1, maxLength: 2 }), fc.nat(), (stretches, plainBits) => {
+    const keys = stretches.flat().map(String);
+    const lengthAt = (at: number): number => ((plainBits >>> (at % 31)) & 1) * 2;
+    const marks = Uint16Array.from(
+      keys,
+      (key, at) => (lengthAt(at) << PLAIN_SHIFT) | (key > (keys[at - 1] ?? key) ? ASCENDS : 0),
+    );
+    const { blocks, places } = written(keys);
+    const fresh = new Uint8Array(keys.length).fill(9);
+    fc.pre(finish(new StretchSort(blocks, places, marks).sorting(new Uint32Array(keys.length), fresh)));
+    const order = wanted(keys);
+    expect([...fresh]).toEqual(order.map((at, i) => (i > 0 && keys[at] !== keys[order[i - 1]!] ? lengthAt(at) : 0)));
+  });
+  fc.assert(trial, { numRuns: 300 });
+});
+
 test('a merge takes a stretch that is wholly before the other lists after one comparison', () => {
   const { blocks, places } = written(numbered((i) => i));
   const merge = new KeyMerge(blocks);
@@ -126,7 +147,7 @@ test('a merge takes a stretch that is wholly before the other lists after one co
 test.each([
   ['are scattered', numbered((i) => (i * 7_919) % 3_000), 0.1],
   ['descend', numbered((i) => 9_999 - i), 0.1],
-  ['are too long for a step', ['a', 'b'.repeat(257)], 2],
+  ['are too long for a step', ['a', 'b'.repeat(256)], 2],
   ['ascend in stretches that alternate at each key', numbered((i) => i % 1_024), 3],
 ])('the sort soon gives up on keys that %s', (_, keys, looksPerKeyMax) => {
   const { order, looks } = sorted(keys);

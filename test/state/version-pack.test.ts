@@ -65,7 +65,7 @@ test('S2: versions out of order are damage, in a pack, between packs and beside 
   const [a, b, c] = versions as [ImageRecord, ImageRecord, ImageRecord];
   const pack = (...some: ImageRecord[]): RecordPack => packsIn(packBytesOf(some))[0]!;
   const threadTakes = (pieces: ImagePiece[]): boolean => {
-    const part = new VersionPartLoader(0);
+    const part = new VersionPartLoader();
     return pieces.every((piece) => part.add(piece));
   };
   expect([loaded(meta, a, pack(b), c), threadTakes([a, pack(b), c])]).toEqual([digest, true]);

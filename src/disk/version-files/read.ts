@@ -22,6 +22,8 @@ export interface ListedFiles {
 
 /** A chunk ends with the pack that brings it to this size. */
 const chunkBytes = 128 * 1024;
+/** More versions than a window has. */
+const allInWindow = 2 ** 20;
 
 /** It keeps none of the pack's memory. */
 type TakePack = (pack: RecordPack) => boolean;
@@ -132,7 +134,7 @@ class LiveVersions {
 
   /** Returns whether all were taken. */
   pass(take: TakePack): boolean {
-    for (let pack = this.#next(); pack !== undefined; pack = this.#next())
+    for (let pack = this.#next(allInWindow); pack !== undefined; pack = this.#next(allInWindow))
       if (typeof pack !== 'number' && !take(pack)) return false;
     return true;
   }
@@ -151,8 +153,8 @@ class LiveVersions {
     return chunk;
   }
 
-  #next(): ReturnType<RunReader['next']> {
-    return this.#runs.next(this.#swept.size === 0 ? undefined : this.#isSwept);
+  #next(countMax?: number): ReturnType<RunReader['next']> {
+    return this.#runs.next(this.#swept.size === 0 ? undefined : this.#isSwept, countMax);
   }
 
   readonly #isSwept = (keyStart: number): boolean => this.#swept.has(positionAt(this.#file.room.bytes, keyStart + 1));

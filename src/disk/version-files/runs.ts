@@ -91,14 +91,14 @@ export class RunReader {
     this.#file = file;
   }
 
-  /** The next versions, in the file's room; undefined behind the last one. `skips` as for `firstPack`: of each of those, its size. */
-  next(skips?: (keyStart: number) => boolean): RecordPack | number | undefined {
+  /** The next versions, in the file's room; undefined behind the last one. Arguments as for `firstPack`; of a skipped one, its size. */
+  next(skips?: (keyStart: number) => boolean, countMax?: number): RecordPack | number | undefined {
     if (this.#at === this.#end && !this.#nextRun()) return undefined;
     const file = this.#file;
     if (this.#at + SIZE_BYTES <= this.#end) file.hold(this.#at, Math.min(this.#end, this.#at + this.#wordAt(this.#at)));
     const from = this.#at - file.start;
     const to = Math.min(this.#end, file.end) - file.start;
-    const pack = firstPack(file.room, from, to, skips);
+    const pack = firstPack(file.room, from, to, skips, countMax);
     const end = pack?.end ?? versionEnd(file.room, from, to);
     if (end < 0) throw this.#damage('record', 'has the wrong size');
     this.#at += end - from;

@@ -16,7 +16,7 @@ import { WRITTEN, writeCode } from './write-code.ts';
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
   sum(at: number, end: number): number;
-  write(at: number, end: number, countMax: number, bytesMax: number, place: Place, seed: number): number;
+  write(at: number, end: number, countMax: number, bytesMax: number, place: Place): number;
 }
 
 declare const WebAssembly: {
@@ -28,7 +28,7 @@ declare const WebAssembly: {
 export interface Written {
   readonly places: Uint32Array;
   /** By the same indexes, as `version-marks.ts` has them. */
-  readonly marks: Uint8Array;
+  readonly marks: Uint16Array;
   /** From this index on, no change is missing between two of them. */
   readonly wholeFrom: number;
   /** In the pack: the last of their records, and the one behind it. */
@@ -74,13 +74,13 @@ export class FastPacks {
 
   /**
    * Writes the versions from byte `at` on at the end of the open block: `countMax` at most, as far as it has room and
-   * they are nothing odd. Undefined for none. Each has its `hashKey` for a slot.
+   * they are nothing odd. Undefined for none.
    */
-  write(taken: RecordPack, at: number, countMax: number, blocks: Blocks, seed: number): Written | undefined {
+  write(taken: RecordPack, at: number, countMax: number, blocks: Blocks): Written | undefined {
     assert(at < taken.end && countMax > 0, 'fast-packs: a record is wanted');
     const block = blocks.blockAt(placeOf(blocks.open, 0));
     const bytesMax = Math.min(PACK_BYTES, 4 * (block.words.length - block.end));
-    const count = this.#exports.write(at, taken.end, countMax, bytesMax, placeOf(blocks.open, block.end) | 0, seed | 0);
+    const count = this.#exports.write(at, taken.end, countMax, bytesMax, placeOf(blocks.open, block.end) | 0);
     if (count === 0) return undefined;
     const results = this.#results;
     const bytes = results[WRITTEN.bytes] as number;
@@ -90,7 +90,7 @@ export class FastPacks {
     block.usedBytes += bytes;
     return {
       places: new Uint32Array(this.#memory, PLACES, count),
-      marks: new Uint8Array(this.#memory, MARKS, count),
+      marks: new Uint16Array(this.#memory, MARKS, count),
       wholeFrom: results[WRITTEN.wholeFrom] as number,
       last: results[WRITTEN.last] as number,
       next: results[WRITTEN.next] as number,

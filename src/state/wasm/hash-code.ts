@@ -1,36 +1,108 @@
-/** WebAssembly for the two hashes of a version. Tests compare each with its original. */
+/**
+ * WebAssembly for `addHash` of `base/hash.ts`. Four records begin together, each in a word of the vectors, as far as the shortest one
+ * reaches. Then each goes on alone. Tests compare the sums with the original's.
+ */
 import {
   above,
   add,
-  and,
   below,
   type Code,
+  each,
   type Int,
   increase,
   load,
   loadByte,
+  loadVector,
   multiply,
   not,
-  or,
+  pickWords,
   repeatWhile,
   rotateLeft,
   type Scope,
   set,
-  shiftLeft,
   shiftRight,
   steps,
-  subtract,
+  storeVector,
   type Variable,
+  VECTOR_BYTES,
+  vectorOf,
   xor,
 } from '../../base/wasm.ts';
+import { BEGUN } from './memory.ts';
 
-export type Lanes = readonly [Variable, Variable, Variable, Variable];
+export type Four<T> = readonly [T, T, T, T];
 
-/** As `addHash` of `base/hash.ts`, for the bytes in [start, end). */
-export function addingHash(scope: Scope, start: Int, end: Int, lanes: Lanes): Code {
+/** A round takes sixteen bytes. Each lane takes a word of them, and is mixed with the next lane by these numbers. */
+const round = [
+  { before: 0x85ebca6b, bits: 13, behind: 0x9e3779b1 },
+  { before: 0xc2b2ae35, bits: 15, behind: 0x85ebca77 },
+  { before: 0x27d4eb2f, bits: 17, behind: 0xc2b2ae3d },
+  { before: 0x165667b1, bits: 19, behind: 0x27d4eb2f },
+] as const;
+
+/** `mix` for each lane in turn, with the next one, its word's index and its numbers. */
+function mixing(
+  lanes: Four<Variable>,
+  mix: (lane: Variable, next: Variable, i: number, by: (typeof round)[number]) => Code,
+): Code {
+  return steps(...round.map((by, i) => mix(lanes[i] as Variable, lanes[(i + 1) % 4] as Variable, i, by)));
+}
+
+/** Hashes the first `bytes` of four records into `BEGUN`. `bytes`: a multiple of sixteen. */
+export function beginningHashes(scope: Scope, starts: Four<Int>, lengths: Four<Int>, bytes: Int): Code {
+  const { a, b, c, d } = scope.vectors('a', 'b', 'c', 'd');
+  const { at } = scope.variables('at');
+  const lanes = [a, b, c, d] as const;
+  const { words, reading } = wordsAt(scope, starts, at);
+  return steps(
+    set(a, each.xor(vectorOf(0x2545f491), vectorOf(...lengths))),
+    set(b, vectorOf(0x9e3779b9)),
+    set(c, vectorOf(0x7f4a7c15)),
+    set(d, each.xor(vectorOf(0x85157af5), vectorOf(...lengths))),
+    set(at, 0),
+    repeatWhile(
+      below(at, bytes),
+      reading,
+      mixing(lanes, (lane, next, i, { before, bits, behind }) =>
+        steps(
+          set(lane, each.xor(lane, each.multiply(words[i] as Code, vectorOf(before)))),
+          set(lane, each.multiply(each.add(each.rotateLeft(lane, bits), next), vectorOf(behind))),
+        ),
+      ),
+      increase(at, VECTOR_BYTES),
+    ),
+    ...lanes.map((lane, i) => storeVector(VECTOR_BYTES * i, BEGUN, lane)),
+  );
+}
+
+/** After `reading`, `words[i]` has word i of the sixteen bytes at `at` of each record. */
+function wordsAt(scope: Scope, starts: Four<Int>, at: Int): { words: Four<Code>; reading: Code } {
+  const { low, high, otherLow, otherHigh } = scope.vectors('low', 'high', 'otherLow', 'otherHigh');
+  const zipping = (first: Int, second: Int, lower: Variable, upper: Variable): Code =>
+    steps(
+      set(upper, loadVector(add(first, at))),
+      set(lower, pickWords(upper, loadVector(add(second, at)), [0, 4, 1, 5])),
+      set(upper, pickWords(upper, loadVector(add(second, at)), [2, 6, 3, 7])),
+    );
+  const [firsts, seconds] = [
+    [0, 1, 4, 5],
+    [2, 3, 6, 7],
+  ];
+  return {
+    reading: steps(zipping(starts[0], starts[1], low, high), zipping(starts[2], starts[3], otherLow, otherHigh)),
+    words: [
+      pickWords(low, otherLow, firsts),
+      pickWords(low, otherLow, seconds),
+      pickWords(high, otherHigh, firsts),
+      pickWords(high, otherHigh, seconds),
+    ],
+  };
+}
+
+/** Ends a hash with the bytes in [start, end), and adds it to `sum`. `begun`: the offset of its word in the vectors of `BEGUN`. */
+export function addingHash(scope: Scope, begun: Int, start: Int, end: Int, sum: Four<Variable>): Code {
   const { a, b, c, d, at } = scope.variables('a', 'b', 'c', 'd', 'at');
-  const mix = (lane: Variable, offset: number, before: number, bits: number, next: Int, behind: number): Code =>
-    set(lane, multiply(add(rotateLeft(xor(lane, multiply(load(at, offset), before)), bits), next), behind));
+  const lanes = [a, b, c, d] as const;
   const finish = (lane: Variable, value: Int): Code =>
     steps(
       set(lane, value),
@@ -39,18 +111,14 @@ export function addingHash(scope: Scope, start: Int, end: Int, lanes: Lanes): Co
       set(lane, xor(lane, shiftRight(lane, 16))),
     );
   return steps(
-    set(a, xor(0x2545f491, subtract(end, start))),
-    set(b, 0x9e3779b9),
-    set(c, 0x7f4a7c15),
-    set(d, xor(0x85157af5, subtract(end, start))),
+    ...lanes.map((lane, i) => set(lane, load(begun, BEGUN + VECTOR_BYTES * i))),
     set(at, start),
     repeatWhile(
-      not(above(add(at, 16), end)),
-      mix(a, 0, 0x85ebca6b, 13, b, 0x9e3779b1),
-      mix(b, 4, 0xc2b2ae35, 15, c, 0x85ebca77),
-      mix(c, 8, 0x27d4eb2f, 17, d, 0xc2b2ae3d),
-      mix(d, 12, 0x165667b1, 19, a, 0x27d4eb2f),
-      increase(at, 16),
+      not(above(add(at, VECTOR_BYTES), end)),
+      mixing(lanes, (lane, next, i, { before, bits, behind }) =>
+        set(lane, multiply(add(rotateLeft(xor(lane, multiply(load(at, 4 * i), before)), bits), next), behind)),
+      ),
+      increase(at, VECTOR_BYTES),
     ),
     repeatWhile(
       below(at, end),
@@ -63,40 +131,9 @@ export function addingHash(scope: Scope, start: Int, end: Int, lanes: Lanes): Co
     set(a, add(a, b, c, d)),
     ...[b, c, d].map((lane) => finish(lane, add(lane, a))),
     finish(a, add(a, b, c, d)),
-    increase(lanes[0], a),
-    increase(lanes[1], add(b, a)),
-    increase(lanes[2], add(c, a)),
-    increase(lanes[3], add(d, a)),
-  );
-}
-
-/** Sets `hash` as `hashKey` of `base/key-hash.ts` does. */
-export function hashingKey(scope: Scope, hash: Variable, start: Int, length: Int, seed: Int): Code {
-  const { a, b, c, d, at, word } = scope.variables('a', 'b', 'c', 'd', 'at', 'word');
-  const mix = (sum: Variable, other: Variable, bits: number): Code =>
-    steps(increase(sum, other), set(other, xor(rotateLeft(other, bits), sum)));
-  const round = steps(
-    mix(a, b, 5),
-    set(a, rotateLeft(a, 16)),
-    mix(c, d, 8),
-    mix(a, d, 7),
-    mix(c, b, 13),
-    set(c, rotateLeft(c, 16)),
-  );
-  const taking = (value: Int): Code => steps(set(word, value), set(d, xor(d, word)), round, set(a, xor(a, word)));
-  const lastBytes = and(load(at), subtract(shiftLeft(1, shiftLeft(and(length, 3), 3)), 1));
-  return steps(
-    set(a, seed),
-    set(b, xor(seed, -1)),
-    set(c, xor(0x6c796765, a)),
-    set(d, xor(0x74656462, b)),
-    set(at, start),
-    repeatWhile(below(at, add(start, and(length, ~3))), taking(load(at)), increase(at, 4)),
-    taking(or(lastBytes, shiftLeft(length, 24))),
-    set(c, xor(c, 0xff)),
-    round,
-    round,
-    round,
-    set(hash, xor(b, d)),
+    increase(sum[0], a),
+    increase(sum[1], add(b, a)),
+    increase(sum[2], add(c, a)),
+    increase(sum[3], add(d, a)),
   );
 }

@@ -14,9 +14,11 @@ export const WINDOW = 0;
 export const COPY = WINDOW + PACK_BYTES;
 /** Versions, as a block has them. */
 export const VERSIONS = COPY + PACK_BYTES + slackBytes;
-/** A word and a byte for each of those. */
+/** A word and half a word for each of those. */
 export const PLACES = VERSIONS + PACK_BYTES + slackBytes;
 export const MARKS = PLACES + 4 * versionsMax;
 /** Four words that a function leaves besides its result. */
-export const RESULTS = MARKS + 4 * Math.ceil(versionsMax / 4);
-export const MEMORY_BYTES = RESULTS + 16;
+export const RESULTS = MARKS + 4 * Math.ceil(versionsMax / 2);
+/** Four vectors: the lanes of four hashes that are begun. */
+export const BEGUN = RESULTS + 16;
+export const MEMORY_BYTES = BEGUN + 64;
