@@ -26,6 +26,8 @@ export class NumberQueue {
   #origin = 0;
   #start = 0;
   #end = 0;
+  /** Memory for a narrow piece that has not come about. */
+  #spare: Uint16Array | undefined;
 
   /** Index of the first number that is held, or of the next one. */
   get start(): number {
@@ -47,21 +49,37 @@ export class NumberQueue {
   /** Pushes `numbers[from, to)`, each with `more` added. */
   pushAll(numbers: Uint32Array, from: number, to: number, more: number): void {
     for (let next = from; next < to; ) {
-      this.push((numbers[next++] as number) + more);
+      const isFirst = (this.#end & PIECE_MASK) === 0;
+      this.push((numbers[next] as number) + more);
+      // Whole pieces go before the last one, whose first number then moves on.
+      for (; isFirst && next + PIECE_LENGTH < to; next += PIECE_LENGTH) {
+        const narrow = this.#narrowed(numbers, next, more);
+        if (narrow === undefined) break;
+        this.#pieces.splice(-1, 0, narrow);
+        this.#end += PIECE_LENGTH;
+      }
       const piece = this.#pieces.at(-1) as Uint32Array;
-      const start = ((this.#end - 1) & PIECE_MASK) + 1;
+      const start = (this.#end - 1) & PIECE_MASK;
       const end = Math.min(PIECE_LENGTH, start + to - next);
       for (let at = start; at < end; at++) piece[at] = ((numbers[next++] as number) + (more | 0)) | 0;
-      this.#end += end - start;
+      this.#end += end - start - 1;
     }
   }
 
   /** The last piece is never narrow. Its memory serves the next one: V8 does not count it, and would leave it for long. */
   #addPiece(): void {
     const full = this.#pieces.at(-1) as Uint32Array | undefined;
-    const narrow = full === undefined || this.#lent.has(full) ? undefined : narrowed(full);
+    const narrow = full === undefined || this.#lent.has(full) ? undefined : this.#narrowed(full, 0, 0);
     if (narrow === undefined) this.#pieces.push(newPiece());
     else this.#pieces.splice(-1, 0, narrow);
+  }
+
+  /** A narrow piece of the numbers from `from` on, each with `more` added; undefined if they do not fit. */
+  #narrowed(numbers: Uint32Array, from: number, more: number): Uint16Array | undefined {
+    const piece = this.#spare ?? new Uint16Array(stateMemory(2 * baseOf(PIECE_LENGTH)));
+    const fits = fillNarrow(numbers, from, more | 0, piece);
+    this.#spare = fits ? undefined : piece;
+    return fits ? piece : undefined;
   }
 
   /** The number at an index from `start` up to, not including, `end`. */
@@ -132,22 +150,21 @@ function numberIn(pieces: readonly Piece[], at: number): number {
   return (((piece[base] as number) << 16) + (piece[base + 1] as number) + (piece[i] as number)) >>> 0;
 }
 
-/** Undefined if some number is too far from its base, or below it. */
-function narrowed(piece: Uint32Array): Uint16Array | undefined {
+/** Fills a narrow piece. Returns false if some number is too far from its base, or below it. */
+function fillNarrow(numbers: Uint32Array, from: number, more: number, piece: Uint16Array): boolean {
   for (let first = 0; first < PIECE_LENGTH; first += GROUP_LENGTH) {
-    const base = (piece[first] as number) | 0;
+    const base = (numbers[from + first] as number) | 0;
     let distances = 0;
-    for (let i = first; i < first + GROUP_LENGTH; i++) distances |= ((piece[i] as number) | 0) - base;
-    if (distances >>> 16 !== 0) return undefined;
+    for (let i = first; i < first + GROUP_LENGTH; i++) {
+      const distance = ((numbers[(from + i) | 0] as number) - base) | 0;
+      piece[i] = distance;
+      distances |= distance;
+    }
+    if (distances >>> 16 !== 0) return false;
+    piece[baseOf(first)] = (base + more) >>> 16;
+    piece[baseOf(first) + 1] = base + more;
   }
-  const narrow = new Uint16Array(stateMemory(2 * baseOf(PIECE_LENGTH)));
-  for (let first = 0; first < PIECE_LENGTH; first += GROUP_LENGTH) {
-    const base = piece[first] as number;
-    for (let i = first; i < first + GROUP_LENGTH; i++) narrow[i] = (piece[i] as number) - base;
-    narrow[baseOf(first)] = base >>> 16;
-    narrow[baseOf(first) + 1] = base;
-  }
-  return narrow;
+  return true;
 }
 
 /** Where a narrow piece has the base of its number `i`. */

@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { append } from '../base/append.ts';
 import { grpcGoodbyeMsMax, statusTextCrampedBytesMax, waitingMessageBytes } from '../base/limits.ts';
 import { Connection, type ConnectionHost, writerBytes } from '../h2/connection.ts';
 import type { FrameWriter } from '../h2/frame-writer.ts';
@@ -211,7 +212,7 @@ export class GrpcConnection implements ConnectionHost, Peer {
   }
 
   asked(call: Call): void {
-    this.#asked.push(call);
+    append(this.#asked, call);
   }
 
   // ── ConnectionHost ───────────────────────────────────────────────────────────────────────────────────────────────────────

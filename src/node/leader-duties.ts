@@ -3,7 +3,7 @@
  * after the first entry of its own term is applied, demotes as soon as role or term changes. `primary/` has the rules of time; no deadline
  * is computed here. Keeps L3, L13.
  */
-
+import { append } from '../base/append.ts';
 import { NO_SLOT } from '../base/id-table.ts';
 import type { LessorClock } from '../primary/clock.ts';
 import { dutyLimits } from '../primary/limits.ts';
@@ -183,7 +183,7 @@ export class LeaderDuties {
 
   /** Receives a query for the primary, from our own clients or a follower's. */
   ask(member: MemberId, boot: number, question: PeerQuery): void {
-    this.#inbox.push(new ReceivedQuery(member, boot, question, this.#clock.leaseMs));
+    append(this.#inbox, new ReceivedQuery(member, boot, question, this.#clock.leaseMs));
   }
 
   /** Receives a follower's batch; one for another term than we lead is answered `unavailable`. */

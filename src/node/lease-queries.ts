@@ -2,6 +2,7 @@
  * Lease queries of this member's clients, until the primary answers them. They change no replicated state, so retries are always safe: a
  * query whose leader or term is gone is sent again, dated by its new arrival. `primary/primary.ts` has the rule for a reply. Keeps V3.
  */
+import { append } from '../base/append.ts';
 import { AscendingMap } from '../base/ascending-map.ts';
 import { unreachable } from '../base/assert.ts';
 import { waitingRequestsMax } from '../base/limits.ts';
@@ -66,7 +67,7 @@ export class LeaseQueries {
     query.deadlineMs = deadlineMs;
     query.sinceMs = nowMs;
     this.#open.add(query.seq, query);
-    this.#held.push(query);
+    append(this.#held, query);
   }
 
   /** Takes all held queries, in arrival order, for the leader of `term`. */

@@ -2,6 +2,7 @@
  * A client's lease query, renewal or time to live, from its RPC stream to its reply; and batches of them. Callers extend the class to keep
  * their own state, so that a renewal costs one object.
  */
+import { append } from '../base/append.ts';
 import type { LeaseId } from '../state/command.ts';
 import type { Term } from '../store/entry.ts';
 import type { ClientLeaseReply } from './answer.ts';
@@ -53,7 +54,7 @@ export class LeaseQueryBatch {
   }
 
   add(query: ClientLeaseQuery): void {
-    this.#list.push(query);
+    append(this.#list, query);
   }
 
   take(): readonly ClientLeaseQuery[] {

@@ -7,7 +7,7 @@
 import { int64From } from '../base/halves.ts';
 import { keepAlivesPerStreamMax } from '../base/limits.ts';
 import type { ClientLeaseReply, Unavailable } from '../node/answer.ts';
-import { ClientLeaseQuery, type LeaseQueryBatch, type QuerySource } from '../node/lease-query.ts';
+import { ClientLeaseQuery, type QuerySource } from '../node/lease-query.ts';
 import type { Denial } from '../state/auth/caller.ts';
 import { onceOver } from '../wire/call-end.ts';
 import { rpcError, unavailableError } from '../wire/errors.ts';
@@ -86,8 +86,10 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
   readonly #caller: LeaseCaller;
-  /** The batch with its last query, and the number of those that wait with it for a turn. */
-  #batch: LeaseQueryBatch | undefined;
+  /** The caller's, which is read for each request. */
+  readonly #line: LeaseCaller['line'];
+  /** Its queries that wait for the turn of this number. */
+  #turn = 0;
   #queued = 0;
   /** Renewals without a sent answer, oldest first. */
   #asked = noRenewals;
@@ -104,6 +106,7 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
   constructor(shared: Shared, incoming: Incoming, outgoing: Outgoing, ctx: CallContext) {
     this.#shared = shared;
     this.#caller = leaseCallerOf(ctx);
+    this.#line = this.#caller.line;
     this.#incoming = incoming;
     this.#outgoing = outgoing;
     this.#ctx = ctx;
@@ -120,7 +123,7 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
     const { headers, member, messages, request } = this.#shared;
     request.header = headers.field();
     request.judges = member.state.permits.enabled;
-    request.receivedMs = this.#caller.line?.heardMs ?? member.clock.nowMs();
+    request.receivedMs = this.#line?.heardMs ?? member.clock.nowMs();
     messages.read(bytes, from, to, this);
     if (this.#queued >= askedPerTurnMax) this.#rest();
     this.#adjustReading();
@@ -153,8 +156,9 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
   }
 
   #renew(renewal: Renewal): void {
-    this.#queued = this.#batch?.taken === false ? this.#queued + 1 : 1;
-    this.#batch = this.#shared.turns.ask(renewal, this.#ctx);
+    const turn = this.#shared.turns.ask(renewal, this.#ctx);
+    this.#queued = turn === this.#turn ? this.#queued + 1 : 1;
+    this.#turn = turn;
   }
 
   /** Users may renew leases whose keys they may all write. Only a lease of thousands takes more than one step. */
@@ -186,8 +190,6 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
 
   flush(): void {
     this.#flushing = false;
-    // A shared batch holds the queries of others.
-    if (this.#batch?.taken === true) this.#batch = undefined;
     if (this.#over) return;
     const renewals = this.#takeAnswered();
     let taken = true;

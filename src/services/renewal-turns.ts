@@ -2,6 +2,7 @@
  * What the keep-alive streams of one method share in a turn: one batch of queries, and one microtask for their answers. Most streams renew
  * one lease at a time, and a batch and a microtask for each would cost more than the renewal.
  */
+import { append } from '../base/append.ts';
 import type { ClientLeaseQuery, LeaseQueryBatch } from '../node/lease-query.ts';
 import type { Member, Patience } from './member.ts';
 
@@ -19,15 +20,17 @@ export class RenewalTurns {
   #batch: LeaseQueryBatch | undefined;
   /** That of its callers. */
   #timeoutMs: number | undefined;
+  #turn = 0;
   #due: Flushed[] = [];
 
   constructor(member: Pick<Member, 'leaseQueries'>) {
     this.#member = member;
   }
 
-  /** Adds a query to the newest batch, so that queries reach the node in their order. Returns that batch. */
-  ask(query: ClientLeaseQuery, patience: Patience): LeaseQueryBatch {
+  /** Adds a query to the newest batch, so that queries reach the node in their order. Returns a number that stays until a turn takes it. */
+  ask(query: ClientLeaseQuery, patience: Patience): number {
     let batch = this.#batch;
+    if (batch === undefined || batch.taken) this.#turn = (this.#turn + 1) | 0;
     if (
       batch === undefined ||
       batch.taken ||
@@ -39,12 +42,12 @@ export class RenewalTurns {
       this.#timeoutMs = patience.timeoutMs;
     }
     batch.add(query);
-    return batch;
+    return this.#turn;
   }
 
   /** May be called inside a turn: flushes the stream after it. */
   flushSoon(stream: Flushed): void {
-    if (this.#due.push(stream) === 1) void now.then(this.#flushAll);
+    if (append(this.#due, stream) === 1) void now.then(this.#flushAll);
   }
 
   readonly #flushAll = (): void => {

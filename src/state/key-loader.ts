@@ -4,7 +4,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { NO_SLOT } from '../base/id-table.ts';
-import { numbersPerItem, passing } from '../base/passes.ts';
+import { passing } from '../base/passes.ts';
 import { FLAG, flagsAt, haveOneKey, keyLengthAt } from './block.ts';
 import { deletionBytes, type Place, wordOf } from './blocks.ts';
 import type { History } from './history.ts';
@@ -21,6 +21,8 @@ import { bytesOfRun, type VersionRun } from './version-run.ts';
 const workPerStep = 100;
 const keyBytesPerRecord = 512;
 const versionsPerRecord = 2;
+/** History takes most places a whole piece at a time, if a step has several. */
+const changesPerItem = 32;
 const stepBytes = workPerStep * keyBytesPerRecord;
 /** The same for those that are not read. */
 const freshPerRecord = 64;
@@ -86,7 +88,7 @@ export class KeyLoader {
     const change = this.#loaded.blocks.at(place);
     if (run.wholeFrom > first || !this.#history.follows(change)) return false;
     this.#history.append(change, place);
-    yield* passing(first + 1, places.length, (from, to) => this.#history.restore(run, from, to), numbersPerItem);
+    yield* passing(first + 1, places.length, (from, to) => this.#history.restore(run, from, to), changesPerItem);
     return true;
   }
 

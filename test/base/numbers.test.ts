@@ -97,16 +97,19 @@ test.each([1, 2_114, 2_115, -1, 2 ** 31])('a row that goes in steps of %i, past 
   expect(numbers.findIndex((number, i) => early.at(i) !== number)).toBe(5_000);
 });
 
-test.each([1, 1_000, 4_096, 9_000])('numbers that are pushed %i at a time stand in their order', (count) => {
-  const numbers = Uint32Array.from({ length: 20_000 }, (_, i) => (i < 10_000 ? 5 * i : i * 7_919_000));
-  const row = new NumberQueue();
-  for (let from = 0; from < numbers.length; from += count) {
-    row.pushAll(numbers, from, Math.min(numbers.length, from + count), 3);
-    row.dropBelow(Math.min(from, 5_000));
-  }
-  expect(row.end).toBe(numbers.length);
-  expect(numbers.findIndex((each, i) => i >= row.start && row.at(i) !== each + 3)).toBe(-1);
-});
+test.each([1, 1_000, 4_096, 4_097, 9_000, 30_000])(
+  'numbers that are pushed %i at a time stand in their order',
+  (count) => {
+    const numbers = Uint32Array.from({ length: 30_000 }, (_, i) => (i < 14_000 || i > 18_000 ? 5 * i : i * 7_919_000));
+    const row = new NumberQueue();
+    for (let from = 0; from < numbers.length; from += count) {
+      row.pushAll(numbers, from, Math.min(numbers.length, from + count), -70_000);
+      row.dropBelow(Math.min(from, 5_000));
+    }
+    expect(row.end).toBe(numbers.length);
+    expect(numbers.findIndex((each, i) => i >= row.start && row.at(i) !== (each - 70_000) >>> 0)).toBe(-1);
+  },
+);
 
 test('a row that ascends in small steps takes little more than two bytes a number', () => {
   const row = new NumberQueue();

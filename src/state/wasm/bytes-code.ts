@@ -54,6 +54,15 @@ export function comparing(scope: Scope, isBelow: Variable, key: Key, other: Key)
   );
 }
 
+/** The same for two keys of one length, which a vector holds. */
+export function comparingShort(scope: Scope, isBelow: Variable, start: Int, otherStart: Int, length: number): Code {
+  const { same } = scope.variables('same');
+  return steps(
+    set(same, trailingZeros(or(differingBytes(start, otherStart), 1 << (length - 1)))),
+    set(isBelow, below(loadByte(add(start, same)), loadByte(add(otherStart, same)))),
+  );
+}
+
 /** Copies the bytes in [start, end), and up to two vectors more. */
 export function copying(scope: Scope, start: Int, end: Int, to: Int): Code {
   const { source, shift } = scope.variables('source', 'shift');

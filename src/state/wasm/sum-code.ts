@@ -21,7 +21,7 @@ import {
 } from '../../base/wasm.ts';
 import { SIZE_BYTES } from '../../store/record-pack.ts';
 import { VERSION_KEY_BYTES } from '../version-record.ts';
-import { comparing, loadBig } from './bytes-code.ts';
+import { comparingShort, loadBig } from './bytes-code.ts';
 import { addingHash, beginningHashes, type Four } from './hash-code.ts';
 import { RESULTS } from './memory.ts';
 
@@ -30,7 +30,6 @@ export function sumCode(scope: Scope): Code {
   const { at, end } = scope.parameters('at', 'end');
   const { start, before, ascends, hashed, begun } = scope.variables('start', 'before', 'ascends', 'hashed', 'begun');
   const lanes = fourOf(scope);
-  const length = VERSION_KEY_BYTES;
   return steps(
     repeat(
       [
@@ -38,11 +37,7 @@ export function sumCode(scope: Scope): Code {
         set(before, start),
         set(start, add(at, SIZE_BYTES)),
         set(at, add(at, loadBig(at))),
-        when(
-          before,
-          comparing(scope, ascends, { start: before, length }, { start, length }),
-          when(not(ascends), leave(0)),
-        ),
+        when(before, comparingShort(scope, ascends, before, start, VERSION_KEY_BYTES), when(not(ascends), leave(0))),
         addingHash(scope, begun, add(start, hashed), at, lanes),
         set(begun, and(add(begun, 4), VECTOR_BYTES - 1)),
       ],
