@@ -17,7 +17,7 @@ import type { VersionRun } from './version-run.ts';
 
 /** Bytes of values that the cache of recent events may keep besides the store's own. */
 const RECENT_BYTES_MAX = 4 * 1024 * 1024;
-/** What an event counts there besides: with more than a thousand or two, they outlive V8's young generation. */
+/** What an event counts there besides, so that they are two thousand at most. */
 const eventWeightBytes = 2_048;
 
 /** Up to so many changes are looked at one by one. */
@@ -155,7 +155,13 @@ export class History {
     for (const revision of this.#recent.keys()) if (revision <= this.compactRevision) this.#recent.delete(revision);
   }
 
-  /** The same with all that watchers ask of them. */
+  /** Drops all cached events. The sooner, the fewer outlive V8's young generation. */
+  forgetEvents(): void {
+    if (this.#recent.size > 0) this.#recent = new Map();
+    this.#recentBytes = 0;
+  }
+
+  /** The changes of a revision, with all that watchers ask of them. */
   revisionOf(revision: number): RevisionChanges {
     return new Changes(this.changesOf(revision), this);
   }
@@ -169,10 +175,7 @@ export class History {
     if (changes.length === 0) return [];
     const events = [...changes].map((version) => new VersionEvent(version, this));
     for (const { keyLength, valueLength } of changes) this.#recentBytes += eventWeightBytes + keyLength + valueLength;
-    if (this.#recentBytes > RECENT_BYTES_MAX) {
-      this.#recent = new Map();
-      this.#recentBytes = 0;
-    }
+    if (this.#recentBytes > RECENT_BYTES_MAX) this.forgetEvents();
     this.#recent.set(revision, events);
     return events;
   }

@@ -51,6 +51,8 @@ export class Hub {
   readonly #lastRead = new LastRead();
   /** Events delivered since this hub was created. */
   delivered = 0;
+  /** Number of watchers with events to pull. */
+  lagging = 0;
   /** Not all watchers that lag have been woken, so a stream does not know whether its own have seen everything. */
   waking = false;
   /** Changes looked at between two pauses; a revision with more is long. Tests lower it. */
@@ -67,13 +69,6 @@ export class Hub {
   /** Watchers registered. */
   get count(): number {
     return this.#watchers.size;
-  }
-
-  /** Number of watchers with events to pull. Examines all of them. */
-  get lagging(): number {
-    let found = 0;
-    for (const watcher of this.#watchers.values()) if (watcher.lags) found++;
-    return found;
   }
 
   /** The last revision for which watchers were woken. */
@@ -97,6 +92,7 @@ export class Hub {
     watcher.number = ++this.#numbered;
     this.#watchers.add(watcher.number, watcher);
     this.#ranges.add(range, watcher);
+    if (watcher.lags) this.lagging++;
     return watcher;
   }
 
@@ -104,6 +100,7 @@ export class Hub {
   cancel(watcher: Watcher): void {
     if (!this.#watchers.delete(watcher.number)) return;
     watcher.cancelled = true;
+    if (watcher.lags) this.lagging--;
     this.#longKeys.giveBack(watcher.spec);
     this.#ranges.remove(watcher.range, watcher);
   }
@@ -136,6 +133,7 @@ export class Hub {
       this.#lagFrom(from);
       return;
     }
+    if (this.lagging === 0) this.#history.forgetEvents();
     const concerned: Watcher[] = [];
     const pauses = new Pauses(this.looksPerStep);
     this.#advancingTo = to;
@@ -161,6 +159,7 @@ export class Hub {
     this.#advancingTo = undefined;
     this.#revision = to;
     const woken = concerned.filter((watcher) => watcher.learn());
+    this.lagging += woken.length;
     this.waking = true;
     // Only now, as a wake may cancel or add watchers.
     for (const watcher of woken) {
@@ -187,6 +186,7 @@ export class Hub {
       // Later revisions do not concern it, and need not be read. It may have read the newest while the hub advances.
       watcher.nextRevision = Math.max(next, this.#revision + 1);
       watcher.lags = false;
+      this.lagging--;
     }
     if (long !== undefined) return { type: 'long', revision: first, reading: long };
     this.delivered += events.length;
@@ -283,6 +283,7 @@ export class Hub {
       watcher.lastRevision = this.#revision;
       if (watcher.lags) woken.push(watcher);
     }
+    this.lagging += woken.length;
     for (const watcher of woken) if (!watcher.cancelled) watcher.wake(watcher);
   }
 }

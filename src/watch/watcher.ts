@@ -13,6 +13,8 @@ export interface EventHistory {
   readonly compactRevision: number;
   /** The events of one revision in sub order; empty if it has none. */
   eventsOf(revision: number): readonly KvEvent[];
+  /** No watcher needs the events made so far. */
+  forgetEvents(): void;
   /** Their number. */
   countOf(revision: number): number;
   /** The changes behind them, in the same order. */

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { watchRevisionsPerPullMax, watchRunBytesMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { finish, type Steps } from '../../src/base/steps.ts';
@@ -38,6 +38,30 @@ function drain(hub: Hub, watcher: Watcher, bytesMax = 1e9): string[] {
   }
   return lines;
 }
+
+test('the hub counts who lags, and has the history forget its events only while nobody does', () => {
+  const history = new ToyHistory();
+  const forgetEvents = vi.spyOn(history, 'forgetEvents');
+  const hub = new Hub(history);
+  const prng = new Prng(7, 'lagging');
+  const watchers: Watcher[] = [];
+  const append = (): void => void history.append({ type: 'put', key: prng.pick(['a', 'b']), value: '' });
+  for (let step = 0; step < 500; step++) {
+    const choice = prng.below(8);
+    const { lagging } = hub;
+    forgetEvents.mockClear();
+    if (choice === 0) watchers.push(watch(hub, spec('a', '', { startRevision: prng.pick([0, hub.revision]) })).watcher);
+    else if (choice === 1) for (const watcher of watchers.splice(0, 1)) for (const _ of [1, 2]) hub.cancel(watcher);
+    else if (choice < 5) for (const watcher of watchers.filter(() => prng.chance(0.8))) drain(hub, watcher);
+    else {
+      append();
+      if (choice === 5) hub.replaceHistory(history);
+      else hub.advance();
+    }
+    expect(forgetEvents).toHaveBeenCalledTimes(Number(choice > 5 && lagging === 0 && watchers.length > 0));
+    expect(hub.lagging).toBe(watchers.filter((watcher) => !hub.synced(watcher)).length);
+  }
+});
 
 test('W11: from now on: nothing old, then each revision that concerns it, woken once', () => {
   const history = new ToyHistory();

@@ -19,6 +19,7 @@ export interface ToyChange {
 
 /** Revision 1 is empty, as in etcd. */
 export class ToyHistory implements EventHistory {
+  readonly forgetEvents = (): void => undefined;
   revision = 1;
   compactRevision = 0;
   readonly #events = new Map<number, KvEvent[]>();
