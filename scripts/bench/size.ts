@@ -37,10 +37,12 @@ export async function size(options: SizeOptions, found: (row: Row) => void): Pro
   const figures = await onMetered({ members, flags: ['--quota-backend-bytes=-1'] }, (cluster, meter) =>
     new Trial(cluster, meter, options).run(),
   );
+  // The old values of overwritten keys are content too.
+  const { residentMb_overwritten: overwrittenMb = 0, ...others } = figures;
   const most = (name: string): number =>
-    Math.max(...Object.entries(figures).flatMap(([each, value]) => (each.startsWith(name) ? [value] : [])));
+    Math.max(...Object.entries(others).flatMap(([each, value]) => (each.startsWith(name) ? [value] : [])));
   const [resident, pauseMs, rate] = [
-    most('residentMb') / contentMb,
+    Math.max(most('residentMb'), overwrittenMb / (1 + overwrittenShare)) / contentMb,
     most('pauseMs'),
     contentMb / most('seconds_start'),
   ];
@@ -90,7 +92,7 @@ class Trial {
 
     // The member builds its hash table meanwhile.
     await this.#noted('overwrite', members, () => this.#put(Math.ceil(keys * overwrittenShare), 'w'));
-    this.#noteMemory('overwritten', 1 + overwrittenShare);
+    this.#noteMemory('overwritten');
     await this.#noted('compaction', members, () => this.#onLeader(compact));
     if (others.length > 0) await this.#replaceImage(killed);
     return this.#figures;
@@ -146,10 +148,9 @@ class Trial {
     this.#figures[`seconds_${name}`] = (performance.now() - fromMs) / 1_000;
   }
 
-  /** `contents`: how many times the content the members hold, old values included. The figure is for one. */
-  #noteMemory(when: string, contents = 1): void {
+  #noteMemory(when: string): void {
     const mib = Math.max(...this.#cluster.members.map(({ pid }) => anonymousMib(pid)));
-    this.#figures[`residentMb_${when}`] = (mib * 2 ** 20) / 1e6 / contents;
+    this.#figures[`residentMb_${when}`] = (mib * 2 ** 20) / 1e6;
   }
 
   async #onLeader(work: (...connections: [Connection, ...Connection[]]) => Promise<void>): Promise<void> {

@@ -65,6 +65,10 @@ export interface Booted {
   readonly disks: MemberDisks;
 }
 
+/** The large parts. Only the node may keep them: it lets old entries go, and the state when a snapshot replaces it. */
+export type BootedContent = Pick<Booted, 'machine' | 'entries'>;
+export type BootedRest = Omit<Booted, keyof BootedContent>;
+
 /** Opens the member in a directory locked by `lockDataDir`. Throws a `DataDirError` if it must not run. */
 export async function bootMember(paths: DataPaths, options: BootOptions): Promise<Booted> {
   const opened: Opened = [];

@@ -27,7 +27,7 @@ export class WalDamage extends DataDirError {
   }
 }
 
-/** Reads, checks and repairs. Rejects with `WalDamage`. Holds the entries and a few segments in memory. */
+/** Reads, checks and repairs. Rejects with `WalDamage`. Holds the entries in memory, full segments whole, and a few others. */
 export async function openSegments(
   files: SegmentFiles,
   expected: WalExpectation,

@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { oldestDataFormat } from '../base/data-format.ts';
-import type { Booted } from '../disk/boot.ts';
+import type { BootedRest } from '../disk/boot.ts';
 import { standingIn } from '../node/joining.ts';
 import type { Node } from '../node/node.ts';
 import type { MemberConfig } from '../ops/config.ts';
@@ -69,7 +69,7 @@ export async function joiningOf(
  * port for clients, as the others serve them better.
  */
 export async function untilAdded(
-  { identity, membership, needsSnapshot }: Booted,
+  { identity, membership, needsSnapshot }: BootedRest,
   node: Pick<Node, 'machine'>,
   isOver: () => boolean,
 ): Promise<void> {

@@ -1,7 +1,7 @@
 /** The options of a real member's node: what its flags and its identity say, and a seed. */
 import { randomBytes } from 'node:crypto';
 import { coldSteps } from '../base/steps.ts';
-import type { Booted } from '../disk/boot.ts';
+import type { BootedRest } from '../disk/boot.ts';
 import type { NodeOptions } from '../node/options.ts';
 import type { MemberConfig } from '../ops/config.ts';
 import { countedQuota } from '../ops/memory.ts';
@@ -10,7 +10,11 @@ import type { Metrics } from '../ops/metrics.ts';
 /** Lessor ticks in a Raft tick (a heartbeat interval): expiry is checked five times as often as heartbeats are sent. */
 const ticksPerRaftTick = 5;
 
-export function nodeOptionsOf(config: MemberConfig, { identity, membership }: Booted, metrics: Metrics): NodeOptions {
+export function nodeOptionsOf(
+  config: MemberConfig,
+  { identity, membership }: BootedRest,
+  metrics: Metrics,
+): NodeOptions {
   return {
     member: identity.memberId,
     boot: identity.boot,

@@ -43,7 +43,7 @@ export interface PeerPort {
   /** Returns when this member may start with an empty directory. Throws `StartFailure` if it may not, or `stop`'s reason. */
   askBeforeFirstStart(membership: Membership, stop: AbortSignal): Promise<void>;
   /** Starts normal traffic, with the members of the state. This start's boot and token are on disk. */
-  start(booted: Booted, user: PeerPortUser): void;
+  start(booted: Omit<Booted, 'entries'>, user: PeerPortUser): void;
 }
 
 export async function openPeers(

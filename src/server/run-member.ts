@@ -21,7 +21,15 @@ import { firstMembers } from './first-members.ts';
 import { forceNewCluster } from './forcing.ts';
 import { refuseTooLarge, threadsFor } from './image-weight.ts';
 import { joiningOf } from './joining.ts';
-import { type Beginning, beginningOf, checkBeginning, checkStanding, disagreements, knownOf } from './membership.ts';
+import {
+  type Beginning,
+  beginningOf,
+  checkBeginning,
+  checkStanding,
+  disagreements,
+  knownOf,
+  type Returning,
+} from './membership.ts';
 import { openPeers } from './peer-port.ts';
 import { checkClientPorts, checkPeerPorts } from './port-check.ts';
 import { prepareDuringLongStart, prepareMessages } from './preparing.ts';
@@ -94,30 +102,7 @@ async function runBehind(doors: Doors, given: Given, stop: AbortSignal): Promise
       await noteForced(paths, config.forceNewCluster);
       stop.throwIfAborted();
       // 5. Identity, boot counter, image, log.
-      let member: RunningMember | undefined;
-      const logs = fsLogDisk({ onSpaceLow: () => void member?.space.measure() });
-      const notice = (line: string, urgent = false): void => log[urgent ? 'error' : 'warn'](line);
-      void prepareDuringLongStart(stop);
-      const booted = await bootMember(paths, {
-        initial: known.membership,
-        logs,
-        weigh: refuseTooLarge,
-        threadsFor,
-        notice,
-      });
-      if (stop.aborted) {
-        await booted.disks.close();
-        stop.throwIfAborted();
-      }
-      setMemoryFlags();
-      setCompilerFlags();
-      checkStanding(paths.root, booted);
-      if (!known.fresh || known.joins !== true) for (const line of disagreements(config, booted)) log.warn(line);
-      const serves = (): void => {
-        given.ready();
-        void prepareMessages(stop);
-      };
-      member = new RunningMember({ ...given, booted, peerPort, doors, ready: serves });
+      const member = await bootedMember({ ...given, peerPort, doors }, known, stop);
       started.abort();
       return await member.run(stop);
     } finally {
@@ -126,6 +111,42 @@ async function runBehind(doors: Doors, given: Given, stop: AbortSignal): Promise
   } finally {
     await peerPort.peers.close();
   }
+}
+
+/** A function of its own, as a variable of one that still waits would keep the loaded state in memory. */
+async function bootedMember(
+  parts: Omit<RunningMemberParts, 'booted'>,
+  known: Beginning | Returning,
+  stop: AbortSignal,
+): Promise<RunningMember> {
+  const { config, log } = parts;
+  const paths = dataPaths(config.dataDir);
+  let member: RunningMember | undefined;
+  const logs = fsLogDisk({ onSpaceLow: () => void member?.space.measure() });
+  const notice = (line: string, urgent = false): void => log[urgent ? 'error' : 'warn'](line);
+  void prepareDuringLongStart(stop);
+  const booted = await bootMember(paths, {
+    initial: known.membership,
+    logs,
+    weigh: refuseTooLarge,
+    threadsFor,
+    notice,
+  });
+  if (stop.aborted) {
+    await booted.disks.close();
+    stop.throwIfAborted();
+  }
+  setMemoryFlags();
+  setCompilerFlags();
+  checkStanding(paths.root, booted);
+  if (!known.fresh || known.joins !== true) for (const line of disagreements(config, booted)) log.warn(line);
+  const ready = (): void => {
+    parts.ready();
+    void prepareMessages(stop);
+  };
+  const { machine, entries, ...rest } = booted;
+  member = new RunningMember({ ...parts, booted: rest, ready }, { machine, entries });
+  return member;
 }
 
 /** Discovery announces this member, so ports are checked first. */

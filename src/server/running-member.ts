@@ -3,7 +3,7 @@
  * five seconds. A failed disk or a bug exits at once, even during a stop, and the log replays. If the image is damaged and a follower needs
  * it, the member stops in order once another one leads (V4).
  */
-import type { Booted } from '../disk/boot.ts';
+import type { BootedContent, BootedRest } from '../disk/boot.ts';
 import type { ImageUnreadable } from '../disk/snapshot-read.ts';
 import type { Input } from '../node/input.ts';
 import { tellMembers } from '../node/joining.ts';
@@ -49,7 +49,7 @@ const retireEveryMs = 60_000;
 
 export interface RunningMemberParts {
   readonly config: MemberConfig;
-  readonly booted: Booted;
+  readonly booted: BootedRest;
   readonly peerPort: PeerPort;
   readonly doors: Doors;
   readonly log: Log;
@@ -73,7 +73,7 @@ export class RunningMember {
   #stopping = false;
   #retiredAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: RunningMemberParts) {
+  constructor(parts: RunningMemberParts, { machine, entries }: BootedContent) {
     this.#parts = parts;
     const { config, booted, peerPort, log } = parts;
     const { clusterId, memberId } = booted.identity;
@@ -90,7 +90,7 @@ export class RunningMember {
       readTurns.rightOfWay.turned();
       return catchingUp.restMs(node, beganMs);
     });
-    const { disks, knownBoots, machine, hardState, base, entries, needsSnapshot } = booted;
+    const { disks, knownBoots, hardState, base, needsSnapshot } = booted;
     const { configuration } = booted.membership;
     this.#memberNews = new MemberNews(booted.membership, disks, log);
     this.#node = new Node(
@@ -144,24 +144,27 @@ export class RunningMember {
       logins: new Logins(this.#member, { ...config, tokenKeys: parts.doors.tokenKeys }),
     };
     this.#listeners.push(...listenersOf(config, port, parts.doors.clients));
-    peerPort.start(booted, {
-      disks,
-      knownBoots,
-      fresh: () => options.isNew === true && this.#node.raft.commit <= 1,
-      membersForJoiner: () => new Promise((resolve) => tellMembers(this.#node, config.electionMs, resolve)),
-      listNumber: () =>
-        Math.max(listNumberOf(decodeMembership(this.#node.machine.configuration)), listNumberOf(booted.membership)),
-      report: () => ownReport(this.#member, metrics),
-      removed: () => {
-        if (!this.#stopping) log.warn(`this member was removed from its cluster; its data stay in ${config.dataDir}`);
-        this.#endWith(0);
+    peerPort.start(
+      { ...booted, machine },
+      {
+        disks,
+        knownBoots,
+        fresh: () => options.isNew === true && this.#node.raft.commit <= 1,
+        membersForJoiner: () => new Promise((resolve) => tellMembers(this.#node, config.electionMs, resolve)),
+        listNumber: () =>
+          Math.max(listNumberOf(decodeMembership(this.#node.machine.configuration)), listNumberOf(booted.membership)),
+        report: () => ownReport(this.#member, metrics),
+        removed: () => {
+          if (!this.#stopping) log.warn(`this member was removed from its cluster; its data stay in ${config.dataDir}`);
+          this.#endWith(0);
+        },
+        enqueue: (input) => {
+          catchingUp.heard(input);
+          enqueue(input);
+        },
+        fatal,
       },
-      enqueue: (input) => {
-        catchingUp.heard(input);
-        enqueue(input);
-      },
-      fatal,
-    });
+    );
   }
 
   /** Serves until `signal` tells it to stop. Resolves with the exit code. */

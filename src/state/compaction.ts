@@ -12,8 +12,8 @@
 import { Pauses, type Steps } from '../base/steps.ts';
 import type { History } from './history.ts';
 import { versionRecordBytes } from './image-records.ts';
-import type { KeyIndex } from './key-index.ts';
-import type { KeySlot, KeyVersion } from './key-version.ts';
+import type { KeyTable } from './key-table.ts';
+import { type KeySlot, type KeyVersion, UNKNOWN_SLOT } from './key-version.ts';
 import type { Refusal } from './outcome.ts';
 import { isBefore, type Position, type Revisions } from './revision.ts';
 
@@ -24,7 +24,6 @@ const FIRST_REVISION = 2;
 export interface CompactedKeys {
   readonly revisions: Revisions;
   readonly history: History;
-  readonly index: KeyIndex;
   readonly changesPerStep: number;
   /** Removes the oldest `count` versions of a key. */
   forget(slot: KeySlot, count: number): void;
@@ -103,7 +102,7 @@ export class Compaction {
   next(changesMax: number, bytesMax: number): Position | undefined {
     const from = this.#position;
     if (from === undefined) return undefined;
-    const { history, index, revisions } = this.#kv;
+    const { history, revisions } = this.#kv;
     let [changes, bytes] = [0, 0];
     for (let { revision, sub } = from; revision <= revisions.compacted; revision++, sub = 0) {
       const first = history.firstSubOf(revision);
@@ -111,7 +110,7 @@ export class Compaction {
       for (let at = sub; at < end; at++) {
         if (changes >= changesMax || bytes >= bytesMax) return { revision, sub: at };
         changes += 1;
-        bytes += bytesBefore(index, history.changeAt(revision, at - first));
+        bytes += bytesBefore(history.keys, history.changeAt(revision, at - first));
       }
     }
     return { revision: revisions.compacted + 1, sub: 0 };
@@ -127,12 +126,16 @@ export class Compaction {
   /** Visits the keys changed in [from, to), up to the compacted revision. Returns the position of the first unvisited change. */
   #walk(from: Position, to: Position, visit: (slot: KeySlot) => void): Position {
     let { revision, sub } = from;
-    const { history, index, revisions } = this.#kv;
+    const { history, revisions } = this.#kv;
     while (revision <= revisions.compacted && isBefore({ revision, sub }, to)) {
       const count = history.countOf(revision);
       const first = history.firstSubOf(revision);
       const end = revision < to.revision ? count : Math.min(count, to.sub - first);
-      for (let i = sub - first; i < end; i++) visit(index.slotOf(history.changeAt(revision, i)));
+      for (let i = sub - first; i < end; i++) {
+        const { slot } = history.changeAt(revision, i);
+        // A key's oldest version makes none useless.
+        if (slot !== UNKNOWN_SLOT) visit(slot);
+      }
       if (end < count) return { revision, sub: first + end };
       revision += 1;
       sub = 0;
@@ -161,8 +164,7 @@ export class Compaction {
 }
 
 /** Size of the record that a visit to this version removes: the previous version of the same key, if any. */
-function bytesBefore(index: KeyIndex, version: KeyVersion): number {
-  const slot = index.slotOf(version);
-  const before = index.keys.firstAfter(slot, version.modRevision, version.sub - 1);
-  return before === 0 ? 0 : versionRecordBytes(index.keys.versionAt(slot, before - 1));
+function bytesBefore(keys: KeyTable, { slot, modRevision, sub }: KeyVersion): number {
+  const before = slot === UNKNOWN_SLOT ? 0 : keys.firstAfter(slot, modRevision, sub - 1);
+  return before === 0 ? 0 : versionRecordBytes(keys.versionAt(slot, before - 1));
 }

@@ -24,7 +24,7 @@ const versionsPerRecord = 2;
 /** History takes most places a whole piece at a time, if a step has several. */
 const changesPerItem = 32;
 const stepBytes = workPerStep * keyBytesPerRecord;
-/** The same for those that are not read. */
+/** Fresh versions, which are not read, that are as much work as a small record. */
 const freshPerRecord = 64;
 /** The heads of so many versions stay in the processor's first cache. */
 const aheadMax = 256;

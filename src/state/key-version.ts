@@ -26,7 +26,7 @@ import { type LeaseId, NO_LEASE } from './command.ts';
 
 /** A slot of the key table. Another key may take it when this one has no version left. */
 export type KeySlot = number;
-/** The slot that a load may leave in a first put, until `KeyTable.newest` gives that out. */
+/** The slot that a load may leave in a key's oldest version, a first put, until `KeyTable.newest` gives that out. */
 export const UNKNOWN_SLOT = -1;
 
 /** What a version says. Key and value are only read. */

@@ -30,7 +30,6 @@ const FLAG_VOTE_COPY = 2;
 const FLAG_FILLED = 4;
 /** Above the flags: sectors from the beginning of the write to this filler; 0 in every other group. */
 const BACK_SHIFT = 8;
-const viewedBytesMin = 16 * 1024;
 
 /** The fields of a group's head, apart from sizes and checksums. */
 export interface GroupPlace {
@@ -208,13 +207,11 @@ export function decodeGroupHead(file: Uint8Array, at: number, key: number): Grou
   };
 }
 
-/** The entries of the group at `at`; undefined if any byte of its records is damaged. Payloads of a large group are views of `file`. */
+/** The entries of the group at `at`; undefined if any byte of its records is damaged. Payloads are views of `file`. */
 export function decodeEntries(file: Uint8Array, at: number, head: GroupHead): Entry[] | undefined {
   const bytes = asBuffer(file);
   let chain = crc32Between(bytes, at + 8, at + CHAINED_HEAD_BYTES, head.chainBefore);
-  const inFile = bytes.subarray(at + GROUP_HEAD_BYTES, at + GROUP_HEAD_BYTES + head.recordBytes);
-  // A file of small groups is mostly padding, and copies free its memory. The entries of a group live about equally long.
-  const records = inFile.length < viewedBytesMin ? Buffer.from(inFile) : inFile;
+  const records = bytes.subarray(at + GROUP_HEAD_BYTES, at + GROUP_HEAD_BYTES + head.recordBytes);
   const entries: Entry[] = [];
   let begin = 0;
   while (begin < records.length) {

@@ -25,6 +25,7 @@ import {
   whyForeign,
 } from './wal-format.ts';
 import { decodeEntries, decodeGroupHead, type GroupHead } from './wal-group.ts';
+import { copyIfSparse } from './wal-payloads.ts';
 import { type LastWrite, lacksFillersOnly, planRepairs, type RepairStep } from './wal-repair.ts';
 import { type Behind, isInUse, scanBehind, withHeadAnew } from './wal-scan.ts';
 import { type SegmentNote, type TailState, WalTail } from './wal-tail.ts';
@@ -67,7 +68,7 @@ export function recoverWal(
   return recovery.finish();
 }
 
-/** Takes segment files one by one, so that only one needs to be in memory. */
+/** Takes segment files one by one. Only those stay in memory that entries fill. */
 export class WalRecovery {
   readonly #expected: WalExpectation;
   /** Selects what to keep of an accepted entry: all of it, unless the log is read only for display. */
@@ -97,7 +98,7 @@ export class WalRecovery {
     this.#kept = kept;
   }
 
-  /** Reads the next segment file, in order of name. Keeps its `bytes` until the next call. After damage, feed no more. */
+  /** Reads the next segment file, in order of name. Entries may keep its `bytes`: never change them. After damage, feed no more. */
   feed(name: string, bytes: Uint8Array): Damage | undefined {
     const number = parseSegmentName(name);
     assert(number !== undefined && number > this.#fed, 'segments are fed in order');
@@ -124,14 +125,15 @@ export class WalRecovery {
       lowestIndex: Number.POSITIVE_INFINITY,
     };
     this.#segments.push(note);
-    return this.#replay(name, note, file);
+    const damage = this.#replay(name, note, file);
+    copyIfSparse(this.#entries, (this.#segments.at(-1) ?? note).lowestIndex - (this.#base?.index ?? 0) - 1, file);
+    return damage;
   }
 
   /** Call after the last file. */
   finish(): RecoveredLog | Damage {
     const { identity, lastAtLeast, baseAtMost, segmentBytes } = this.#expected;
-    const present = this.#segments.at(-1);
-    const lastWrite = this.#lastWrite;
+    const [present, lastWrite] = [this.#segments.at(-1), this.#lastWrite];
     if (present === undefined || this.#base === undefined || this.#salt === undefined || lastWrite === undefined) {
       return damageAt(segmentName(1), 0, 'the log has no segment');
     }
@@ -176,14 +178,13 @@ export class WalRecovery {
     };
     const tail = new WalTail(state);
     const kept = vote === undefined ? this.#hardState : { ...vote, commit: this.#hardState.commit };
-    const end = { lastWrite: lastWrite, head: this.#head, hardState: this.#hardState, vote, dirtyEnd };
-    const repairs = planRepairs(tail, end);
+    const end = { lastWrite, head: this.#head, hardState: this.#hardState, vote, dirtyEnd };
     return {
       type: 'log',
       loaded: { hardState: kept, base: this.#base, entries: this.#entries },
       tail,
       droppedTornGroup: dirtyEnd > position && !lacksFillersOnly(lastWrite, present.number, position),
-      repairs,
+      repairs: planRepairs(tail, end),
       spare: this.#spare?.segment === tail.segment + 1 ? this.#spare : undefined,
     };
   }

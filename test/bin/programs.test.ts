@@ -73,7 +73,7 @@ test('without any, and with other flags for V8, the first start leaves some for 
   expect(codes()).toHaveLength(2);
 });
 
-test('a member starts with the code of the build, and sets the flags of the compiler once its state is loaded', async () => {
+test("a member starts with the code of the build, and sets V8's flags once its state is loaded", async () => {
   for (const file of readdirSync(join(root, 'dist', 'programs')))
     if (/^leasehold\.cjs(\.\w+\.code)?$/.test(file)) cpSync(join(root, 'dist', 'programs', file), join(programs, file));
   symlinkSync(join(root, 'node_modules'), join(home, 'node_modules'));
@@ -97,7 +97,8 @@ test('a member starts with the code of the build, and sets the flags of the comp
   member.kill('SIGKILL');
   await gone;
   expect(lines).toContain('ready to serve');
-  expect(lines).toContain('early --no-flush-bytecode');
+  expect(lines).toContain('loaded --no-flush-bytecode');
+  expect(lines).not.toContain('early --');
   expect(lines.includes('loaded --interrupt-budget'), lines).toBe(process.versions.v8.startsWith('11.'));
   expect(files()).toEqual(before);
 });

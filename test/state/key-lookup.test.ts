@@ -85,6 +85,16 @@ test('K6: a sweep moves versions that know no slot', () => {
   expect(loaded.machine.digest()).toBe(writer.machine.digest());
 });
 
+test('a sweep searches for no key that has one version', () => {
+  const [, loaded] = twins(imported(1_000));
+  const find = vi.spyOn(SortedSlots.prototype, 'find');
+  loaded.do({ type: 'compact', revision: 900 });
+  expect(loaded.do({ type: 'sweep', ...loaded.machine.compaction.next(1_000, 1)! })).toMatchObject({
+    result: { touched: 0 },
+  });
+  expect([find.mock.calls.length, loaded.machine.compaction.position]).toEqual([0, undefined]);
+});
+
 test('a load hashes no key, and the trees are searched only until all are in the table', () => {
   const [add, find] = [vi.spyOn(HashedSlots.prototype, 'add'), vi.spyOn(SortedSlots.prototype, 'find')];
   const [, loaded] = twins(imported(5_000));

@@ -26,16 +26,6 @@ const place: GroupPlace = {
 };
 
 describe('a write group as bytes', () => {
-  it.each([
-    [700, false],
-    [20_000, true],
-  ])('with %i bytes keeps the memory of its file: %s', (size, keeps) => {
-    const held = [entry(2 ** 45 + 1, 2 ** 33, size)];
-    const file = new Uint8Array(encodeGroup(place, held).bytes);
-    const entries = decodeEntries(file, 0, decodeGroupHead(file, 0, place.key)!);
-    expect([entries, entries?.[0]?.payload.buffer === file.buffer]).toEqual([held, keeps]);
-  });
-
   it('comes back as it went, head, entries and vote', () => {
     const held = [
       entry(2 ** 45 + 1, 2 ** 33, 0, 'empty'),

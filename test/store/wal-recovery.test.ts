@@ -38,6 +38,22 @@ function append(from: number, to: number): WriteGroup[] {
   }));
 }
 
+it.each([
+  ['of large entries keep their files', 20_000, 8, 4],
+  ['that are mostly padding keep none', 900, 40, 0],
+])('recovered segments %s, and the last one of few entries is let go', (_, size, count, kept) => {
+  const written = entries(2, count + 2, 1, size);
+  const wal = logOf(
+    written.map((each) => ({ hardState: undefined, entries: [each] })),
+    longSegmentBytes,
+  );
+  const files = wal.files.names().map((name) => ({ name, bytes: new Uint8Array(wal.files.bytes(name)) }));
+  const found = recoverWal(files, { identity, segmentBytes: longSegmentBytes });
+  const read = found.type === 'log' ? found.loaded.entries : [];
+  expect(read.slice(1)).toEqual(written);
+  expect(files.filter(({ bytes }) => read.some(({ payload }) => payload.buffer === bytes.buffer))).toHaveLength(kept);
+});
+
 describe('recovery after a drop that was cut short', () => {
   // Segment 2 opens after index 3 and overwrites it at once: alone it makes no sense, as its base is a lie.
   const groups: WriteGroup[] = [

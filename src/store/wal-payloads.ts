@@ -1,0 +1,10 @@
+/** The payloads of recovered entries are views of their segment's bytes, and keep all of those in memory. */
+import type { Entry } from './entry.ts';
+
+/** Replaces the entries from place `from` on, all of one file, by copies if they fill less than half of it. */
+export function copyIfSparse(entries: Entry[], from: number, file: Uint8Array): void {
+  const own = entries.slice(from);
+  if (2 * own.reduce((sum, { payload }) => sum + payload.length, 0) >= file.length) return;
+  for (const [at, entry] of own.entries())
+    if (entry.payload.buffer === file.buffer) entries[from + at] = { ...entry, payload: Buffer.from(entry.payload) };
+}
