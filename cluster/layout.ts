@@ -1,4 +1,5 @@
 /** Names, ports, data directories and logs of a cluster's members on one machine, and the check that the ports are free. */
+import { createSocket, type Socket } from 'node:dgram';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import type { LastTime } from './last-time.ts';
@@ -122,18 +123,35 @@ export async function portMistake(places: readonly Place[]): Promise<string | un
   return undefined;
 }
 
+const drawnFrom = 12_000;
+const drawnCount = 20_000;
 const given = new Set<number>();
+/** A UDP socket for each of the latest: it keeps other processes from drawing the port before its member listens, or between two starts. */
+const claims: Socket[] = [];
+const claimsMax = 64;
 
 /** Free ports, outside the range that the system uses for outgoing connections, of which tests make many. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {
-    const port = 12_000 + Math.floor(Math.random() * 20_000);
-    if (given.has(port) || (await listenError(port)) !== undefined) continue;
+    const port = drawnFrom + Math.floor(Math.random() * drawnCount);
+    if (given.has(port) || !(await claim(port)) || (await listenError(port)) !== undefined) continue;
     given.add(port);
     ports.push(port);
   }
   return ports;
+}
+
+/** False if another process has claimed the port. The claim has another number, as a DNS server needs its port for UDP too. */
+function claim(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createSocket('udp4').unref();
+    socket.once('error', (error: NodeJS.ErrnoException) => socket.close(() => resolve(error.code !== 'EADDRINUSE')));
+    socket.bind({ port: port + drawnCount, address: host, exclusive: true }, () => {
+      if (claims.push(socket) > claimsMax) claims.shift()?.close();
+      resolve(true);
+    });
+  });
 }
 
 function listenError(port: number): Promise<string | undefined> {
