@@ -11,6 +11,8 @@ const commandWork = 6;
 const operationWork = 6;
 /** Calls that waited for a long command count so many times, as all are answered together, by code that V8 has not run lately. */
 const waitedWeight = 5;
+/** A write is large from this size on. */
+export const largeBytesMin = 16 * 1024;
 
 export class InputQueue {
   readonly #perTurnMax: number;
@@ -19,6 +21,7 @@ export class InputQueue {
   #passed = 0;
   /** So many of the first have waited for a long command. */
   #waited = 0;
+  #largeBytes = 0;
 
   constructor(perTurnMax = inputsPerTurnMax) {
     this.#perTurnMax = perTurnMax;
@@ -33,12 +36,18 @@ export class InputQueue {
     return this.#inputs.length - (this.#inputs[0]?.type === 'persisted' ? 1 : 0);
   }
 
+  /** About how many bytes the large writes of this member's clients carry. */
+  get largeBytes(): number {
+    return this.#largeBytes;
+  }
+
   get hasMoreThanTicks(): boolean {
     return this.#inputs.some(({ type }) => type !== 'tick');
   }
 
   push(input: Input): void {
     this.#inputs.push(input);
+    this.#largeBytes += largeBytesOf(input);
   }
 
   /** All that `takeStateless` has left wait for a long command: later turns take their calls in smaller lots. */
@@ -63,6 +72,7 @@ export class InputQueue {
     for (let left = this.#perTurnMax; end < inputs.length && left > 0; end++) {
       const input = inputs[end] as Input;
       left -= workOf(input) * (end < this.#waited && input.type !== 'leaseQueries' ? waitedWeight : 1);
+      this.#largeBytes -= largeBytesOf(input);
     }
     this.#passed = Math.max(0, this.#passed - end);
     this.#waited = Math.max(0, this.#waited - end);
@@ -79,7 +89,16 @@ export class InputQueue {
   }
 }
 
-/** Bytes do not count: sockets would then bring more than a turn takes, and it would wait here, ahead of renewals and of every limit. */
+function largeBytesOf(input: Input): number {
+  if (input.type !== 'propose') return 0;
+  const { command } = input;
+  let bytes = 0;
+  if (command.type === 'put') bytes = command.key.length + command.value.length;
+  else if (command.type === 'txn') bytes = command.encoded?.length ?? command.aboutBytes ?? 0;
+  return bytes < largeBytesMin ? 0 : bytes;
+}
+
+/** Bytes do not count: they would wait here, ahead of renewals and of every limit. Large writes wait outside (`largeBytes`). */
 function workOf(input: Input): number {
   if (input.type === 'leaseQueries') return input.count;
   if (input.type === 'barrier') return commandWork;

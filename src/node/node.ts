@@ -48,7 +48,7 @@ export class Node {
   readonly notes = new Notes();
   #duties: LeaderDuties;
   #machine: Machine;
-  readonly #queue = new InputQueue();
+  readonly queue = new InputQueue();
   #awake = false;
   #ticks = 0;
 
@@ -103,18 +103,18 @@ export class Node {
 
   /** Queues an input for the next turn. A leader's own sync mostly comes before any follower's, and needs no turn of its own. */
   enqueue(input: Input): void {
-    this.#queue.push(input);
+    this.queue.push(input);
     if (input.type !== 'persisted' || !this.raft.syncMayWait) this.#wake();
   }
 
   /** Inputs that wait for a turn, but for a sync of the log that came first: that is no sign of more to come. */
   get queued(): number {
-    return this.#queue.lengthBehindSync;
+    return this.queue.lengthBehindSync;
   }
 
   /** Whether clients wait for the log or for other members, or input for a turn: a message may be part of another member's call. */
   get callsWait(): boolean {
-    return this.#clients.waiting || this.#queue.hasMoreThanTicks;
+    return this.#clients.waiting || this.queue.hasMoreThanTicks;
   }
 
   /** This member is shutting down, or has no valid state. */
@@ -125,11 +125,11 @@ export class Node {
   /** Runs one turn. `monoMs`: this host's monotonic clock, which may freeze but never goes back. */
   turn(monoMs: number): void {
     const { busy } = this.#applier;
-    const renewalsWait = busy || this.#queue.isHeldUp;
+    const renewalsWait = busy || this.queue.isHeldUp;
     const nowMs = this.#clock.advance(monoMs, renewalsWait, this.#machine.numbers.get('frozenMs'));
     this.#awake = false;
     this.#arrivals.goOn(nowMs);
-    for (const input of busy ? this.#queue.takeStateless() : this.#queue.take()) this.#take(input, nowMs);
+    for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#take(input, nowMs);
     this.#followLeadership(nowMs);
     if (!busy) this.#submit(nowMs);
     const ready = this.#pacing.takeReady(nowMs, !busy);
@@ -159,7 +159,7 @@ export class Node {
   #finish(applied: boolean, nowMs: number): void {
     this.#answer(nowMs);
     if (!this.#installer.installing) this.#imageWriter.flush(this.#machine, nowMs, this.#clients.space.diskLow);
-    const hasInput = this.#queue.length > 0 || this.#arrivals.entryCheck.waits;
+    const hasInput = this.queue.length > 0 || this.#arrivals.entryCheck.waits;
     if (hasInput || this.#duties.pressed || this.#installer.loading || (applied && this.#mayGoOn())) this.#wake();
     else this.#duties.sleep(this.#ports);
   }
@@ -253,7 +253,7 @@ export class Node {
     const longMs = this.#applier.tick(nowMs);
     if (longMs > 0) {
       this.#clients.postpone(longMs);
-      this.#queue.heldUp();
+      this.queue.heldUp();
       return;
     }
     this.#clients.expire(nowMs, this.raft.leader !== NO_MEMBER, this.#duties.leading === undefined, this.#machine);

@@ -12,8 +12,11 @@ import type { Forwards } from './forwards.ts';
 import { Gathering } from './gathering.ts';
 import type { LeaderDuties } from './leader-duties.ts';
 import type { LeaseQueries } from './lease-queries.ts';
-import type { PeersPort, Ports } from './ports.ts';
+import type { Ports } from './ports.ts';
 import type { Proposals, Waiter } from './proposals.ts';
+
+/** Once a turn has packed so much of the followers' commands, or of its own clients', the rest waits: each byte is copied several times. */
+const packedBytesPerTurnMax = entryPayloadBytesMax / 2;
 
 interface Outgoing {
   readonly command: Command;
@@ -26,7 +29,7 @@ export class Submission {
   readonly #member: MemberId;
   readonly #boot: number;
   readonly #raft: Raft;
-  readonly #peers: PeersPort;
+  readonly #ports: Pick<Ports, 'peers' | 'wakeIn'>;
   /** Grows within a boot: the leader accepts each batch once. */
   #batch = 0;
   /** Clients' commands applied in this turn. */
@@ -46,7 +49,7 @@ export class Submission {
     this.#member = member;
     this.#boot = boot;
     this.#raft = raft;
-    this.#peers = ports.peers;
+    this.#ports = ports;
   }
 
   /** Proposes the leader's commands of a turn: followers', our own clients', and last its own decisions. */
@@ -58,7 +61,7 @@ export class Submission {
     }
     const origin = { member: this.#member, boot: this.#boot, seq: 0 };
     const decided = duties
-      .decide(this.#peers)
+      .decide(this.#ports.peers)
       .map((command) => ({ command, encoded: encodeCommand({ origin, command }) }));
     const proposed = this.#proposeAll(decided, duties, dutyEntryBytesMax);
     for (const { command } of decided.slice(proposed)) duties.undecided(command);
@@ -84,19 +87,23 @@ export class Submission {
     while (proposals.held().length > 0) {
       const batch = this.#nextBatch(proposals.held(), 0, entryPayloadBytesMax);
       const commands = batch.map((waiter) => waiter.encoded);
-      this.#peers.send(to, { type: 'forwardCommands', ...envelope, batch: ++this.#batch, commands });
+      this.#ports.peers.send(to, { type: 'forwardCommands', ...envelope, batch: ++this.#batch, commands });
       proposals.aim(batch.length, envelope.term);
       this.changes.forwarded(batch[0] as Waiter, to, proposals);
     }
     if (questions.heldCount === 0) return;
     const aimed = questions.aim(envelope.term, nowMs);
-    if (aimed.length > 0) this.#peers.send(to, { type: 'forwardQueries', ...envelope, questions: aimed });
+    if (aimed.length > 0) this.#ports.peers.send(to, { type: 'forwardQueries', ...envelope, questions: aimed });
   }
 
   /** Packs commands into entries of at most `bytesMax` and proposes them. Returns how many, from the front, the core accepted. */
   #proposeAll(items: readonly Outgoing[], duties: LeaderDuties, bytesMax = entryPayloadBytesMax): number {
     let taken = 0;
-    while (taken < items.length) {
+    for (let packedBytes = 0; taken < items.length; ) {
+      if (packedBytes >= packedBytesPerTurnMax) {
+        this.#ports.wakeIn(0);
+        break;
+      }
       const { command: first, encoded } = items[taken] as Outgoing;
       if (first.type === 'changeMember') this.changes.take(first, encoded);
       if (first.type === 'changeMember' || this.changes.refuses(first, encoded)) {
@@ -104,7 +111,9 @@ export class Submission {
         continue;
       }
       const batch = this.#nextBatch(items, taken, bytesMax);
-      if (this.#raft.propose('commands', packCommands(batch.map((item) => item.encoded))).type !== 'accepted') break;
+      const payload = packCommands(batch.map((item) => item.encoded));
+      if (this.#raft.propose('commands', payload).type !== 'accepted') break;
+      packedBytes += payload.length;
       for (const { command, from } of batch) {
         duties.proposed(command);
         if (from !== undefined) this.#raft.awaits(from);

@@ -1,9 +1,10 @@
 /**
- * Slows large writes down to what the image takes. The log is written faster than the image, and all of it that the image lacks stays in
- * memory and is applied again at a start (V6). So while this member's image is far behind, its clients wait with large writes before they
- * propose them. Small ones pass.
+ * Slows large writes down to what the image and one turn take. The log is written faster than the image, and all of it that the image lacks
+ * stays in memory and is applied again at a start (V6). So while this member's image is far behind, or the node has yet to take a whole
+ * lot, its clients wait with large writes before they propose them. Small ones pass.
  */
 import { waitingBytesMax } from '../base/limits.ts';
+import { largeBytesMin } from '../node/input-queue.ts';
 import type { Node } from '../node/node.ts';
 import { keptBy } from '../node/space.ts';
 import type { HostClock } from '../services/host-clock.ts';
@@ -13,15 +14,15 @@ import { growthBytes } from '../state/growth.ts';
 
 /** Bytes that wait for the next write of the image, from which on it is far behind. */
 export const backlogBytesMax = 16 * 1024 * 1024;
-/** A write is large if it may add so much, as the quota counts it. */
-export const largeBytesMin = 16 * 1024;
 /** What goes at a time. The backlog shows a write only once it is applied, and one turn copies all of a lot several times. */
-export const lotBytes = 512 * 1024;
+export const lotBytes = 256 * 1024;
 const lookEveryMs = 1;
 const anyOrigin = { member: 0n, boot: 0, seq: 0 };
 
 /** How long a write has waited, or why it is not to be proposed. */
 export type Waited = number | 'overloaded' | 'timedOut';
+
+type Writer = Pick<Node, 'machine' | 'queue' | 'refusesClients'>;
 
 interface Write {
   readonly bytes: number;
@@ -32,13 +33,13 @@ interface Write {
 }
 
 export class LargeWrites {
-  readonly #node: Pick<Node, 'machine' | 'refusesClients'>;
+  readonly #node: Writer;
   readonly #clock: HostClock;
   /** In the order in which they came. */
   readonly #waiting = new Set<Write>();
   #waitingBytes = 0;
 
-  constructor(node: Pick<Node, 'machine' | 'refusesClients'>, clock: HostClock) {
+  constructor(node: Writer, clock: HostClock) {
     this.#node = node;
     this.#clock = clock;
   }
@@ -61,7 +62,8 @@ export class LargeWrites {
 
   /** A refusal need not wait. */
   #isBehind(): boolean {
-    return this.#node.machine.pendingImageBytes >= backlogBytesMax && !this.#node.refusesClients;
+    const { machine, queue, refusesClients } = this.#node;
+    return (machine.pendingImageBytes >= backlogBytesMax || queue.largeBytes >= lotBytes) && !refusesClients;
   }
 
   #lookLater(): void {

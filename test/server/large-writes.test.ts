@@ -2,7 +2,8 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { waitingBytesMax } from '../../src/base/limits.ts';
 import { finish } from '../../src/base/steps.ts';
-import { backlogBytesMax, largeBytesMin, lotBytes } from '../../src/server/large-writes.ts';
+import { largeBytesMin } from '../../src/node/input-queue.ts';
+import { backlogBytesMax, lotBytes } from '../../src/server/large-writes.ts';
 import { ServedMember } from '../../src/server/served-member.ts';
 import { encodingAhead } from '../../src/state/codec.ts';
 import type { Command, Txn } from '../../src/state/command.ts';
@@ -21,6 +22,10 @@ const unused = (): never => {
 function put(key: string, bytes: number): Extract<Command, { type: 'put' }> {
   const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
   return { type: 'put', key: Buffer.from(key), value: Buffer.alloc(bytes), lease: 0n, ...flags };
+}
+
+function txnOf(operation: Txn['success'][number]): Txn {
+  return { type: 'txn', compares: [], success: [operation], failure: [] };
 }
 
 class Scene {
@@ -88,6 +93,24 @@ test('writes that have waited go in lots', async () => {
   for (const name of 'abcde') scene.ask(name, put(name, lotBytes / 2));
   scene.lone.imageWritten();
   expect([await scene.after(1), await scene.after(1), await scene.after(1)]).toEqual([['a', 'b'], ['c', 'd'], ['e']]);
+});
+
+test.each([
+  ['puts', (name: string): Command => put(name, lotBytes / 2)],
+  ['txns', (name: string): Command => finish(encodingAhead(txnOf(put(name, lotBytes / 2)), lotBytes / 2))],
+])('large %s wait while the node has yet to take a lot, however long its turn stays away', async (_, large) => {
+  const scene = new Scene(0);
+  for (const name of 'abcde') scene.ask(name, large(name));
+  scene.ask('small', put('f', largeBytesMin / 2));
+  expect(await scene.after(100)).toEqual(['a', 'b', 'small']);
+  expect([await scene.after(100), await scene.after(100)]).toEqual([['c', 'd'], ['e']]);
+});
+
+test('small writes keep no large one waiting, however many', async () => {
+  const scene = new Scene(0);
+  for (let bytes = 0; bytes <= lotBytes; bytes += largeBytesMin / 2) scene.ask('small', put('a', largeBytesMin / 2));
+  scene.ask('large', put('b', largeBytesMin));
+  expect(await scene.after(0)).toContain('large');
 });
 
 test('an image that hangs costs a write half of its time, and does not fail it', async () => {
