@@ -36,7 +36,7 @@ export class InputQueue {
     return this.#inputs.length - (this.#inputs[0]?.type === 'persisted' ? 1 : 0);
   }
 
-  /** About how many bytes the large writes of this member's clients carry. */
+  /** About how many bytes the large writes of this member's clients add. */
   get largeBytes(): number {
     return this.#largeBytes;
   }
@@ -89,12 +89,13 @@ export class InputQueue {
   }
 }
 
+/** Only a txn whose request is large has been measured. */
 function largeBytesOf(input: Input): number {
   if (input.type !== 'propose') return 0;
   const { command } = input;
   let bytes = 0;
   if (command.type === 'put') bytes = command.key.length + command.value.length;
-  else if (command.type === 'txn') bytes = command.encoded?.length ?? command.aboutBytes ?? 0;
+  else if (command.type === 'txn') bytes = command.growth?.newBytes ?? 0;
   return bytes < largeBytesMin ? 0 : bytes;
 }
 

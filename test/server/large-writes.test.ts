@@ -6,7 +6,8 @@ import { largeBytesMin } from '../../src/node/input-queue.ts';
 import { backlogBytesMax, lotBytes } from '../../src/server/large-writes.ts';
 import { ServedMember } from '../../src/server/served-member.ts';
 import { encodingAhead } from '../../src/state/codec.ts';
-import type { Command, Txn } from '../../src/state/command.ts';
+import type { Command, Txn, TxnOp } from '../../src/state/command.ts';
+import { measuringGrowth } from '../../src/state/growth.ts';
 import type { UnavailableError } from '../../src/wire/errors.ts';
 import { LoneNode } from '../node/lone-node.ts';
 
@@ -24,8 +25,10 @@ function put(key: string, bytes: number): Extract<Command, { type: 'put' }> {
   return { type: 'put', key: Buffer.from(key), value: Buffer.alloc(bytes), lease: 0n, ...flags };
 }
 
-function txnOf(operation: Txn['success'][number]): Txn {
-  return { type: 'txn', compares: [], success: [operation], failure: [] };
+/** A large txn as the services hand it on. */
+function measured(operation: TxnOp): Txn {
+  const txn = finish(encodingAhead({ type: 'txn', compares: [], success: [operation], failure: [] }, lotBytes / 2));
+  return finish(measuringGrowth(txn, () => 0));
 }
 
 class Scene {
@@ -97,7 +100,7 @@ test('writes that have waited go in lots', async () => {
 
 test.each([
   ['puts', (name: string): Command => put(name, lotBytes / 2)],
-  ['txns', (name: string): Command => finish(encodingAhead(txnOf(put(name, lotBytes / 2)), lotBytes / 2))],
+  ['txns', (name: string): Command => measured(put(name, lotBytes / 2))],
 ])('large %s wait while the node has yet to take a lot, however long its turn stays away', async (_, large) => {
   const scene = new Scene(0);
   for (const name of 'abcde') scene.ask(name, large(name));
@@ -106,9 +109,16 @@ test.each([
   expect([await scene.after(100), await scene.after(100)]).toEqual([['c', 'd'], ['e']]);
 });
 
-test('small writes keep no large one waiting, however many', async () => {
+test.each([
+  ['small puts', (4 * lotBytes) / largeBytesMin, put('a', largeBytesMin / 2)],
+  [
+    'deletions',
+    2,
+    measured({ type: 'deleteRange', key: Buffer.alloc(lotBytes), rangeEnd: Buffer.alloc(0), prevKv: false }),
+  ],
+])('%s never wait, and so keep no large write waiting, however many', async (_, count, command) => {
   const scene = new Scene(0);
-  for (let bytes = 0; bytes <= lotBytes; bytes += largeBytesMin / 2) scene.ask('small', put('a', largeBytesMin / 2));
+  for (let n = 0; n < count; n++) scene.ask('other', command);
   scene.ask('large', put('b', largeBytesMin));
   expect(await scene.after(0)).toContain('large');
 });
