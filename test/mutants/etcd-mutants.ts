@@ -65,7 +65,7 @@ export const etcdMutants: readonly Mutant[] = [
       ...queuedExpires(`    if (this.#late.length > 0) {
       const commands = this.#late.map(({ encoded }) => encoded);
       this.#late = [];
-      this.#peers.send(to, { ...envelope, type: 'forwardCommands', batch: ++this.#batch, commands });
+      this.#ports.peers.send(to, { ...envelope, type: 'forwardCommands', batch: ++this.#batch, commands });
     }
 `),
       ...takeForwards,
@@ -100,7 +100,7 @@ export const etcdMutants: readonly Mutant[] = [
         '    while (proposals.held().length > 0) {\n',
         `    const origin = { member: this.#member, boot: this.#boot, seq: 0 };
     const commands = duties.decide().map((command) => encodeCommand({ origin, command }));
-    if (commands.length > 0) this.#peers.send(to, { ...envelope, type: 'forwardCommands', batch: ++this.#batch, commands });
+    if (commands.length > 0) this.#ports.peers.send(to, { ...envelope, type: 'forwardCommands', batch: ++this.#batch, commands });
     while (proposals.held().length > 0) {
 `,
       ),

@@ -95,7 +95,7 @@ export const expiryMutants: readonly Mutant[] = [
         `    if (this.#inFlight.length > 0) {
       const commands = this.#inFlight.map(({ encoded }) => encoded);
       this.#inFlight = [];
-      this.#peers.send(to, { ...envelope, type: 'forwardCommands', batch: ++this.#batch, commands });
+      this.#ports.peers.send(to, { ...envelope, type: 'forwardCommands', batch: ++this.#batch, commands });
     }
     while (proposals.held().length > 0) {
 `,
