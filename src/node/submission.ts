@@ -96,7 +96,7 @@ export class Submission {
     if (aimed.length > 0) this.#ports.peers.send(to, { type: 'forwardQueries', ...envelope, questions: aimed });
   }
 
-  /** Packs commands into entries of at most `bytesMax` and proposes them. Returns how many, from the front, the core accepted. */
+  /** Proposes a turn's share of the commands, in entries of at most `bytesMax`. Returns how many, from the front, are dealt with. */
   #proposeAll(items: readonly Outgoing[], duties: LeaderDuties, bytesMax = entryPayloadBytesMax): number {
     let taken = 0;
     for (let packedBytes = 0; taken < items.length; ) {

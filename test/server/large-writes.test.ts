@@ -116,7 +116,7 @@ test.each([
     2,
     measured({ type: 'deleteRange', key: Buffer.alloc(lotBytes), rangeEnd: Buffer.alloc(0), prevKv: false }),
   ],
-])('%s never wait, and so keep no large write waiting, however many', async (_, count, command) => {
+])('a lot of %s keeps no large write waiting', async (_, count, command) => {
   const scene = new Scene(0);
   for (let n = 0; n < count; n++) scene.ask('other', command);
   scene.ask('large', put('b', largeBytesMin));
