@@ -10,7 +10,7 @@ import { finish, type Steps } from '../base/steps.ts';
 import type { Append } from '../raft/message.ts';
 import { readingCommands, readingForwarded } from '../state/codec.ts';
 import type { OriginatedCommand } from '../state/command.ts';
-import { measuringGrowth } from '../state/growth.ts';
+import { largeTxnBytes, measuringGrowth } from '../state/growth.ts';
 import type { Entry, Index } from '../store/entry.ts';
 import type { ForwardCommands } from './peer-message.ts';
 
@@ -21,8 +21,6 @@ interface Decoded {
 }
 
 const stepsPerTurnMax = 2;
-/** Forwarded txns from this size on are measured in steps before the leader decides whether there is room. */
-const largeTxnBytes = 16 * 1024;
 
 /** A message whose commands are read. */
 export type Checked =

@@ -8,7 +8,7 @@ import type { Steps } from '../base/steps.ts';
 import { encodingAhead } from '../state/codec.ts';
 import { type NewLease, type Range, type Txn, withLeases } from '../state/command.ts';
 import { isSmall } from '../state/found.ts';
-import { measuringGrowth } from '../state/growth.ts';
+import { largeTxnBytes, measuringGrowth } from '../state/growth.ts';
 import type { Refused } from '../state/kv.ts';
 import type { RangeResult } from '../state/outcome.ts';
 import { resultOf } from '../state/reads.ts';
@@ -38,8 +38,6 @@ import { checkingTxn, checkSimpleTxn, isSimple } from './txn-check.ts';
 import { checkDeleteRange, checkPut, checkRange } from './validate.ts';
 import { type Written, write, writeFor } from './write.ts';
 
-/** Txns from this size on are encoded and measured in steps. */
-const largeTxnBytes = 16 * 1024;
 /** A `LeasedTxnRequest` with its txn as bytes. */
 const leasedTxnRequest = wireType<{
   readonly txn: Uint8Array;

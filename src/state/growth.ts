@@ -18,6 +18,8 @@ export const chargedVersionBytes = 256;
 /** Quota bytes of a lease. */
 export const leaseQuotaBytes = 64;
 
+/** Txns from this size on are encoded and measured in steps, those of clients and forwarded ones. */
+export const largeTxnBytes = 16 * 1024;
 /** Operations of a txn measured between two pauses. */
 const opsPerStep = 256;
 
