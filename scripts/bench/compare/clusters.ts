@@ -32,19 +32,25 @@ export async function start(target: Target): Promise<Cluster> {
 
 export type Clusters = ReadonlyMap<Target, Cluster>;
 
-/** Starts new clusters, and stops them after the work, also on Ctrl-C. */
+/** Starts new clusters, and stops them after the work, also on Ctrl-C. Tests replace `begin`. */
 export async function onFreshClusters<T>(
   targets: readonly Target[],
   work: (clusters: Clusters) => Promise<T>,
+  begin = start,
 ): Promise<T> {
   const clusters = new Map<Target, Cluster>();
+  const starting = (async (): Promise<void> => {
+    for (const target of targets) clusters.set(target, await begin(target));
+  })();
   const stop = async (): Promise<void> => {
+    // A cluster that is starting has processes already.
+    await starting.catch(() => undefined);
     await Promise.all([...clusters.values()].map((cluster) => cluster.stop()));
   };
   const interrupted = (): void => void stop().then(() => process.exit(130));
   process.once('SIGINT', interrupted);
   try {
-    for (const target of targets) clusters.set(target, await start(target));
+    await starting;
     return await work(clusters);
   } finally {
     process.off('SIGINT', interrupted);
