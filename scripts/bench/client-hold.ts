@@ -12,6 +12,7 @@ import { HoldingClient } from './client-hold-process.ts';
 import { etcdToMeasure } from './etcd-program.ts';
 import { cpuSeconds, residentMib, writeCalls } from './process-stats.ts';
 import { type Check, progress, quantile, type Row } from './row.ts';
+import { whileRunning } from './while-running.ts';
 
 export interface ClientHoldOptions {
   readonly leases: number;
@@ -33,14 +34,16 @@ const sampleMsMax = 30_000;
 export async function clientHold(options: ClientHoldOptions, found: (row: Row) => void): Promise<readonly Check[]> {
   const { leases, ttlSeconds, members, target } = options;
   progress(`starting ${members} members of ${target}`);
-  const cluster = await start(target, members);
   let client: HoldingClient | undefined;
-  const interrupted = (): void => {
-    client?.end();
-    void cluster.stop().then(() => process.exit(130));
+  const begin = async () => {
+    const cluster = await start(target, members);
+    const stop = (): Promise<void> => {
+      client?.end();
+      return cluster.stop();
+    };
+    return { cluster, stop };
   };
-  process.once('SIGINT', interrupted);
-  try {
+  return whileRunning([begin], async ({ cluster }) => {
     const leader = await leaderOf(cluster);
     client = new HoldingClient({ ...options, endpoints: cluster.endpoints, leader: cluster.endpoints[leader] });
     const how = `${options.api}, ${options.streams} streams, ${members} members of ${target}`;
@@ -52,11 +55,7 @@ export async function clientHold(options: ClientHoldOptions, found: (row: Row) =
     const killed = await killLeader(client, cluster, options);
     found({ road: `${road}: the leader was killed`, figures: killed.figures });
     return [...steady.checks, ...killed.checks];
-  } finally {
-    process.off('SIGINT', interrupted);
-    client?.end();
-    await cluster.stop();
-  }
+  });
 }
 
 interface Part {

@@ -15,6 +15,7 @@ import { type Check, markdownOf, print, printChecks, progress, type Row } from '
 import { size } from './size.ts';
 import { soak } from './soak.ts';
 import { tlsConnections, tlsCost } from './tls-cost.ts';
+import { whileRunning } from './while-running.ts';
 
 const massExpiryTtlSeconds = 100;
 
@@ -92,18 +93,11 @@ async function onFreshCluster(
 ): Promise<void> {
   const { members } = settings;
   progress(`starting ${members} ${members === 1 ? 'member' : 'members'}`);
-  const cluster = await ProcessCluster.start({ ...settings, proxied: false });
-  // Ends the members on Ctrl-C too.
-  const interrupted = (): void => void cluster.stop().then(() => process.exit(130));
-  process.once('SIGINT', interrupted);
-  try {
+  await whileRunning([() => ProcessCluster.start({ ...settings, proxied: false })], async (cluster) => {
     await cluster.ready();
     await cluster.leader();
     await work(cluster);
-  } finally {
-    process.off('SIGINT', interrupted);
-    await cluster.stop();
-  }
+  });
 }
 
 async function runGo(cluster: ProcessCluster, binary: string, amount: readonly string[]): Promise<void> {

@@ -4,6 +4,7 @@ import { ProcessCluster } from '../../../cluster/cluster.ts';
 import { metric } from '../../../cluster/member-process.ts';
 import { EtcdCluster } from '../../../test/support/etcd-cluster.ts';
 import type { Target } from '../choices.ts';
+import { whileRunning } from '../while-running.ts';
 
 export interface Cluster {
   readonly endpoints: readonly string[];
@@ -32,30 +33,12 @@ export async function start(target: Target): Promise<Cluster> {
 
 export type Clusters = ReadonlyMap<Target, Cluster>;
 
-/** Starts new clusters, and stops them after the work, also on Ctrl-C. Tests replace `begin`. */
-export async function onFreshClusters<T>(
-  targets: readonly Target[],
-  work: (clusters: Clusters) => Promise<T>,
-  begin = start,
-): Promise<T> {
-  const clusters = new Map<Target, Cluster>();
-  const starting = (async (): Promise<void> => {
-    for (const target of targets) clusters.set(target, await begin(target));
-  })();
-  const stop = async (): Promise<void> => {
-    // A cluster that is starting has processes already.
-    await starting.catch(() => undefined);
-    await Promise.all([...clusters.values()].map((cluster) => cluster.stop()));
-  };
-  const interrupted = (): void => void stop().then(() => process.exit(130));
-  process.once('SIGINT', interrupted);
-  try {
-    await starting;
-    return await work(clusters);
-  } finally {
-    process.off('SIGINT', interrupted);
-    await stop();
-  }
+/** Starts new clusters, and stops them after the work, also on Ctrl-C. */
+export function onFreshClusters<T>(targets: readonly Target[], work: (clusters: Clusters) => Promise<T>): Promise<T> {
+  const starts = targets.map((target) => () => start(target));
+  return whileRunning(starts, (...clusters) =>
+    work(new Map(targets.map((target, at) => [target, clusters[at] as Cluster]))),
+  );
 }
 
 /** The endpoint of the member that reports itself as leader. */

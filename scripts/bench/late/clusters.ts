@@ -3,17 +3,10 @@
 import { startOurs } from '../../../test/real-clients/targets.ts';
 import { type Target as Cluster, EtcdCluster } from '../../../test/support/etcd-cluster.ts';
 import type { Target } from '../choices.ts';
+import { whileRunning } from '../while-running.ts';
 
-export async function onFresh<T>(target: Target, work: (cluster: Cluster) => Promise<T>): Promise<T> {
-  const cluster = target === 'etcd' ? await EtcdCluster.start() : await ours();
-  const interrupted = (): void => void cluster.stop().then(() => process.exit(130));
-  process.once('SIGINT', interrupted);
-  try {
-    return await work(cluster);
-  } finally {
-    process.off('SIGINT', interrupted);
-    await cluster.stop();
-  }
+export function onFresh<T>(target: Target, work: (cluster: Cluster) => Promise<T>): Promise<T> {
+  return whileRunning<Cluster, T>([() => (target === 'etcd' ? EtcdCluster.start() : ours())], work);
 }
 
 async function ours(): Promise<Cluster> {

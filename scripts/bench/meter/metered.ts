@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type ClusterSettings, ProcessCluster } from '../../../cluster/cluster.ts';
 import type { MemberProcess } from '../../../cluster/member-process.ts';
+import { whileRunning } from '../while-running.ts';
 import { hottest } from './profile.ts';
 import { longest, type Turn, turnsOf } from './turns.ts';
 
@@ -25,25 +26,25 @@ export async function onMetered<T>(
   process.env['BENCH_TURNS'] = folder;
   // Node reads the meter with libuv's threads, before the member can set their number.
   process.env['UV_THREADPOOL_SIZE'] ||= '8';
-  const cluster = await ProcessCluster.start({
-    ...settings,
-    proxied: false,
-    // A profile names the modules, whose functions are compiled in the step that first calls them.
-    ...(profile ? { strange: { BENCH_PROFILE: '1', NODE_OPTIONS: `--import=${meter}` } } : { program: meteredMember }),
-  });
-  const stop = async (): Promise<void> => {
-    await cluster.stop();
-    rmSync(folder, { recursive: true, force: true });
+  const begin = async () => {
+    const cluster = await ProcessCluster.start({
+      ...settings,
+      proxied: false,
+      // A profile names the modules, whose functions are compiled in the step that first calls them.
+      ...(profile
+        ? { strange: { BENCH_PROFILE: '1', NODE_OPTIONS: `--import=${meter}` } }
+        : { program: meteredMember }),
+    });
+    const stop = async (): Promise<void> => {
+      await cluster.stop();
+      rmSync(folder, { recursive: true, force: true });
+    };
+    return { cluster, stop };
   };
-  const interrupted = (): void => void stop().then(() => process.exit(130));
-  process.once('SIGINT', interrupted);
-  try {
+  return whileRunning([begin], async ({ cluster }) => {
     await cluster.ready(startMsMax);
-    return await work(cluster, new TurnMeter(folder, profile));
-  } finally {
-    process.off('SIGINT', interrupted);
-    await stop();
-  }
+    return work(cluster, new TurnMeter(folder, profile));
+  });
 }
 
 export class TurnMeter {
