@@ -7,6 +7,7 @@ import { AccessMetrics } from './access-metrics.ts';
 import { lagBuckets, powersOfTwo, shareBuckets } from './buckets.ts';
 import { DiskMetrics } from './disk-metrics.ts';
 import { EtcdCounters } from './etcd-counters.ts';
+import { metricsText } from './metrics-text.ts';
 import { openFiles, openFilesMax } from './open-files.ts';
 import { PeerMetrics } from './peer-metrics.ts';
 import { type RpcMeter, RpcMetrics } from './rpc-metrics.ts';
@@ -67,8 +68,6 @@ export interface LeaseTotals {
 }
 
 const pastTotalsMax = 60;
-/** Characters of a long metric. The member's own figures are short, and so all of one moment. */
-const longTextMin = 1_000;
 
 export class Metrics {
   readonly registry = new Registry();
@@ -221,20 +220,13 @@ export class Metrics {
     gauge('raft_log_applied_index', 'Index applied.', (now) => now.appliedIndex);
   }
 
-  /** The page a scraper reads, and its content type. It takes some 15 ms, so others have a turn after each long metric. */
+  /** The page a scraper reads, and its content type. */
   async page(): Promise<{ readonly type: string; readonly text: string }> {
-    const texts: string[] = [];
-    for (const { name } of this.registry.getMetricsAsArray()) {
-      const text = await this.registry.getSingleMetricAsString(name);
-      texts.push(text);
-      if (text.length >= longTextMin) await new Promise(setImmediate);
-    }
-    return { type: this.registry.contentType, text: `${texts.join('\n\n')}\n` };
+    return { type: this.registry.contentType, text: await metricsText(this.registry) };
   }
 
   #observeProcess(): void {
     collectDefaultMetrics({ register: this.registry });
-    // prom-client calls them process_open_fds and process_max_fds, as Go programs do; etcd has other names.
     const gauge = (name: string, help: string, read: () => number | undefined): void => {
       new Gauge({
         name,
@@ -246,6 +238,12 @@ export class Metrics {
         },
       });
     };
+    // prom-client's own lists them all.
+    if (this.registry.getSingleMetric('process_open_fds') !== undefined) {
+      this.registry.removeSingleMetric('process_open_fds');
+      gauge('process_open_fds', 'Number of open file descriptors.', openFiles);
+    }
+    // etcd has these names besides those of all Go programs.
     gauge('os_fd_used', 'Open files.', openFiles);
     gauge('os_fd_limit', 'Files that may be open.', openFilesMax);
   }

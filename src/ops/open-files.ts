@@ -2,7 +2,7 @@
  * The limit on open files, and the share left for client connections. Log, image, peers and clients draw on one limit, and a member that
  * cannot open its next log or image file ends. Owns the reserve.
  */
-import { readdirSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { connectionsMax } from '../base/limits.ts';
 import { processLimit } from './process-limits.ts';
 
@@ -31,7 +31,8 @@ export function openFilesWarning(openFiles = openFilesMax()): string | undefined
 /** Undefined if the system does not say. */
 export function openFiles(): number | undefined {
   try {
-    return readdirSync('/proc/self/fd').length;
+    // Linux counts them since 6.2. A list takes long with thousands of clients, and has its own descriptor too.
+    return statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length - 1;
   } catch {
     return undefined;
   }

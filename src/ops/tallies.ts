@@ -7,8 +7,16 @@ import type { Metric, Registry } from 'prom-client';
 /** Labels with their values, printed in this order. Callers keep it alphabetical, as etcd does. */
 export type Labels = Readonly<Record<string, string>>;
 
-/** The registry uses only `name` and `get`, which has the values in prom-client's format. */
-function register(registry: Registry, metric: { readonly name: string; get(): Promise<object> }): void {
+/** A metric in prom-client's format. */
+interface Collected {
+  readonly name: string;
+  readonly help: string;
+  readonly type: string;
+  readonly values: readonly object[];
+}
+
+/** The registry uses only `name` and `get`. */
+export function register(registry: Registry, metric: { readonly name: string; get(): Promise<Collected> }): void {
   registry.registerMetric(metric as unknown as Metric);
 }
 
@@ -42,7 +50,7 @@ export class Tallies {
     register(registry, this);
   }
 
-  get(): Promise<object> {
+  get(): Promise<Collected> {
     const values = Array.from(this.#series.values(), ({ labels, count }) => ({ labels, value: count }));
     return Promise.resolve({ name: this.name, help: this.#help, type: 'counter', values });
   }
@@ -126,7 +134,7 @@ export class Distributions {
     return made;
   }
 
-  get(): Promise<object> {
+  get(): Promise<Collected> {
     const shown = this.#series.filter(({ labels, count }) => count > 0 || Object.keys(labels).length === 0);
     const values = shown.flatMap((series) => this.#lines(series));
     return Promise.resolve({ name: this.name, help: this.#help, type: 'histogram', values });

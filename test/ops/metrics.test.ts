@@ -1,5 +1,8 @@
-import { expect, test } from 'vitest';
+import { closeSync, openSync, readdirSync } from 'node:fs';
+import { Registry } from 'prom-client';
+import { expect, test, vi } from 'vitest';
 import { Metrics, type NodeFigures } from '../../src/ops/metrics.ts';
+import { seriesPerStepMax } from '../../src/ops/metrics-text.ts';
 
 const figures: NodeFigures = {
   memberId: 0xddd6_7b31_2462_fd7bn,
@@ -188,18 +191,34 @@ test('every name that etcd’s alerts and dashboards read is there, before anyth
   }
 });
 
-test('a long page leaves others several turns, and reads as the registry writes it', async () => {
+test('a long page is written a few series a turn, and reads as the registry writes it', async () => {
   const metrics = new Metrics();
   metrics.observeNode(() => figures);
-  for (let n = 0; n < 70; n++) metrics.rpc('etcdserverpb.KV', `Method${n}`, 'unary');
-  let [turns, isMade] = [0, false];
+  for (let n = 0; n < 70; n++) metrics.rpc('etcdserverpb.KV', `Method${n}`, 'unary').handled('OK', 0);
+  const write = vi.spyOn(Registry.prototype, 'getSingleMetricAsString');
+  const seriesByTurn: number[] = [];
+  let isMade = false;
   const count = (): void => {
-    turns++;
+    seriesByTurn.push(write.mock.settledResults.flatMap(({ value }) => String(value).match(/^\w/gm) ?? []).length);
+    write.mockClear();
     if (!isMade) setImmediate(count);
   };
   setImmediate(count);
   const { text } = await metrics.page();
   isMade = true;
-  expect(turns).toBeGreaterThanOrEqual(4);
+  write.mockRestore();
+  expect(seriesByTurn.length).toBeGreaterThan(2_000 / seriesPerStepMax);
+  expect(Math.max(...seriesByTurn)).toBeGreaterThanOrEqual(seriesPerStepMax);
+  expect(Math.max(...seriesByTurn)).toBeLessThan(2 * seriesPerStepMax);
   expect(text).toBe(await metrics.registry.metrics());
+});
+
+test.for(['process_open_fds', 'os_fd_used'])('%s counts the open files', async (name, { skip }) => {
+  skip(process.platform !== 'linux', 'only Linux tells them');
+  const { registry } = new Metrics({ processMetrics: true });
+  const files = Array.from({ length: 50 }, () => openSync('/dev/null', 'r'));
+  const listed = readdirSync('/proc/self/fd').length - 1;
+  const text = await registry.getSingleMetricAsString(name);
+  for (const file of files) closeSync(file);
+  expect(text.split('\n').at(-1)).toBe(`${name} ${listed}`);
 });
