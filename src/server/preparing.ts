@@ -9,8 +9,8 @@ const afterMs = 1_000;
 const everyMs = 10;
 /** A step waits for a turn that is not long, but not for ever. */
 export const longTurnsPassedMax = 20;
-/** Such as that of a member that waits for a snapshot. */
-const longStartMs = 5_000;
+/** Such as that of a member that loads a large state, or waits for a snapshot. */
+const longStartMs = 500;
 
 /** Call it as the start begins. One that takes long anyway loads the types meanwhile: the first call would do it in one step. */
 export async function prepareDuringLongStart(stop: AbortSignal): Promise<void> {

@@ -6,7 +6,7 @@ import protobuf from 'protobufjs';
 import { assert } from '../base/assert.ts';
 import { asBuffer, emptyBytes } from '../base/bytes.ts';
 import { messageDepthMax } from '../base/limits.ts';
-import { finish, type Steps } from '../base/steps.ts';
+import type { Steps } from '../base/steps.ts';
 import { rpcError } from './errors.ts';
 import type { Int } from './int64.ts';
 import type { CallKind, ProtoMethod } from './proto-files.ts';
@@ -32,13 +32,16 @@ export interface WireType<T> {
 /** protobufjs's error for messages nested too deep. Its limit is the whole process's. */
 const depthError = 'max depth exceeded';
 
+/** Their code is made with the types: the first txn would make that of all in one step. */
+const txnTypes = ['RangeRequest', 'PutRequest', 'DeleteRangeRequest', 'FlatCompare', 'FlatRequestOp', 'FlatTxnRequest'];
+
 let known: protobuf.Root | undefined;
 
 const loading = loadingTypes();
 
 /** All types. A member serves before it has them: the first message that needs one does what is left of their loading. */
 function root(): protobuf.Root {
-  if (known === undefined) finish(loading);
+  for (let goesOn = true; goesOn && known === undefined; ) goesOn = loadsTypes();
   assert(known !== undefined, 'wire: the types load');
   return known;
 }
@@ -61,9 +64,13 @@ function* loadingTypes(): Steps<void> {
   rememberChoice(types.lookupType('etcdserverpb.FlatRequestOp'), 'request');
   rememberChoice(types.lookupType('etcdserverpb.FlatCompare'), 'targetUnion');
   known = types;
+  for (const name of txnTypes) {
+    yield false;
+    types.lookupType(`etcdserverpb.${name}`).setup();
+  }
 }
 
-/** Does a step of that loading, which takes 20 to 40 ms in all. Returns whether more are left. */
+/** Does a step of that loading, which takes 20 to 40 ms in all, or makes the code of one of `txnTypes`. Returns whether more are left. */
 export function loadsTypes(): boolean {
   return loading.next().done !== true;
 }

@@ -1,17 +1,27 @@
+import protobuf from 'protobufjs';
 import { expect, test, vi } from 'vitest';
 import { longTurnsPassedMax, prepareDuringLongStart } from '../../src/server/preparing.ts';
 import { isLongTurn } from '../../src/socket/long-turn.ts';
-import { loadsTypes } from '../../src/wire/codec.ts';
+import { loadsTypes, reflected } from '../../src/wire/codec.ts';
+import { flatTxnRequest } from '../../src/wire/txn-steps.ts';
 
 vi.mock('node:timers/promises', () => ({ setTimeout: () => Promise.resolve() }));
 vi.mock('../../src/socket/long-turn.ts', { spy: true });
 vi.mock('../../src/wire/codec.ts', { spy: true });
 
-test('a long start leaves no loading of types to the first call, unless it is stopped', async () => {
+test('a long start leaves neither types nor code to the first txn, unless it is stopped', async () => {
   await prepareDuringLongStart(AbortSignal.abort());
   expect(loadsTypes()).toBe(true);
+  // A call that comes early waits for the types alone.
+  reflected('etcdserverpb.StatusRequest');
+  expect(loadsTypes()).toBe(true);
+
   await prepareDuringLongStart(new AbortController().signal);
   expect(loadsTypes()).toBe(false);
+  const setup = vi.spyOn(protobuf.Type.prototype, 'setup');
+  const [compare, range, put, deletion] = ['0a00', '12020a00', '12021200', '12021a00'];
+  expect(flatTxnRequest.decode(Buffer.from(compare + range + put + deletion, 'hex')).success).toHaveLength(3);
+  expect(setup).not.toHaveBeenCalled();
 });
 
 test.each([
