@@ -28,8 +28,9 @@ function leb(value: number): number[] {
 }
 
 function after(operands: readonly Int[], ...opcode: number[]): Code {
-  const bytes = operands.flatMap((one) => (typeof one === 'number' ? [0x41, ...leb(one | 0)] : one.bytes));
-  return { bytes: bytes.concat(opcode) };
+  const parts = operands.map((one) => (typeof one === 'number' ? [0x41, ...leb(one | 0)] : one.bytes));
+  // `flatMap` would take them byte by byte, at each level of an expression.
+  return { bytes: ([] as number[]).concat(...parts, opcode) };
 }
 
 /** With more than two operands, from left to right. */
@@ -75,14 +76,21 @@ export const differingBytes = (at: Int, otherAt: Int): Code =>
 export const each = {
   add: operator(VECTOR, ...leb(0xae)),
   multiply: operator(VECTOR, ...leb(0xb5)),
+  and: operator(VECTOR, 0x4e),
   xor: operator(VECTOR, 0x51),
+  /** All bits where it holds, else none. For words below 2^31. */
+  below: operator(VECTOR, 0x39),
+  choose: (bits: Code, then: Code, otherwise: Code): Code => after([then, otherwise, bits], VECTOR, 0x52),
+  shiftRight: operator(VECTOR, ...leb(0xad)),
   /** `words` is computed twice. */
   rotateLeft: (words: Code, bits: number): Code =>
     after([after([words, bits], VECTOR, ...leb(0xab)), after([words, 32 - bits], VECTOR, ...leb(0xad))], VECTOR, 0x50),
 } as const;
+export const wordOf = (vector: Code, index: number): Code => after([vector], VECTOR, 0x1b, index);
+export const withWord = (vector: Code, index: number, word: Int): Code => after([vector, word], VECTOR, 0x1c, index);
 /** With fewer than four words, the first one fills the rest. */
 export const vectorOf = (first: Int, ...others: Int[]): Code =>
-  others.reduce<Code>((vector, word, i) => after([vector, word], VECTOR, 0x1c, i + 1), after([first], VECTOR, 0x11));
+  others.reduce<Code>((vector, word, i) => withWord(vector, i + 1, word), after([first], VECTOR, 0x11));
 /** Four of the eight words of two vectors, by their indexes. */
 export const pickWords = (first: Code, second: Code, indexes: readonly number[]): Code =>
   after([first, second], VECTOR, 0x0d, ...indexes.flatMap((index) => [0, 1, 2, 3].map((byte) => 4 * index + byte)));

@@ -19,6 +19,4 @@ export const PLACES = VERSIONS + PACK_BYTES + slackBytes;
 export const MARKS = PLACES + 4 * versionsMax;
 /** Four words that a function leaves besides its result. */
 export const RESULTS = MARKS + 4 * Math.ceil(versionsMax / 2);
-/** Four vectors: the lanes of four hashes that are begun. */
-export const BEGUN = RESULTS + 16;
-export const MEMORY_BYTES = BEGUN + 64;
+export const MEMORY_BYTES = RESULTS + 16;

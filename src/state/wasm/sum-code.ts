@@ -1,11 +1,8 @@
 /** WebAssembly that checks the order of a pack's records, and sums them. Keeps S2. */
 import {
   add,
-  and,
   below,
   type Code,
-  choose,
-  type Int,
   increase,
   leave,
   not,
@@ -16,57 +13,41 @@ import {
   store,
   subtract,
   type Variable,
-  VECTOR_BYTES,
   when,
+  wordOf,
 } from '../../base/wasm.ts';
 import { SIZE_BYTES } from '../../store/record-pack.ts';
 import { VERSION_KEY_BYTES } from '../version-record.ts';
 import { comparingShort, loadBig } from './bytes-code.ts';
-import { addingHash, beginningHashes, type Four } from './hash-code.ts';
+import { addingHashes, type Four } from './hash-code.ts';
 import { RESULTS } from './memory.ts';
 
 /** Takes the pack in [at, end). Returns where the key of its last record begins, or 0 if keys do not ascend. `RESULTS`: the sum's lanes. */
 export function sumCode(scope: Scope): Code {
   const { at, end } = scope.parameters('at', 'end');
-  const { start, before, ascends, hashed, begun } = scope.variables('start', 'before', 'ascends', 'hashed', 'begun');
-  const lanes = fourOf(scope);
-  return steps(
-    repeat(
-      [
-        when(not(begun), beginningFour(scope, at, end, hashed)),
-        set(before, start),
-        set(start, add(at, SIZE_BYTES)),
-        set(at, add(at, loadBig(at))),
-        when(before, comparingShort(scope, ascends, before, start, VERSION_KEY_BYTES), when(not(ascends), leave(0))),
-        addingHash(scope, begun, add(start, hashed), at, lanes),
-        set(begun, and(add(begun, 4), VECTOR_BYTES - 1)),
-      ],
-      below(at, end),
-    ),
-    ...lanes.map((lane, i) => store(4 * i, RESULTS, lane)),
-    leave(start),
-  );
-}
-
-/** Begins the hashes of the next four records, and sets `hashed` to the bytes of each that they have. One behind `end` has no bytes. */
-function beginningFour(scope: Scope, at: Int, end: Int, hashed: Variable): Code {
+  const { last, ascends } = scope.variables('last', 'ascends');
+  const { a, b, c, d } = scope.vectors('a', 'b', 'c', 'd');
+  const sum = [a, b, c, d] as const;
   const [starts, lengths] = [fourOf(scope), fourOf(scope)];
-  const { next } = scope.variables('next');
   const finding = starts.map((start, i) => {
     const length = lengths[i] as Variable;
     return steps(
-      set(start, add(next, SIZE_BYTES)),
+      set(start, add(at, SIZE_BYTES)),
       set(length, 0),
-      when(below(next, end), set(length, subtract(loadBig(next), SIZE_BYTES)), increase(next, add(length, SIZE_BYTES))),
-      set(hashed, choose(below(length, hashed), length, hashed)),
+      when(
+        below(at, end),
+        when(last, comparingShort(scope, ascends, last, start, VERSION_KEY_BYTES), when(not(ascends), leave(0))),
+        set(last, start),
+        increase(at, loadBig(at)),
+        set(length, subtract(at, start)),
+      ),
     );
   });
+  const total = (lane: Code): Code => add(wordOf(lane, 0), wordOf(lane, 1), wordOf(lane, 2), wordOf(lane, 3));
   return steps(
-    set(next, at),
-    set(hashed, -1),
-    ...finding,
-    set(hashed, and(hashed, -VECTOR_BYTES)),
-    beginningHashes(scope, starts, lengths, hashed),
+    repeat([...finding, addingHashes(scope, { starts, lengths }, sum)], below(at, end)),
+    ...sum.map((lane, i) => store(4 * i, RESULTS, total(lane))),
+    leave(last),
   );
 }
 
