@@ -1,7 +1,8 @@
 /** Checks the tables of an image and loads its state from its files, a large one in parts that threads share. Decision 0040. */
 
 import { randomInt } from 'node:crypto';
-import { readdir, stat } from 'node:fs/promises';
+import { statSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { compareBytes } from '../base/bytes.ts';
 import { ImageDamage } from '../state/image-verifier.ts';
@@ -25,7 +26,8 @@ export async function damagedTable(directory: string, threads: ImageThreads): Pr
   const all = await readdir(directory);
   const names = all.filter((name) => /\.(ldb|sst)$/.test(name)).sort();
   const read = names.concat(all.filter((name) => fileNumberOf(name) !== undefined));
-  const sizes = await Promise.all(read.map(async (name) => (await stat(join(directory, name))).size));
+  // Through libuv's threads, hundreds of files would take several times as long.
+  const sizes = read.map((name) => statSync(join(directory, name)).size);
   threads.start(sumOf(sizes));
   if (sumOf(sizes.slice(0, names.length)) < sharedTablesShareMin * sumOf(sizes))
     return firstDamage({ directory, names });
@@ -50,7 +52,7 @@ export async function passRecords(
   );
 }
 
-/** The state and the image's format, if the files give a whole one. Closes the threads. */
+/** The state and the image's format, if the files give a whole one. Closes the threads, unless it throws. */
 export async function loadFiles(
   all: TableRange,
   threads: ImageThreads,
@@ -58,8 +60,11 @@ export async function loadFiles(
   const loader = new MachineLoader(randomInt(2 ** 32));
   const isWhole = await (threads.count === 1
     ? passRecords(all, (record) => loader.add(record) === undefined, true)
-    : readInParts(all, loader, threads).finally(() => threads.close()));
+    : readInParts(all, loader, threads));
+  // They end while this one makes the keys.
+  const closed = threads.close();
   const machine = isWhole ? loader.finish() : undefined;
+  await closed;
   return machine === undefined || machine instanceof ImageDamage ? undefined : { machine, format: loader.imageFormat };
 }
 

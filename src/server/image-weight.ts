@@ -3,7 +3,8 @@
  * system would end the process in the middle. Changes nothing on disk.
  */
 
-import { readdir, stat } from 'node:fs/promises';
+import { statSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import type { DiskImage } from '../disk/disk-image.ts';
@@ -65,14 +66,14 @@ export function threadsFor(
 }
 
 async function bytesOnDisk(directory: string): Promise<number> {
-  const names = await readdir(directory);
-  const sizes = await Promise.all(
-    names.map((name) =>
-      stat(join(directory, name)).then(
-        ({ size }) => size,
-        () => 0,
-      ),
-    ),
-  );
-  return sizes.reduce((sum, size) => sum + size, 0);
+  return (await readdir(directory)).reduce((sum, name) => sum + sizeOf(join(directory, name)), 0);
+}
+
+function sizeOf(path: string): number {
+  try {
+    return statSync(path).size;
+  } catch {
+    // LevelDB has removed it, or the load reports it.
+    return 0;
+  }
 }

@@ -1,7 +1,6 @@
 /** Reads a part of an image that has only versions, apart from its `MachineLoader`, and checks each record as that does (S2). */
 
 import { LastKey } from '../base/key-order.ts';
-import { finish } from '../base/steps.ts';
 import type { ImagePiece } from '../store/image.ts';
 import { RecordPack } from '../store/record-pack.ts';
 import { Blocks } from './blocks.ts';
@@ -37,7 +36,8 @@ export class VersionPartLoader {
     return this.#versions.add(version);
   }
 
-  finish(): VersionPart {
-    return { versions: finish(this.#versions.handing()), sum: this.#sum.hex() };
+  /** Ends the part, in steps. */
+  *finishing(): Generator<number, VersionPart> {
+    return { versions: yield* this.#versions.handing(), sum: this.#sum.hex() };
   }
 }
