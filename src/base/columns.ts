@@ -49,12 +49,14 @@ export class Int32Column {
 
   /** Sets `count` numbers, from slot `first` on. */
   setAll(first: number, values: Int32Array, count: number): void {
+    const bytes = new Uint8Array(values.buffer, values.byteOffset, 4 * count);
     for (let done = 0; done < count; ) {
       this.set(first + done, 0);
       const piece = this.#pieces[(first + done) >>> PIECE_BITS] as Int32Array;
       const at = (first + done) & PIECE_MASK;
       const end = Math.min(count, done + PIECE_SLOTS - at);
-      piece.set(values.subarray(done, end), at);
+      // `set` moves shared memory byte by byte.
+      Buffer.from(piece.buffer, 4 * at, 4 * (end - done)).fill(bytes.subarray(4 * done, 4 * end));
       done = end;
     }
   }

@@ -11,6 +11,8 @@ export class IntPieces {
   readonly #length: number;
   readonly #unused: Int32Array[] = [];
   #slab = stateMemory(0);
+  /** V8 asks native code for the length of memory in pages. */
+  #slabBytes = 0;
   #at = 0;
 
   /** `length`: a power of two. */
@@ -29,9 +31,10 @@ export class IntPieces {
 
   #cut(): Int32Array {
     const bytes = 4 * this.#length;
-    if (this.#at === this.#slab.byteLength) {
+    if (this.#at === this.#slabBytes) {
       const slabBytes = Math.max(bytes, Math.min(2 * this.#at, slabBytesMax));
       this.#slab = slabBytes < slabBytesMax ? stateMemory(slabBytes) : statePages(slabBytes);
+      this.#slabBytes = slabBytes;
       this.#at = 0;
     }
     this.#at += bytes;

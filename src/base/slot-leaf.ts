@@ -1,5 +1,6 @@
 /** A leaf of `sorted-slots.ts`: some slots in the byte order of their keys, and the search among them. */
 import type { ByteString } from './bytes.ts';
+import type { IntPieces } from './int-pieces.ts';
 
 /** Most slots of a leaf. */
 export const LEAF_MAX = 256;
@@ -17,17 +18,31 @@ export interface KeysOfSlots {
 }
 
 export class Leaf {
-  readonly slots: Int32Array;
   size = 0;
+  readonly #pieces: IntPieces;
+  /** Undefined while nobody has asked for them, and they follow each other from `#first` on, as a load gives them. */
+  #slots: Int32Array | undefined = undefined;
+  #first = 0;
   /** The last key came behind all others. */
   #ascends = false;
   /** Where the last key came, and whether that was near the one before it. */
   #last = 0;
   #isNear = false;
 
-  /** `slots`: room for `LEAF_MAX`. */
-  constructor(slots: Int32Array) {
-    this.slots = slots;
+  /** `pieces`: of the length `LEAF_MAX`. */
+  constructor(pieces: IntPieces) {
+    this.#pieces = pieces;
+  }
+
+  get slots(): Int32Array {
+    return this.#slots ?? this.#writeOut();
+  }
+
+  #writeOut(): Int32Array {
+    const slots = this.#pieces.take();
+    for (let i = 0; i < this.size; i++) slots[i] = this.#first + i;
+    this.#slots = slots;
+    return slots;
   }
 
   get width(): number {
@@ -64,9 +79,13 @@ export class Leaf {
     this.size++;
   }
 
-  /** Adds `slots[from, to)` behind all others. */
-  append(slots: Int32Array, from: number, to: number): void {
-    this.slots.set(slots.subarray(from, to), this.size);
+  /** Adds the slots in [from, to) behind all others. */
+  append(from: number, to: number): void {
+    const { size } = this;
+    if (size === 0) this.#first = from;
+    if (this.#slots !== undefined || from !== this.#first + size)
+      for (let i = 0; i < to - from; i++) this.slots[size + i] = from + i;
+    this.#ascends = true;
     this.size += to - from;
   }
 

@@ -41,7 +41,7 @@ interface Split {
 export class SortedSlots {
   readonly #keys: KeysOfSlots;
   readonly #pieces = new IntPieces(LEAF_MAX);
-  #root: Tree = new Leaf(this.#pieces.take());
+  #root: Tree = new Leaf(this.#pieces);
 
   constructor(keys: KeysOfSlots) {
     this.#keys = keys;
@@ -51,17 +51,21 @@ export class SortedSlots {
     return this.#root.size;
   }
 
-  /** Adds the first `count` slots, whose keys ascend, above all others. Reads only the first key of each leaf. */
-  append(slots: Int32Array, count = slots.length): void {
-    for (let at = 0; at < count; ) {
-      this.add(undefined, slots[at++] as number);
-      at += fillLast(this.#root, slots, at, count);
+  /** Adds the slots in [from, to), whose keys ascend, above all others. Reads only the first key of each leaf. */
+  append(from: number, to: number): void {
+    for (let slot = from; slot < to; ) {
+      slot += fillLast(this.#root, slot, to);
+      if (slot < to) this.#grow(this.#insert(this.#root, undefined, slot++));
     }
   }
 
-  /** Adds a slot whose key is missing. Without `key`, it is above all others. */
-  add(key: ByteString | undefined, slot: number): void {
-    const split = this.#insert(this.#root, key, slot);
+  /** Adds a slot whose key is missing. */
+  add(key: ByteString, slot: number): void {
+    this.#grow(this.#insert(this.#root, key, slot));
+  }
+
+  /** A root that has split gets a new one above it. */
+  #grow(split: Split | undefined): void {
     if (split === undefined) return;
     const root = new Branch();
     root.separators = [split.separator];
@@ -102,15 +106,17 @@ export class SortedSlots {
     this.#check(this.#root, true);
   }
 
+  /** Without `key`, the slot begins a leaf behind all others. */
   #insert(node: Tree, key: ByteString | undefined, slot: number): Split | undefined {
     if (node instanceof Leaf) {
-      const at = key === undefined ? node.size : ~node.placeFor(this.#keys, key);
+      if (key === undefined) return this.#leafFrom(slot);
+      const at = ~node.placeFor(this.#keys, key);
       assert(at >= 0, 'sorted-slots: a key has one slot');
       if (node.size < LEAF_MAX) {
         node.insert(at, slot);
         return undefined;
       }
-      const right = new Leaf(this.#pieces.take());
+      const right = new Leaf(this.#pieces);
       node.split(right, at, slot);
       return { separator: this.#keys.keyOf(right.slots[0] as number), right };
     }
@@ -123,6 +129,12 @@ export class SortedSlots {
     node.separators.splice(at, 0, split.separator);
     node.children.splice(at + 1, 0, split.right);
     return node.children.length > BRANCH_MAX ? splitBranch(node) : undefined;
+  }
+
+  #leafFrom(slot: number): Split {
+    const right = new Leaf(this.#pieces);
+    right.append(slot, slot + 1);
+    return { separator: this.#keys.keyOf(slot), right };
   }
 
   /** Lets a full leaf fill a neighbour instead of splitting. Keys that come nearly in order would leave many leaves half empty. */
@@ -169,7 +181,8 @@ export class SortedSlots {
     if (node instanceof Leaf) {
       const end = to === undefined ? node.size : lowerBound(this.#keys, node, to);
       const first = from === '' ? 0 : lowerBound(this.#keys, node, from);
-      for (let i = first; i < end; i++) if (!visit(node.slots[i] as number)) return false;
+      const { slots } = node;
+      for (let i = first; i < end; i++) if (!visit(slots[i] as number)) return false;
       return end === node.size;
     }
     // Children between the first and the last lie wholly inside, and need no search.
@@ -214,14 +227,14 @@ function childIndex(separators: readonly ByteString[], key: ByteString): number 
   return low;
 }
 
-/** Adds `slots[from, to)` to the last leaf, as far as it has room. Returns their number. */
-function fillLast(node: Tree, slots: Int32Array, from: number, to: number): number {
+/** Adds the slots in [from, to) to the last leaf, as far as it has room. Returns their number. */
+function fillLast(node: Tree, from: number, to: number): number {
   if (node instanceof Leaf) {
     const count = Math.min(to - from, LEAF_MAX - node.size);
-    node.append(slots, from, from + count);
+    node.append(from, from + count);
     return count;
   }
-  const count = fillLast(node.children.at(-1) as Tree, slots, from, to);
+  const count = fillLast(node.children.at(-1) as Tree, from, to);
   node.size += count;
   return count;
 }

@@ -118,11 +118,16 @@ export class KeyIndex {
     return place;
   }
 
-  /** Enters the keys of an image that the batch has sorted out. They ascend, and their slots from 0. None is found before `restored`. */
-  restore({ first, newest, live, liveCount, dead, deadCount }: KeyBatch): void {
-    this.keys.restore(first, newest, liveCount + deadCount);
-    this.#live.append(live, liveCount);
-    this.#dead.append(dead, deadCount);
+  /** Enters the first `count` keys of an image's batch. They ascend, and their slots from 0. None is found before `restored`. */
+  restore({ first, newest, dead }: KeyBatch, count: number): void {
+    this.keys.restore(first, newest, count);
+    let next = first;
+    for (const slot of dead) {
+      this.#live.append(next, slot);
+      next = slot + 1;
+      this.#dead.append(slot, next);
+    }
+    this.#live.append(next, first + count);
   }
 
   restored(): void {

@@ -121,9 +121,9 @@ export class KeyLoader {
     }
     const batch = this.#batch;
     assert(batch.count <= keysPerStepMax, 'K2: the index gets every key of a step');
-    batch.sortOut(this.#left === 0 ? batch.count : batch.count - 1);
-    this.#index.restore(batch);
-    if (batch.hasLeases && !this.#attach(batch)) return undefined;
+    if (this.#left === 0) batch.endKey();
+    this.#index.restore(batch, this.#left === 0 ? batch.count : batch.count - 1);
+    if (!this.#attach(batch.leased)) return undefined;
     batch.keepLast();
     return bytes / keyBytesPerRecord;
   }
@@ -142,8 +142,9 @@ export class KeyLoader {
       newest[at + shift] = ((sorted[at] as number) + base) | 0;
       deletions += deletionBytes(fresh[at] as number);
     }
-    batch.flags.fill(0, batch.count, at + shift);
-    this.#advance(at, at + shift, deletions);
+    batch.endKey();
+    batch.count = at + shift;
+    this.#advance(at, deletions);
     return ((at - from) * keyBytesPerRecord) / freshPerRecord;
   }
 
@@ -155,7 +156,7 @@ export class KeyLoader {
     const { keys } = this.#index;
     const { blocks } = keys;
     const batch = this.#batch;
-    const { first, newest, flags: flagsOfKeys } = batch;
+    const { first, newest } = batch;
     let last = batch.count - 1;
     let at = this.#at;
     let bytes = 0;
@@ -171,22 +172,22 @@ export class KeyLoader {
       const isPlain = before === 0 && (flags & (FLAG.counted | FLAG.deletion)) === 0;
       if (!isPlain && !this.#fits(place, before, firstRevision)) return undefined;
       if (before === 0) {
-        last += 1;
+        batch.endKey();
+        last = batch.count++;
         deletions += deletionBytes(keyLength);
       } else keys.addOlder(first + last, before);
       words[word] = first + last;
       newest[last] = place;
-      flagsOfKeys[last] = flags;
+      batch.lastFlags = flags;
       bytes += keyBytesPerRecord / versionsPerRecord + keyLength;
     }
-    this.#advance(at, last + 1, deletions);
+    this.#advance(at, deletions);
     return bytes;
   }
 
   /** The versions before index `at` have their keys. `deletions`: the `deletionBytes` of the new ones. */
-  #advance(at: number, keyCount: number, deletions: number): void {
+  #advance(at: number, deletions: number): void {
     this.#index.keys.setAside(deletions);
-    this.#batch.count = keyCount;
     this.#left -= at - this.#at;
     this.#at = at;
   }
@@ -223,11 +224,9 @@ export class KeyLoader {
     return before !== 0 || version.version > 0 || version.modRevision >= firstRevision;
   }
 
-  /** Attaches the live keys to their leases. Returns false if one is missing. */
-  #attach({ first, live, liveCount, flags }: KeyBatch): boolean {
-    for (let i = 0; i < liveCount; i++) {
-      const key = live[i] as KeySlot;
-      if (((flags[key - first] as number) & FLAG.lease) === 0) continue;
+  /** Attaches keys to their leases. Returns false if one is missing. */
+  #attach(leased: readonly KeySlot[]): boolean {
+    for (const key of leased) {
       const slot = this.#lessor.slotOf(this.#index.keys.newest(key).lease);
       if (slot === NO_SLOT) return false;
       this.#lessor.move(key, slot);

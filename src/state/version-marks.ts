@@ -9,3 +9,11 @@ export const PLAIN_SHIFT = 8;
 
 /** Up to this length a key is short. Among longer ones a step of `stretch-sort.ts` would be long. */
 export const shortKeyBytesMax = 255;
+
+/** Index of the first version in [from, to) that begins a revision, or `to`. */
+export function nextBeginning(marks: Uint16Array, from: number, to: number): number {
+  const end = to | 0;
+  let at = from | 0;
+  while (at < end && ((marks[at] as number) & BEGINS) === 0) at++;
+  return at;
+}

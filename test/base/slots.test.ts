@@ -128,16 +128,41 @@ describe('SortedSlots', () => {
     vi.restoreAllMocks();
   });
 
-  it('fills each leaf with slots that are appended, however many come at once', () => {
+  it('fills each leaf with slots that are appended, however many come at once, and gives it memory at its first use', () => {
     const take = vi.spyOn(IntPieces.prototype, 'take');
     const [slots, prng] = [new Slots(), new Prng(7, 'append')];
-    const next = (): number => slots.keys.push(String(slots.keys.length).padStart(5, '0')) - 1;
-    while (slots.keys.length < 100 * LEAF_MAX)
-      slots.sorted.append(Int32Array.from({ length: prng.pick([0, 1, 200, LEAF_MAX, 700]) }, next));
+    for (let from = 0; from < 100 * LEAF_MAX; from = slots.keys.length) {
+      const to = from + prng.pick([0, 1, 200, LEAF_MAX, 700]);
+      for (let slot = from; slot < to; slot++) slots.keys.push(String(slot).padStart(5, '0'));
+      slots.sorted.append(from, to);
+    }
+    expect(take).not.toHaveBeenCalled();
     slots.sorted.check();
     expect(slots.between('', undefined)).toEqual(slots.keys);
     expect(take).toHaveBeenCalledTimes(Math.ceil(slots.keys.length / LEAF_MAX));
     vi.restoreAllMocks();
+  });
+
+  it('has appended slots with gaps between them, also where the first use of a leaf changes it', () => {
+    const [slots, prng, kept] = [new Slots(), new Prng(8, 'gaps'), new Set<string>()];
+    for (let slot = 0; slot < 30_000; slot++) slots.keys.push(String(slot).padStart(5, '0'));
+    for (let from = 3; from < 28_000; from += prng.pick([0, 0, 1, 5])) {
+      const to = from + prng.pick([0, 1, 30, LEAF_MAX, 1_500]);
+      slots.sorted.append(from, to);
+      for (; from < to; from++) kept.add(slots.keys[from] as string);
+      if (prng.chance(0.2)) expect(slots.sorted.find('9')).toBe(-1);
+    }
+    for (let slot = 5_000; slot < 15_000; slot++) {
+      const key = slots.keys[slot] as string;
+      if (slot % 3_000 < 1_000) expect(slots.sorted.delete(key, slot)).toBe(kept.delete(key));
+    }
+    for (let slot = 0; slot < 30_000; slot += 700) {
+      const key = `${slots.keys[slot]}+`;
+      slots.sorted.add(key, slots.keys.push(key) - 1);
+      kept.add(key);
+    }
+    slots.sorted.check();
+    expect(slots.between('', undefined)).toEqual([...kept].sort());
   });
 
   it('ends a scan when told to', () => {

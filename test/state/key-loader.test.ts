@@ -9,7 +9,7 @@ import { writeUint64, writeWord } from '../../src/state/image-fields.ts';
 import { type MetaRecord, metaRecord } from '../../src/state/image-meta.ts';
 import { sealed } from '../../src/state/image-records.ts';
 import { ImageDamage, ImageVerifier } from '../../src/state/image-verifier.ts';
-import { KeyBatch } from '../../src/state/key-batch.ts';
+import { KeyIndex } from '../../src/state/key-index.ts';
 import { KeySort, sortRoom } from '../../src/state/key-sort.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { loadingMachine } from '../../src/state/machine-loader.ts';
@@ -91,10 +91,10 @@ describe('a loaded state', () => {
       feeder.do({ type: 'grant', id: 5n, ttlMs: 1_000 });
       const keyAt = (n: number): string => String.fromCharCode(48 + (n >> 5), 48 + (n & 31)).padEnd(length, '-');
       for (let n = 0; n < 701; n++) feeder.do(put(keyAt(n), '', { lease: 5n }));
-      const sortOut = vi.spyOn(KeyBatch.prototype, 'sortOut');
+      const restore = vi.spyOn(KeyIndex.prototype, 'restore');
       expect(inShortSteps(feeder.machine, 198).keyCount).toBe(701);
-      const most = Math.max(...sortOut.mock.calls.map(([count]) => count));
-      sortOut.mockRestore();
+      const most = Math.max(...restore.mock.calls.map(([, count]) => count));
+      restore.mockRestore();
       expect(most).toBe(Math.ceil((100 * 512) / (256 + length)));
     },
   );
