@@ -1,5 +1,5 @@
 /** A large state: the members' memory, their pauses in all that concerns the whole state, and their start after SIGKILL. */
-import { readdirSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ProcessCluster } from '../../cluster/cluster.ts';
@@ -84,9 +84,9 @@ class Trial {
     const others = members.filter((member) => member !== killed);
     if (others.length === 0) await killed.stop('SIGKILL');
     else await this.#noted('promotion', others, () => killed.stop('SIGKILL').then(() => this.#serves(others)));
-    await this.#timed('start', () => {
-      killed.start();
-      return this.#serves([killed]);
+    await this.#timed('start', async () => {
+      await startUntilListening(killed);
+      await this.#serves([killed]);
     });
     this.#noteMemory('started');
 
@@ -166,6 +166,14 @@ class Trial {
       for (const connection of [first, ...others]) connection.close();
     }
   }
+}
+
+/** Looks into its log: connections that are refused would take a twentieth of a core from the load. */
+async function startUntilListening(member: MemberProcess): Promise<void> {
+  const [from, endMs] = [statSync(member.logFile).size, performance.now() + serveMsMax];
+  member.start();
+  while (member.running && performance.now() < endMs && !readFileSync(member.logFile).includes('"msg":"serving"', from))
+    await pause(lookMs);
 }
 
 async function backUp(connection: Connection): Promise<void> {
