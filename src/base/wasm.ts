@@ -64,8 +64,7 @@ export const storeHalf = (at: Int, offset: number, value: Int): Code => after([a
 
 export const VECTOR_BYTES = 16;
 export const loadVector = (at: Int, offset = 0): Code => after([at], VECTOR, 0x00, 0, ...leb(offset));
-export const storeVector = (at: Int, offset: number, value: Code): Code =>
-  after([at, value], VECTOR, 0x0b, 0, ...leb(offset));
+const storeVector = (at: Int, offset: number, value: Code): Code => after([at, value], VECTOR, 0x0b, 0, ...leb(offset));
 export const copyVector = (from: Int, to: Int, offset: number): Code =>
   storeVector(to, offset, loadVector(from, offset));
 /** A bit for each byte in which two vectors differ, the first one lowest. */

@@ -23,7 +23,7 @@ export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Pr
     for (const [steps, slice] = [loader.finishing(), new TimeSlice()]; ; ) {
       const step = steps.next();
       if (step.done === true) return step.value;
-      if (slice.isOver()) await slice.next();
+      if (slice.isOver(step.value)) await slice.next();
     }
   },
 };

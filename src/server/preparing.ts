@@ -1,4 +1,4 @@
-/** Loads the types of messages and makes their code, once a member serves: a start does not wait for it, and no call does afterwards. */
+/** Loads the types of messages and makes their code, in steps beside other work: a start does not wait for it, and no later call does. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { isLongTurn } from '../socket/long-turn.ts';
 import { loadsTypes, preparing } from '../wire/codec.ts';
@@ -12,7 +12,7 @@ export const longTurnsPassedMax = 20;
 /** Such as that of a member that loads a large state, or waits for a snapshot. */
 const longStartMs = 500;
 
-/** Call it as the start begins. One that takes long anyway loads the types meanwhile: the first call would do it in one step. */
+/** Call it as the start begins. A long one loads the types and makes the code of txns meanwhile: first calls would, in one step. */
 export async function prepareDuringLongStart(stop: AbortSignal): Promise<void> {
   await pause(longStartMs, undefined, { ref: false });
   await loadTypes(stop);

@@ -5,7 +5,7 @@ import { HashedSlots, slotsMax } from '../../src/base/hashed-slots.ts';
 import { IntPieces } from '../../src/base/int-pieces.ts';
 import { hashKey } from '../../src/base/key-hash.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { type KeysOfSlots, LEAF_MAX } from '../../src/base/slot-leaf.ts';
+import { type KeysOfSlots, LEAF_MAX, Leaf } from '../../src/base/slot-leaf.ts';
 import { SortedSlots } from '../../src/base/sorted-slots.ts';
 import { finish } from '../../src/base/steps.ts';
 
@@ -141,6 +141,13 @@ describe('SortedSlots', () => {
     expect(slots.between('', undefined)).toEqual(slots.keys);
     expect(take).toHaveBeenCalledTimes(Math.ceil(slots.keys.length / LEAF_MAX));
     vi.restoreAllMocks();
+  });
+
+  it('keeps a leaf of appended slots full when a higher key is added', () => {
+    const [full, right] = [0, 1].map(() => new Leaf(new IntPieces(LEAF_MAX))) as [Leaf, Leaf];
+    full.append(0, LEAF_MAX);
+    full.split(right, LEAF_MAX, 999);
+    expect([full.size, right.size, right.slots[0]]).toEqual([LEAF_MAX, 1, 999]);
   });
 
   it('has appended slots with gaps between them, also where the first use of a leaf changes it', () => {

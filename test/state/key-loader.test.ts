@@ -11,6 +11,7 @@ import { sealed } from '../../src/state/image-records.ts';
 import { ImageDamage, ImageVerifier } from '../../src/state/image-verifier.ts';
 import { KeyIndex } from '../../src/state/key-index.ts';
 import { KeySort, sortRoom } from '../../src/state/key-sort.ts';
+import { Lessor } from '../../src/state/lessor.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { loadingMachine } from '../../src/state/machine-loader.ts';
 import { stateDigest } from '../../src/state/state-digest.ts';
@@ -85,14 +86,17 @@ describe('a loaded state', () => {
   });
 
   it.each([2, 200, 5_000])(
-    'gives keys of %i bytes their versions in steps of one size, wherever runs end',
+    'gives keys of %i bytes their versions and leases in steps of one size, wherever runs end',
     (length) => {
       const feeder = new Feeder(new Machine());
       feeder.do({ type: 'grant', id: 5n, ttlMs: 1_000 });
       const keyAt = (n: number): string => String.fromCharCode(48 + (n >> 5), 48 + (n & 31)).padEnd(length, '-');
       for (let n = 0; n < 701; n++) feeder.do(put(keyAt(n), '', { lease: 5n }));
       const restore = vi.spyOn(KeyIndex.prototype, 'restore');
+      const attach = vi.spyOn(Lessor.prototype, 'move');
       expect(inShortSteps(feeder.machine, 198).keyCount).toBe(701);
+      expect(attach).toHaveBeenCalledTimes(701);
+      attach.mockRestore();
       const most = Math.max(...restore.mock.calls.map(([, count]) => count));
       restore.mockRestore();
       expect(most).toBe(Math.ceil((100 * 512) / (256 + length)));

@@ -5,7 +5,7 @@ import { VERSION_HEAD_BYTES } from '../version-record.ts';
 /** The largest pack that is taken. None of its values is so large that it is kept apart. */
 export const PACK_BYTES = 128 * 1024;
 export const versionsMax = Math.ceil(PACK_BYTES / (SIZE_BYTES + VERSION_HEAD_BYTES));
-/** Vectors are read and written up to so far behind the last byte. */
+/** The loops read and write up to so far behind the last byte. */
 const slackBytes = 64;
 
 /** Files are read to here. It is 0, so that its bytes have one index for both sides. */
