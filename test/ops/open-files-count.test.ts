@@ -1,5 +1,6 @@
 import { readdirSync, statSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
+import { Metrics } from '../../src/ops/metrics.ts';
 import { openFiles } from '../../src/ops/open-files.ts';
 
 vi.mock('node:fs', { spy: true });
@@ -14,4 +15,11 @@ test.each([
     .mockReturnValue(['0', '1', '2', '3'] as never);
   expect(openFiles()).toBe(count);
   expect(readdirSync).toHaveBeenCalledTimes(lists);
+});
+
+test('process_open_fds has that count, and not that of prom-client’s list', async ({ skip }) => {
+  skip(process.platform !== 'linux', 'only Linux has this metric');
+  vi.mocked(statSync).mockReturnValue({ size: 20_000 } as never);
+  const { registry } = new Metrics({ processMetrics: true });
+  expect(await registry.getSingleMetricAsString('process_open_fds')).toMatch(/^process_open_fds 20000$/m);
 });
