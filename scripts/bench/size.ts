@@ -25,8 +25,8 @@ const connectionCount = 4;
 const overwrittenShare = 0.1;
 const lookMs = 20;
 const serveMsMax = 600_000;
-/** A member has its signal handlers by then. */
-const startedMs = 1_000;
+/** The notes of a start go on for so long, over the work that a member puts off until it serves. */
+const afterStartMs = 500;
 const residentTimesMax = 1.5;
 const pauseMsMax = 20;
 const startMbPerSecondMin = 500;
@@ -34,7 +34,7 @@ const startMbPerSecondMin = 500;
 export async function size(options: SizeOptions, found: (row: Row) => void): Promise<void> {
   const { members, keys, valueBytes } = options;
   const contentMb = (keys * (keyAt(prefix, 0).length + valueBytes)) / 1e6;
-  const figures = await onMetered({ members, flags: ['--quota-backend-bytes=-1'] }, (cluster, meter) =>
+  const figures = await onMetered({ members, starts: true, flags: ['--quota-backend-bytes=-1'] }, (cluster, meter) =>
     new Trial(cluster, meter, options).run(),
   );
   // The old values of overwritten keys are content too.
@@ -76,6 +76,7 @@ class Trial {
   async run(): Promise<Readonly<Record<string, number>>> {
     const { members } = this.#cluster;
     const { keys } = this.#options;
+    await this.#endStartNotes('empty_start', members);
     await this.#noted('fill', members, () => this.#put(keys, 'v'));
     this.#noteMemory('filled');
     await this.#noted('backup', members, () => this.#onLeader(backUp));
@@ -84,10 +85,7 @@ class Trial {
     const others = members.filter((member) => member !== killed);
     if (others.length === 0) await killed.stop('SIGKILL');
     else await this.#noted('promotion', others, () => killed.stop('SIGKILL').then(() => this.#serves(others)));
-    await this.#timed('start', async () => {
-      await startUntilListening(killed);
-      await this.#serves([killed]);
-    });
+    await this.#start('start', killed);
     this.#noteMemory('started');
 
     // The member builds its hash table meanwhile.
@@ -105,12 +103,22 @@ class Trial {
     for (const name of readdirSync(home).filter((each) => each.startsWith('gen-')))
       rmSync(join(home, name, 'image'), { recursive: true, force: true });
     const others = this.#cluster.members.filter((each) => each !== member);
-    await this.#noted('snapshot_sent', others, async () => {
-      member.start();
-      await pause(startedMs);
-      await this.#noted('snapshot_taken', [member], () => this.#serves([member]));
-    });
+    await this.#noted('snapshot_sent', others, () => this.#start('snapshot_taken', member));
     this.#noteMemory('installed');
+  }
+
+  /** Notes the time until the member serves, and its longest turn since its first one. */
+  async #start(name: string, member: MemberProcess): Promise<void> {
+    await this.#timed(name, async () => {
+      await startUntilListening(member);
+      await this.#serves([member]);
+    });
+    await this.#endStartNotes(name, [member]);
+  }
+
+  async #endStartNotes(name: string, members: readonly MemberProcess[]): Promise<void> {
+    await pause(afterStartMs);
+    await this.#endNotes(name, members);
   }
 
   #put(keys: number, text: string): Promise<void> {
@@ -132,12 +140,16 @@ class Trial {
 
   /** Notes the time of some work, and the longest turn of these members in it: CPU time, garbage collection included. */
   async #noted(name: string, members: readonly MemberProcess[], work: () => Promise<void>): Promise<void> {
-    const endNotes = this.#meter.begin(members);
+    this.#meter.begin(members);
     // The meter's own start is a long turn.
     await pause(10 * lookMs);
     const fromMs = clockMs();
     await this.#timed(name, work);
-    const turns = (await endNotes(fromMs)).flat();
+    await this.#endNotes(name, members, fromMs);
+  }
+
+  async #endNotes(name: string, members: readonly MemberProcess[], sinceMs?: number): Promise<void> {
+    const turns = (await this.#meter.end(members, sinceMs)).flat();
     this.#figures[`pauseMs_${name}`] = turns.reduce((most, turn) => Math.max(most, turn.stepMs + turn.garbageMs), 0);
   }
 

@@ -9,6 +9,7 @@ import { lostSegment, repairNoteName, repairsNoted } from '../store/wal-repair.t
 import { DataDirError, rejoinRemedy } from './data-dir-error.ts';
 import { FileReader } from './file-reader.ts';
 import type { SegmentFiles } from './segment-files.ts';
+import { inSlices } from './time-slice.ts';
 
 /** A process has the current segment and the spare open. */
 const openSegmentsMax = 2;
@@ -58,7 +59,7 @@ async function recovered(files: SegmentFiles, expected: WalExpectation, fences: 
   for (const [at, name] of names.entries()) {
     const bytes = await reader.next();
     if (fences && at >= names.length - openSegmentsMax) fenced.push([name, bytes]);
-    const damage = recovery.feed(name, bytes);
+    const damage = await inSlices(recovery.feeding(name, bytes));
     if (damage !== undefined) throw new WalDamage(files.directory, damage);
   }
   const found = recovery.finish();

@@ -4,7 +4,7 @@ import { type VersionPart, VersionPartLoader } from '../state/version-part.ts';
 import type { ImagePiece } from '../store/image.ts';
 import { mergeTables, type TableRange } from './level-files/table-merge.ts';
 import { firstDamage, type TableFiles } from './table-check.ts';
-import { TimeSlice } from './time-slice.ts';
+import { inSlices } from './time-slice.ts';
 import { type ListedFiles, passVersions } from './version-files/read.ts';
 
 export interface Jobs {
@@ -20,10 +20,6 @@ export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Pr
     const add = (piece: ImagePiece): boolean => loader.add(piece);
     if (!(await ('tables' in part ? mergeTables(part, add) : passVersions(part, add, true)))) return undefined;
     // Other threads get their next job from the main one, between its slices.
-    for (const [steps, slice] = [loader.finishing(), new TimeSlice()]; ; ) {
-      const step = steps.next();
-      if (step.done === true) return step.value;
-      if (slice.isOver(step.value)) await slice.next();
-    }
+    return inSlices(loader.finishing());
   },
 };

@@ -1,18 +1,19 @@
 /** Checks the tables of an image and loads its state from its files, a large one in parts that threads share. Decision 0040. */
 
 import { randomInt } from 'node:crypto';
-import { statSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
-import { join } from 'node:path';
 import { compareBytes } from '../base/bytes.ts';
 import { ImageDamage } from '../state/image-verifier.ts';
 import type { Machine } from '../state/machine.ts';
 import { MachineLoader } from '../state/machine-loader.ts';
 import { VERSION_FAMILY } from '../state/version-record.ts';
+import type { Index } from '../store/entry.ts';
 import type { ImagePiece } from '../store/image.ts';
+import { bytesOfFiles } from './file-sizes.ts';
 import type { ImageThreads } from './image-threads.ts';
 import { mergeTables, type TableRange } from './level-files/table-merge.ts';
 import { firstDamage } from './table-check.ts';
+import { inSlices, TimeSlice } from './time-slice.ts';
 import { CatalogReader, catalogRange, fileNumberOf, type ListedFile } from './version-files/catalog.ts';
 import { passVersions } from './version-files/read.ts';
 
@@ -20,23 +21,23 @@ import { passVersions } from './version-files/read.ts';
 const partsPerThread = 8;
 /** Tables that are less of an image are not worth the wait for another thread's start. */
 const sharedTablesShareMin = 1 / 32;
+/** The main thread takes the blocks of a part over in one step. */
+const partFilesMax = 128;
+
+/** Hears that all records are read and fit their digest. The index takes one core from then on, and may still find damage. */
+export type OnRead = (appliedIndex: Index) => void;
 
 /** Starts the threads, and checks every table. Returns the first damage, in one line. */
 export async function damagedTable(directory: string, threads: ImageThreads): Promise<string | undefined> {
   const all = await readdir(directory);
   const names = all.filter((name) => /\.(ldb|sst)$/.test(name)).sort();
-  const read = names.concat(all.filter((name) => fileNumberOf(name) !== undefined));
-  // Through libuv's threads, hundreds of files would take several times as long.
-  const sizes = read.map((name) => statSync(join(directory, name)).size);
-  threads.start(sumOf(sizes));
-  if (sumOf(sizes.slice(0, names.length)) < sharedTablesShareMin * sumOf(sizes))
-    return firstDamage({ directory, names });
+  const versionFiles = all.filter((name) => fileNumberOf(name) !== undefined);
+  const tableBytes = await bytesOfFiles(directory, names);
+  const bytes = tableBytes + (await bytesOfFiles(directory, versionFiles));
+  threads.start(bytes);
+  if (tableBytes < sharedTablesShareMin * bytes) return firstDamage({ directory, names });
   const parts = inParts(names, threads).map((some) => ({ directory, names: some }));
   return (await threads.all('check', parts, (damage) => damage === undefined)).find((damage) => damage !== undefined);
-}
-
-function sumOf(sizes: readonly number[]): number {
-  return sizes.reduce((sum, size) => sum + size, 0);
 }
 
 /** Passes all records of the image in key order, on this thread. Returns whether all were taken. `isDigested` as for `passVersions`. */
@@ -56,6 +57,7 @@ export async function passRecords(
 export async function loadFiles(
   all: TableRange,
   threads: ImageThreads,
+  onRead?: OnRead,
 ): Promise<{ readonly machine: Machine; readonly format: number } | undefined> {
   const loader = new MachineLoader(randomInt(2 ** 32));
   const isWhole = await (threads.count === 1
@@ -63,7 +65,7 @@ export async function loadFiles(
     : readInParts(all, loader, threads));
   // They end while this one makes the keys.
   const closed = threads.close();
-  const machine = isWhole ? loader.finish() : undefined;
+  const machine = isWhole ? await inSlices(loader.finishing(onRead)) : undefined;
   await closed;
   return machine === undefined || machine instanceof ImageDamage ? undefined : { machine, format: loader.imageFormat };
 }
@@ -82,10 +84,12 @@ async function readInParts(all: TableRange, loader: MachineLoader, threads: Imag
   ];
   const first = (): Promise<boolean> => read({ ...all, to: cuts[0] });
   const parts = await threads.all('read', inputs, (part) => part !== undefined, first);
+  const slice = new TimeSlice();
   for (const at of inputs.keys()) {
     const part = parts[at];
     if (part === undefined) return false;
     loader.addPart(part);
+    if (slice.isOver(part.versions.blocks.length)) await slice.next();
   }
   return read({ ...all, from: catalogRange.to });
 }
@@ -104,8 +108,9 @@ async function listedFiles(all: TableRange): Promise<ListedFile[]> {
 /** Each part is a share of what is left, so that threads end together. */
 function inParts<T>(items: readonly T[], threads: ImageThreads): T[][] {
   const parts = [];
+  const shares = threads.count === 1 ? 1 : 2 * threads.count;
   for (const left = [...items]; left.length > 0; )
-    parts.push(left.splice(0, Math.ceil(left.length / (threads.count === 1 ? 1 : 2 * threads.count))));
+    parts.push(left.splice(0, Math.min(partFilesMax, Math.ceil(left.length / shares))));
   return parts;
 }
 

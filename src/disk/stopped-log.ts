@@ -6,6 +6,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { walSegmentBytes } from '../base/limits.ts';
+import { finish } from '../base/steps.ts';
 import type { Entry, Index } from '../store/entry.ts';
 import { type Damage, parseSegmentName, segmentName } from '../store/wal-format.ts';
 import { type RecoveredLog, WalRecovery } from '../store/wal-recovery.ts';
@@ -145,7 +146,7 @@ export class StoppedLog {
       const bytes = await this.#file(name);
       for (const step of this.#noted)
         if (step.type === 'write' && segmentName(step.segment) === name) step.bytes.copy(bytes, step.offset);
-      const damage = recovery.feed(name, bytes);
+      const damage = finish(recovery.feeding(name, bytes));
       if (damage !== undefined) return damage;
     }
     return recovery.finish();

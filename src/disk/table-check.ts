@@ -11,6 +11,7 @@ import { maskedCrc32c } from './crc32c.ts';
 import { FileReader } from './file-reader.ts';
 import { blocksNamedIn, footerBytes } from './level-files/table.ts';
 import { type Block, VarintReader } from './level-files/varint-reader.ts';
+import { inSlices } from './time-slice.ts';
 
 const magicLow = 0x8b80fb57;
 const magicHigh = 0xdb477524;
@@ -30,7 +31,7 @@ export async function firstDamage({ directory, names }: TableFiles): Promise<str
   const files = new FileReader(names.map((name) => join(directory, name)));
   for (const name of names) {
     const file = await files.next();
-    const what = tableDamage(file);
+    const what = await inSlices(tableDamageSteps(file));
     if (what !== undefined) return `${name}: ${what}`;
     files.giveBack(file);
   }
@@ -39,16 +40,8 @@ export async function firstDamage({ directory, names }: TableFiles): Promise<str
 
 /**
  * The damage in a table, or undefined. Ignores a file without the magic number at its end: it is unfinished and LevelDB removes it, or
- * LevelDB refuses it without a crash.
+ * LevelDB refuses it without a crash. Takes steps of about a block.
  */
-export function tableDamage(file: Buffer): string | undefined {
-  const steps = tableDamageSteps(file);
-  let step = steps.next();
-  while (step.done !== true) step = steps.next();
-  return step.value;
-}
-
-/** The same in steps of about a block, for callers that pause in between. */
 export function* tableDamageSteps(file: Buffer): Generator<undefined, string | undefined> {
   const end = file.length - footerBytes;
   if (end < 0) return undefined;

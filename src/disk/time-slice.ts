@@ -21,3 +21,12 @@ export class TimeSlice {
     this.#beganMs = performance.now();
   }
 }
+
+/** Takes all steps. Each yields its work in items, or nothing if it is long enough for a look at the clock. */
+export async function inSlices<T>(steps: Generator<number | undefined, T>, slice = new TimeSlice()): Promise<T> {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    if (slice.isOver(step.value ?? itemsPerLook)) await slice.next();
+  }
+}

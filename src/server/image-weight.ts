@@ -3,11 +3,10 @@
  * system would end the process in the middle. Changes nothing on disk.
  */
 
-import { statSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
-import { join } from 'node:path';
 import type { DiskImage } from '../disk/disk-image.ts';
+import { bytesOfFiles } from '../disk/file-sizes.ts';
 import { passRecords } from '../disk/image-load.ts';
 import { availableMemory, holdsMore } from '../ops/memory.ts';
 import { versionQuotaBytes } from '../state/growth.ts';
@@ -44,8 +43,9 @@ export async function weighImage(image: Omit<WeighedImage, 'directory'>): Promis
 
 /** Throws a `StartFailure` if the image does not fit into the memory that is left. */
 export async function refuseTooLarge(image: WeighedImage, availableBytes = availableMemory()): Promise<void> {
+  const bytesOnDisk = await bytesOfFiles(image.directory, await readdir(image.directory));
   // Nearly always true. Weighing reads all records once more.
-  if (holdsMore((await bytesOnDisk(image.directory)) * perDiskByteMax, availableBytes)) return;
+  if (holdsMore(bytesOnDisk * perDiskByteMax, availableBytes)) return;
   const bytes = await weighImage(image);
   // Without a reserve: a member whose growth is refused must start again.
   if (bytes <= availableBytes) return;
@@ -63,17 +63,4 @@ export function threadsFor(
   let count = Math.min(cores - 1, threadsMax, Math.floor(imageBytes / imageBytesPerThread));
   while (count > 0 && !holdsMore(imageBytes + count * threadBytes, availableBytes)) count--;
   return count;
-}
-
-async function bytesOnDisk(directory: string): Promise<number> {
-  return (await readdir(directory)).reduce((sum, name) => sum + sizeOf(join(directory, name)), 0);
-}
-
-function sizeOf(path: string): number {
-  try {
-    return statSync(path).size;
-  } catch {
-    // LevelDB has removed it, or the load reports it.
-    return 0;
-  }
 }

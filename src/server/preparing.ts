@@ -1,5 +1,5 @@
-/** Loads the types of messages and makes their code, in steps beside other work: a start does not wait for it, and no later call does. */
-import { setTimeout as pause } from 'node:timers/promises';
+/** Loads the types of messages and makes their code, in steps beside other work: a first call would do so in one. */
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { isLongTurn } from '../socket/long-turn.ts';
 import { loadsTypes, preparing } from '../wire/codec.ts';
 
@@ -9,24 +9,24 @@ const afterMs = 1_000;
 const everyMs = 10;
 /** A step waits for a turn that is not long, but not for ever. */
 export const longTurnsPassedMax = 20;
-/** Such as that of a member that loads a large state, or waits for a snapshot. */
+/** By then the other threads of a long start have their work. */
 const longStartMs = 500;
 
-/** Call it as the start begins. A long one loads the types and makes the code of txns meanwhile: first calls would, in one step. */
+/** Call it as the start begins. A long one loads the types meanwhile. */
 export async function prepareDuringLongStart(stop: AbortSignal): Promise<void> {
   await pause(longStartMs, undefined, { ref: false });
   await loadTypes(stop);
 }
 
-export async function prepareMessages(stop: AbortSignal): Promise<void> {
-  await loadTypes(stop);
-  await pause(afterMs, undefined, { ref: false });
-  for (const steps = preparing(); steps.next().done !== true && !stop.aborted; ) await nextChance();
+/** Loads what is left of the types and of the code of txns, a step each turn. */
+export async function loadTypes(stop: AbortSignal): Promise<void> {
+  do await nextTurn();
+  while (!stop.aborted && loadsTypes());
 }
 
-async function loadTypes(stop: AbortSignal): Promise<void> {
-  do await nextChance();
-  while (!stop.aborted && loadsTypes());
+export async function prepareMessages(stop: AbortSignal): Promise<void> {
+  await pause(afterMs, undefined, { ref: false });
+  for (const steps = preparing(); steps.next().done !== true && !stop.aborted; ) await nextChance();
 }
 
 async function nextChance(): Promise<void> {

@@ -32,7 +32,7 @@ import {
 } from './membership.ts';
 import { openPeers } from './peer-port.ts';
 import { checkClientPorts, checkPeerPorts } from './port-check.ts';
-import { prepareDuringLongStart, prepareMessages } from './preparing.ts';
+import { loadTypes, prepareDuringLongStart, prepareMessages } from './preparing.ts';
 import { RunningMember, type RunningMemberParts } from './running-member.ts';
 import { StartFailure } from './start-failure.ts';
 
@@ -132,6 +132,7 @@ async function bootedMember(
     threadsFor,
     notice,
   });
+  await loadTypes(stop);
   if (stop.aborted) {
     await booted.disks.close();
     stop.throwIfAborted();

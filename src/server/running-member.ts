@@ -3,8 +3,10 @@
  * five seconds. A failed disk or a bug exits at once, even during a stop, and the log replays. If the image is damaged and a follower needs
  * it, the member stops in order once another one leads (V4).
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BootedContent, BootedRest } from '../disk/boot.ts';
 import type { ImageUnreadable } from '../disk/snapshot-read.ts';
+import type { ClientPortOptions } from '../gateway/client-port.ts';
 import type { Input } from '../node/input.ts';
 import { tellMembers } from '../node/joining.ts';
 import { Node } from '../node/node.ts';
@@ -66,6 +68,7 @@ export class RunningMember {
   readonly #nodeMetrics: NodeMetrics;
   readonly #member: ServedMember;
   readonly #memberNews: MemberNews;
+  readonly #portOptions: ClientPortOptions;
   readonly #listeners: Listening[] = [];
   readonly #timers: NodeJS.Timeout[] = [];
   #end: (code: number) => void = () => undefined;
@@ -134,7 +137,7 @@ export class RunningMember {
     readTurns.rightOfWay.callsWait = () => this.#node.callsWait;
     this.#every(200, lostNews(this.#member, log.part('lease')));
     const onBug = (error: unknown): void => this.#fatal(error instanceof Error ? error : new Error(String(error)));
-    const port = {
+    this.#portOptions = {
       member: this.#member,
       metrics,
       log: log.part('client'),
@@ -143,7 +146,6 @@ export class RunningMember {
       progressIntervalMs: config.watchProgressMs,
       logins: new Logins(this.#member, { ...config, tokenKeys: parts.doors.tokenKeys }),
     };
-    this.#listeners.push(...listenersOf(config, port, parts.doors.clients));
     peerPort.start(
       { ...booted, machine },
       {
@@ -172,10 +174,14 @@ export class RunningMember {
     const stop = (): void => this.#endWith(0);
     this.#loop.start(this.#node);
     try {
+      const { config, log, peerPort, booted, doors } = this.#parts;
+      // Code that runs for the first time is slow, and the first measurement has V8 collect what a load has left: each gets a turn.
+      await nextTurn();
+      this.#listeners.push(...listenersOf(config, this.#portOptions, doors.clients));
+      await nextTurn();
       await this.space.measure();
       this.#hurryIfAlone();
       this.#every(this.space.everyMs, () => void this.space.measure());
-      const { config, log, peerPort, booted } = this.#parts;
       const news = new LeaderNews(this.#node.raft, this.#nodeMetrics, log, this.#memberNews, peerPort.peers);
       this.#every(leaderEveryMs, () => news.look());
       await untilAdded(booted, this.#node, () => signal.aborted || this.#stopping);

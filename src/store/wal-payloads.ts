@@ -1,10 +1,14 @@
 /** The payloads of recovered entries are views of their segment's bytes, and keep all of those in memory. */
 import type { Entry } from './entry.ts';
 
+const copiesPerStep = 64;
+
 /** Replaces the entries from place `from` on, all of one file, by copies if they fill less than half of it. */
-export function copyIfSparse(entries: Entry[], from: number, file: Uint8Array): void {
+export function* copyingIfSparse(entries: Entry[], from: number, file: Uint8Array): Generator<undefined, void> {
   const own = entries.slice(from);
   if (2 * own.reduce((sum, { payload }) => sum + payload.length, 0) >= file.length) return;
-  for (const [at, entry] of own.entries())
+  for (const [at, entry] of own.entries()) {
+    if (at % copiesPerStep === 0) yield;
     if (entry.payload.buffer === file.buffer) entries[from + at] = { ...entry, payload: Buffer.from(entry.payload) };
+  }
 }

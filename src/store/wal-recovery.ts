@@ -9,6 +9,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { asBuffer } from '../base/bytes.ts';
+import { finish } from '../base/steps.ts';
 import type { Entry, HardState, Index, LogBase } from './entry.ts';
 import type { LoadedLog } from './wal.ts';
 import {
@@ -25,7 +26,7 @@ import {
   whyForeign,
 } from './wal-format.ts';
 import { decodeEntries, decodeGroupHead, type GroupHead } from './wal-group.ts';
-import { copyIfSparse } from './wal-payloads.ts';
+import { copyingIfSparse } from './wal-payloads.ts';
 import { type LastWrite, lacksFillersOnly, planRepairs, type RepairStep } from './wal-repair.ts';
 import { type Behind, isInUse, scanBehind, withHeadAnew } from './wal-scan.ts';
 import { type SegmentNote, type TailState, WalTail } from './wal-tail.ts';
@@ -62,7 +63,7 @@ export function recoverWal(
 ): RecoveredLog | Damage {
   const recovery = new WalRecovery(expected);
   for (const file of [...files].sort((a, b) => (a.name < b.name ? -1 : 1))) {
-    const damage = recovery.feed(file.name, file.bytes);
+    const damage = finish(recovery.feeding(file.name, file.bytes));
     if (damage !== undefined) return damage;
   }
   return recovery.finish();
@@ -98,8 +99,8 @@ export class WalRecovery {
     this.#kept = kept;
   }
 
-  /** Reads the next segment file, in order of name. Entries may keep its `bytes`: never change them. After damage, feed no more. */
-  feed(name: string, bytes: Uint8Array): Damage | undefined {
+  /** Reads the next segment file by name, in steps. Entries may keep its `bytes`: never change them. After damage, feed no more. */
+  *feeding(name: string, bytes: Uint8Array): Generator<undefined, Damage | undefined> {
     const number = parseSegmentName(name);
     assert(number !== undefined && number > this.#fed, 'segments are fed in order');
     if (this.#fed > 0 && number !== this.#fed + 1) {
@@ -118,15 +119,12 @@ export class WalRecovery {
     this.#sealed = false;
     this.#key = key;
     this.#head = file.subarray(0, SECTOR_BYTES);
-    const note: SegmentNote = {
-      number,
-      sizeBytes: file.length,
-      base: this.#last,
-      lowestIndex: Number.POSITIVE_INFINITY,
-    };
+    const lowestIndex = Number.POSITIVE_INFINITY;
+    const note: SegmentNote = { number, sizeBytes: file.length, base: this.#last, lowestIndex };
     this.#segments.push(note);
-    const damage = this.#replay(name, note, file);
-    copyIfSparse(this.#entries, (this.#segments.at(-1) ?? note).lowestIndex - (this.#base?.index ?? 0) - 1, file);
+    const damage = yield* this.#replay(name, note, file);
+    const firstOwn = (this.#segments.at(-1) ?? note).lowestIndex - (this.#base?.index ?? 0) - 1;
+    yield* copyingIfSparse(this.#entries, firstOwn, file);
     return damage;
   }
 
@@ -197,9 +195,9 @@ export class WalRecovery {
     return withHeadAnew(file, head, this.#nextGroup, this.#chain);
   }
 
-  #replay(name: string, note: SegmentNote, file: Buffer): Damage | undefined {
-    let position = SECTOR_BYTES;
-    for (;;) {
+  *#replay(name: string, note: SegmentNote, file: Buffer): Generator<undefined, Damage | undefined> {
+    for (let position = SECTOR_BYTES; ; ) {
+      yield;
       const head = decodeGroupHead(file, position, this.#key);
       if (head === undefined) return this.#finishAt(name, file, position, undefined);
       if (this.#base === undefined) this.#begin(head, note);
@@ -288,11 +286,11 @@ export class WalRecovery {
 
   /** A segment after the log's end must be unused: a segment is opened only after the seal of the previous one is synced. */
   #checkSpare(name: string, number: number, file: Buffer, key: number): Damage | undefined {
-    if (isInUse(file, key)) {
+    const blank = endOfBytes(file, SECTOR_BYTES) === SECTOR_BYTES;
+    if (!blank && isInUse(file, key)) {
       const present = this.#segments.at(-1)?.number ?? 0;
       return damageAt(segmentName(present), this.#end?.position ?? 0, `the log ends here, yet ${name} is in use`);
     }
-    const blank = endOfBytes(file, SECTOR_BYTES) === SECTOR_BYTES;
     if (blank && number === (this.#segments.at(-1)?.number ?? 0) + 1)
       this.#spare = { segment: number, sizeBytes: file.length };
     return undefined;

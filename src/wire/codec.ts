@@ -39,7 +39,7 @@ let known: protobuf.Root | undefined;
 
 const loading = loadingTypes();
 
-/** All types. A member serves before it has them: the first message that needs one does what is left of their loading. */
+/** All types. The first message that needs one does what is left of their loading. */
 function root(): protobuf.Root {
   for (let goesOn = true; goesOn && known === undefined; ) goesOn = loadsTypes();
   assert(known !== undefined, 'wire: the types load');

@@ -2,12 +2,15 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
+import { finish } from '../../src/base/steps.ts';
 import { crc32c } from '../../src/disk/crc32c.ts';
 import { DiskImage } from '../../src/disk/disk-image.ts';
 import { damagedTable } from '../../src/disk/image-load.ts';
 import { ImageThreads } from '../../src/disk/image-threads.ts';
-import { tableDamage, tableDamageSteps } from '../../src/disk/table-check.ts';
+import { tableDamageSteps } from '../../src/disk/table-check.ts';
 import { scratchDirectory } from './scratch.ts';
+
+const tableDamage = (file: Buffer): string | undefined => finish(tableDamageSteps(file));
 
 test('CRC-32C gives the published values (RFC 3720 B.4)', () => {
   const of = (bytes: Buffer): number => crc32c(bytes, 0, bytes.length);

@@ -70,6 +70,8 @@ describe('bench', () => {
     expect(contentMb).toBe(0.06);
     for (const name of ['seconds_fill', 'seconds_backup', 'seconds_start', 'seconds_compaction', 'residentMb_started'])
       expect(figures[name], name).toBeGreaterThan(0);
+    // Code that runs for the first time takes more than the meter's threshold.
+    for (const name of ['pauseMs_empty_start', 'pauseMs_start']) expect(figures[name], name).toBeGreaterThan(1);
     expect(rows[0]?.checks?.map(({ seen }) => Number.isFinite(seen))).toEqual([true, true, true]);
   });
 

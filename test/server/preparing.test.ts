@@ -1,11 +1,11 @@
 import protobuf from 'protobufjs';
 import { expect, test, vi } from 'vitest';
-import { longTurnsPassedMax, prepareDuringLongStart } from '../../src/server/preparing.ts';
+import { longTurnsPassedMax, prepareDuringLongStart, prepareMessages } from '../../src/server/preparing.ts';
 import { isLongTurn } from '../../src/socket/long-turn.ts';
-import { loadsTypes, reflected } from '../../src/wire/codec.ts';
+import { loadsTypes, preparing, reflected } from '../../src/wire/codec.ts';
 import { flatTxnRequest } from '../../src/wire/txn-steps.ts';
 
-vi.mock('node:timers/promises', () => ({ setTimeout: () => Promise.resolve() }));
+vi.mock('node:timers/promises', () => ({ setTimeout: async () => {}, setImmediate: async () => {} }));
 vi.mock('../../src/socket/long-turn.ts', { spy: true });
 vi.mock('../../src/wire/codec.ts', { spy: true });
 
@@ -31,7 +31,10 @@ test.each([
   let turns = 0;
   const turnsOfSteps: number[] = [];
   vi.mocked(isLongTurn).mockImplementation(() => ++turns <= longTurns);
-  vi.mocked(loadsTypes).mockImplementation(() => turnsOfSteps.push(turns) < 2);
-  await prepareDuringLongStart(new AbortController().signal);
+  vi.mocked(preparing).mockImplementation(function* () {
+    do yield false;
+    while (turnsOfSteps.push(turns) < 2);
+  });
+  await prepareMessages(new AbortController().signal);
   expect(turnsOfSteps).toEqual(wanted);
 });

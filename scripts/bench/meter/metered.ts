@@ -17,13 +17,23 @@ const startMsMax = 60_000;
 const lookMs = 100;
 const looksMax = 300;
 
-/** Starts members, and stops them after the work, also on Ctrl-C. `profile`: they also write CPU profiles. */
+interface MeterSettings extends ClusterSettings {
+  /** Members also write CPU profiles. */
+  readonly profile?: boolean;
+  /** Each start of a member begins its notes. Not with `profile`. */
+  readonly starts?: boolean;
+}
+
+type TurnsByMember = readonly (readonly Turn[])[];
+
+/** Starts members, and stops them after the work, also on Ctrl-C. */
 export async function onMetered<T>(
-  { profile = false, ...settings }: ClusterSettings & { readonly profile?: boolean },
+  { profile = false, starts = false, ...settings }: MeterSettings,
   work: (cluster: ProcessCluster, meter: TurnMeter) => Promise<T>,
 ): Promise<T> {
   const folder = mkdtempSync(join(tmpdir(), 'leasehold-turns-'));
   process.env['BENCH_TURNS'] = folder;
+  process.env['BENCH_STARTS'] = String(starts);
   // Node reads the meter with libuv's threads, before the member can set their number.
   process.env['UV_THREADPOOL_SIZE'] ||= '8';
   const begin = async () => {
@@ -56,13 +66,16 @@ export class TurnMeter {
     this.#profile = profile;
   }
 
-  /** The function returned ends the notes, and gives each member's turns that ended after `sinceMs`. */
-  begin(members: readonly MemberProcess[]): (sinceMs: number) => Promise<readonly (readonly Turn[])[]> {
+  /** The function returned is `end` for these members. */
+  begin(members: readonly MemberProcess[]): (sinceMs: number) => Promise<TurnsByMember> {
     for (const member of members) member.signal('SIGUSR2');
-    return async (sinceMs) => {
-      for (const member of members) member.signal('SIGUSR2');
-      return (await this.#notesOf(members, 'turns')).map((text) => turnsOf(text, sinceMs));
-    };
+    return (sinceMs) => this.end(members, sinceMs);
+  }
+
+  /** Ends the notes, and gives the turns that ended after `sinceMs`. */
+  async end(members: readonly MemberProcess[], sinceMs = 0): Promise<TurnsByMember> {
+    for (const member of members) member.signal('SIGUSR2');
+    return (await this.#notesOf(members, 'turns')).map((text) => turnsOf(text, sinceMs));
   }
 
   /** Names the functions of the longest step of all members; none without profiles. */

@@ -13,7 +13,8 @@ const apartMs = 0.25;
 const profileMicros = 250;
 
 const folder = process.env['BENCH_TURNS'];
-if (folder !== undefined && isMainThread) measure(`${folder}/${process.pid}`);
+/** Begins in the place of the first SIGUSR2, and without V8's trace, which takes long to start: garbage collection is not told apart. */
+export const noteFromNow = folder !== undefined && isMainThread ? measure(`${folder}/${process.pid}`) : undefined;
 
 function measure(path) {
   const stat = openSync(`/proc/self/task/${process.pid}/schedstat`, 'r');
@@ -53,7 +54,7 @@ function measure(path) {
     // Node hands over a full buffer of 65,000 events at any time. To read it takes 200 ms, which are the meter's and not the member's.
     last = look();
   });
-  session.on('NodeTracing.tracingComplete', () => {
+  const end = () => {
     const noted = turns ?? [];
     turns = undefined;
     const lines = noted.map(({ fromMs, untilMs, cpuMs }) => {
@@ -63,23 +64,31 @@ function measure(path) {
     });
     collections = [];
     write('turns', lines.join(''));
-  });
+  };
+  const begin = () => {
+    turns = [];
+    last = look();
+    mark();
+  };
+  session.on('NodeTracing.tracingComplete', end);
+  let isConnected = false;
   process.on('SIGUSR2', () => {
+    if (turns !== undefined && !isConnected) return end();
     if (turns !== undefined) {
       if (profiles)
         session.post('Profiler.stop', (_error, { profile }) => write('cpuprofile', JSON.stringify(profile)));
       session.post('NodeTracing.stop');
       return;
     }
-    if (last === undefined) session.connect();
+    if (!isConnected) session.connect();
+    isConnected = true;
     session.post('NodeTracing.start', { traceConfig: { includedCategories: ['v8'] } });
     if (profiles) {
       session.post('Profiler.enable');
       session.post('Profiler.setSamplingInterval', { interval: profileMicros });
       session.post('Profiler.start');
     }
-    turns = [];
-    last = look();
-    mark();
+    begin();
   });
+  return begin;
 }

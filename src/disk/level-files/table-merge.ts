@@ -9,6 +9,7 @@ import { LastKey } from '../../base/key-order.ts';
 import { Viewed } from '../../base/viewed.ts';
 import type { JoinedRecord } from '../../store/joined-record.ts';
 import { FileReader } from '../file-reader.ts';
+import { TimeSlice } from '../time-slice.ts';
 import { VersionFileDamage } from '../version-files/damage.ts';
 import type { Table } from './manifest.ts';
 import { MalformedTable, TableCursor } from './table.ts';
@@ -26,7 +27,17 @@ export interface TableRange {
 
 /** Passes the records in key order, and returns whether all were taken. Rejects with `MalformedTable`, or an error of the file system. */
 export async function mergeTables(range: TableRange, take: TakeRecord): Promise<boolean> {
-  return (await merging(range, take).next()).done === true;
+  const slice = new TimeSlice();
+  let isTaken = true;
+  const takeInSlice: TakeRecord = (record) => {
+    isTaken = take(record);
+    return isTaken && !slice.isOver();
+  };
+  for await (const _ of merging(range, takeInSlice)) {
+    if (!isTaken) return false;
+    await slice.next();
+  }
+  return true;
 }
 
 /** Whether an error of a merge says only that the files are not as listed, so that LevelDB must read the tables. */

@@ -44,13 +44,13 @@ export class FileWindow implements FileBytes {
   }
 
   /** Calls `read` while the window is on the first `length` bytes of a file. */
-  over<T>(path: string, length: number, read: () => T): T {
+  async over<T>(path: string, length: number, read: () => T | Promise<T>): Promise<T> {
     this.#fd = openSync(path, 'r');
     try {
       const { size } = fstatSync(this.#fd);
       if (size < length) throw new ShortFile(size, length);
       [this.length, this.start, this.end] = [length, 0, 0];
-      return read();
+      return await read();
     } finally {
       closeSync(this.#fd);
     }

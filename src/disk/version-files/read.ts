@@ -3,12 +3,13 @@
 import { join } from 'node:path';
 import { asBuffer } from '../../base/bytes.ts';
 import { imageScanRecordsMax } from '../../base/limits.ts';
+import { workOfValue } from '../../base/steps.ts';
 import { readUint64, readWord } from '../../state/image-fields.ts';
 import { fastPacks } from '../../state/wasm/fast-packs.ts';
 import type { ImagePiece, ImageRecord } from '../../store/image.ts';
 import type { RecordPack } from '../../store/record-pack.ts';
 import { FileReader } from '../file-reader.ts';
-import { TimeSlice } from '../time-slice.ts';
+import { inSlices, TimeSlice } from '../time-slice.ts';
 import { CatalogReader, fileName, isOfCatalog, type ListedFile, POSITION_BYTES } from './catalog.ts';
 import { isMarkedDamaged, markDamaged, VersionFileDamage } from './damage.ts';
 import { type FileBytes, FileWindow, ShortFile, wholeFile } from './file-bytes.ts';
@@ -30,7 +31,7 @@ type TakePack = (pack: RecordPack) => boolean;
 type Positions = ReadonlySet<ReturnType<typeof positionAt>>;
 
 /**
- * For a start, which needs no pauses: passes the records, and returns whether all were taken. `isDigested`: the caller uses none before
+ * For a start, which may wait for the disk: passes the records, and returns whether all were taken. `isDigested`: the caller uses none before
  * their sum matches the image's digest. That covers every record of a file without swept ones, which then needs no second check,
  * unless a reader has found damage.
  */
@@ -40,20 +41,19 @@ export async function passVersions(
   isDigested = false,
 ): Promise<boolean> {
   const checksAll = !isDigested || (await isMarkedDamaged(directory));
-  const window = new FileWindow(fastPacks()?.window);
-  for (const { file, swept } of files) {
-    const name = fileName(file.number);
-    const positions = await positionsOf(swept);
-    const pass = (): boolean => new LiveVersions(name, window, positions, checksAll || swept.length > 0).pass(take);
-    try {
-      if (!window.over(join(directory, name), file.length, pass)) return false;
-    } catch (error) {
-      throw asDamage(name, error);
+  const borrowed = fastPacks()?.borrowWindow();
+  const [window, slice] = [new FileWindow(borrowed), new TimeSlice()];
+  try {
+    for (const { file, swept } of files) {
+      const name = fileName(file.number);
+      const versions = new LiveVersions(name, window, await positionsOf(swept), checksAll || swept.length > 0);
+      const passed = window.over(join(directory, name), file.length, () => inSlices(versions.passing(take), slice));
+      if (!(await passed.catch((error: unknown) => Promise.reject(asDamage(name, error))))) return false;
     }
-    // Other threads wait for their next job, and signals for their handler.
-    await new Promise(setImmediate);
+    return true;
+  } finally {
+    fastPacks()?.giveBack(borrowed);
   }
-  return true;
 }
 
 /** The records in chunks of limited size, none empty. The reader may keep them. */
@@ -132,10 +132,12 @@ class LiveVersions {
     this.#swept = swept;
   }
 
-  /** Returns whether all were taken. */
-  pass(take: TakePack): boolean {
-    for (let pack = this.#next(allInWindow); pack !== undefined; pack = this.#next(allInWindow))
+  /** Returns whether all were taken. Each step yields its work, counted in small records. */
+  *passing(take: TakePack): Generator<number, boolean> {
+    for (let pack = this.#next(allInWindow); pack !== undefined; pack = this.#next(allInWindow)) {
       if (typeof pack !== 'number' && !take(pack)) return false;
+      yield workOfValue(typeof pack === 'number' ? pack : pack.end - pack.start);
+    }
     return true;
   }
 

@@ -37,8 +37,8 @@ export interface Written {
 }
 
 export class FastPacks {
-  /** A pack that stands here is not copied. One reader at a time may use it. */
-  readonly window: Viewed;
+  readonly #window: Viewed;
+  #isWindowLent = false;
   readonly #exports: Exports;
   readonly #memory: ArrayBuffer;
   readonly #all: Viewed;
@@ -51,12 +51,23 @@ export class FastPacks {
     this.#memory = this.#exports.memory.buffer;
     this.#all = new Viewed(Buffer.from(this.#memory));
     this.#results = new Uint32Array(this.#memory, RESULTS, 4);
-    this.window = new Viewed(Buffer.from(this.#memory, WINDOW, PACK_BYTES));
+    this.#window = new Viewed(Buffer.from(this.#memory, WINDOW, PACK_BYTES));
+  }
+
+  /** Memory from which a pack is not copied; undefined while another reader has it. */
+  borrowWindow(): Viewed | undefined {
+    if (this.#isWindowLent) return undefined;
+    this.#isWindowLent = true;
+    return this.#window;
+  }
+
+  giveBack(window: Viewed | undefined): void {
+    if (window === this.#window) this.#isWindowLent = false;
   }
 
   /** The same records where `sum` and `write` take them, until the next call; undefined if they are too many. */
   take(pack: RecordPack): RecordPack | undefined {
-    if (pack.room === this.window) return pack;
+    if (pack.room === this.#window) return pack;
     const length = pack.end - pack.start;
     if (length > PACK_BYTES) return undefined;
     this.#all.bytes.set(pack.bytes, COPY);
@@ -98,7 +109,7 @@ export class FastPacks {
   }
 }
 
-/** One for a thread. No call leaves anything in its memory for the next caller. */
+/** One for a thread. Outside its window, no call leaves anything in its memory for the next one. */
 class PacksOnDemand {
   #fast: FastPacks | undefined;
   #isTried = false;

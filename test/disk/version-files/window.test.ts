@@ -60,7 +60,7 @@ test.each([true, false])('records that end anywhere in a window, or exceed it; c
     const wanted = linesOf(wholeFile(bytes), checks);
     expect(wanted).toHaveLength(versionCount);
     for (const window of windows)
-      expect(window.over(path, bytes.length, () => linesOf(window, checks))).toEqual(wanted);
+      expect(await window.over(path, bytes.length, () => linesOf(window, checks))).toEqual(wanted);
   }
 });
 
@@ -74,7 +74,7 @@ test.each([true, false])('damage reads alike; checksums: %s', async (checks) => 
     for (const byte of [0, 3, 255]) {
       const bent = Buffer.from(bytes).fill(byte, at, at + 1);
       writeFileSync(path, bent);
-      const lines = window.over(path, bent.length, () => linesOf(window, checks));
+      const lines = await window.over(path, bent.length, () => linesOf(window, checks));
       expect(lines).toEqual(linesOf(wholeFile(bent), checks));
       endings.add(/^file: the \w+ at byte \d+ (.*)/.exec(lines.at(-1) ?? '')?.[1] ?? 'none');
     }
@@ -101,10 +101,10 @@ test('a file that is short, or is cut while it is read, is an error', async () =
   const path = join(await scratchDirectory(), 'file');
   writeFileSync(path, Buffer.alloc(1_000));
   const window = windowOf(100);
-  expect(() => window.over(path, 1_001, () => 0)).toThrow('it has 1000 bytes instead of 1001');
+  await expect(window.over(path, 1_001, () => 0)).rejects.toThrow('it has 1000 bytes instead of 1001');
   const cutAndRead = (): void => {
     truncateSync(path, 50);
     window.hold(0, 4);
   };
-  expect(() => window.over(path, 1_000, cutAndRead)).toThrow('it has 50 bytes instead of 1000');
+  await expect(window.over(path, 1_000, cutAndRead)).rejects.toThrow('it has 50 bytes instead of 1000');
 });
