@@ -3,7 +3,7 @@ import { cp, rm } from 'node:fs/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { DataPaths } from '../../src/disk/data-paths.ts';
 import type { LogDisk } from '../../src/disk/log-disk.ts';
-import { Machine } from '../../src/state/machine.ts';
+import { KeyLoader } from '../../src/state/key-loader.ts';
 import { boot, freshMember, generationOf, logs, machineAt, run, stateAfterBoot } from './small-member.ts';
 
 afterEach(() => void vi.restoreAllMocks());
@@ -34,9 +34,9 @@ async function member(isLogOlder = false): Promise<DataPaths> {
 }
 
 function beforeIndex(fits: () => boolean): void {
-  const { restoringKeys } = Machine.prototype;
-  vi.spyOn(Machine.prototype, 'restoringKeys').mockImplementation(function* (this: Machine, ...given) {
-    return fits() && (yield* restoringKeys.apply(this, given));
+  const { loading } = KeyLoader.prototype;
+  vi.spyOn(KeyLoader.prototype, 'loading').mockImplementation(function* (this: KeyLoader, ...given) {
+    return fits() && (yield* loading.apply(this, given));
   });
 }
 

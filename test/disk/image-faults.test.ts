@@ -246,7 +246,7 @@ describe('the image', () => {
 
 test('a mistake of our own while the image is read never passes for damage of it', async () => {
   const paths = await copyOf(originals.whole);
-  const load = vi.spyOn(MachineLoader.prototype, 'finish').mockImplementation(() => {
+  const load = vi.spyOn(MachineLoader.prototype, 'finishing').mockImplementation(() => {
     throw new TypeError('a mistake');
   });
   await expect(boot(paths)).rejects.toThrow('a mistake');

@@ -31,7 +31,7 @@ type TakePack = (pack: RecordPack) => boolean;
 type Positions = ReadonlySet<ReturnType<typeof positionAt>>;
 
 /**
- * For a start, which may wait for the disk: passes the records, and returns whether all were taken. `isDigested`: the caller uses none before
+ * For a start, as its reads block: passes the records, and returns whether all were taken. `isDigested`: the caller uses none before
  * their sum matches the image's digest. That covers every record of a file without swept ones, which then needs no second check,
  * unless a reader has found damage.
  */
