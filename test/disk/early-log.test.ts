@@ -1,5 +1,5 @@
 /** A start opens its log beside the index of its image, and judges both as if it had waited. */
-import { cp, rm } from 'node:fs/promises';
+import { cp, mkdir, rm } from 'node:fs/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { DataPaths } from '../../src/disk/data-paths.ts';
 import type { LogDisk } from '../../src/disk/log-disk.ts';
@@ -26,6 +26,8 @@ function noting(events: string[]): LogDisk {
 async function member(isLogOlder = false): Promise<DataPaths> {
   const paths = await freshMember();
   const { log } = generationOf(paths);
+  // Where a start notes its machine. Without that note the next one opens the log again, to fence it.
+  await mkdir(paths.lock);
   await run(paths, { upTo: 10, imageEvery: 10 });
   await cp(log, `${paths.root}/copy`, { recursive: true });
   await run(paths, { upTo: 20, imageEvery: 10 });
