@@ -44,7 +44,7 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 export const emptyBytes: Uint8Array = new Uint8Array(0);
 
 /**
- * Cleared memory for the state. It is shared memory, though nobody shares it: V8 collects garbage again and again while other memory
+ * Cleared memory for the state and a loaded log. It is shared, though with nobody: V8 collects garbage again and again while other memory
  * outside its heap exceeds 64 MB.
  */
 export function stateMemory(byteCount: number): SharedArrayBuffer {

@@ -7,13 +7,19 @@ import { open } from 'node:fs/promises';
 /** Files of one kind differ in size by little: with this much to spare, a buffer mostly fits the next one. */
 const spareShare = 1 / 4;
 
+function roomWithSpare(size: number): ArrayBufferLike {
+  return Buffer.allocUnsafeSlow(size + Math.ceil(size * spareShare)).buffer;
+}
+
 export class FileReader {
   readonly #paths: readonly string[];
   readonly #rooms: ArrayBufferLike[] = [];
+  readonly #newRoom: typeof roomWithSpare;
   #taken = 0;
   #ahead: Promise<Buffer> | undefined;
 
-  constructor(paths: readonly string[]) {
+  constructor(paths: readonly string[], newRoom = roomWithSpare) {
+    this.#newRoom = newRoom;
     this.#paths = paths;
   }
 
@@ -38,7 +44,7 @@ export class FileReader {
       const { size } = await file.stat();
       const room = this.#rooms.pop();
       const fits = room !== undefined && room.byteLength >= size;
-      const bytes = fits ? Buffer.from(room) : Buffer.allocUnsafeSlow(size + Math.ceil(size * spareShare));
+      const bytes = Buffer.from(fits ? room : this.#newRoom(size));
       let length = 0;
       while (length < size) {
         const { bytesRead } = await file.read(bytes, length, size - length, length);

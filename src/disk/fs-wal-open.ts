@@ -3,6 +3,7 @@
  * Invariants: S4 (never trusts a page cache that a failed sync marked clean), S6, R13.
  */
 import { join } from 'node:path';
+import { stateMemory } from '../base/bytes.ts';
 import type { Damage } from '../store/wal-format.ts';
 import { type RecoveredLog, type WalExpectation, WalRecovery } from '../store/wal-recovery.ts';
 import { lostSegment, repairNoteName, repairsNoted } from '../store/wal-repair.ts';
@@ -55,7 +56,9 @@ async function recovered(files: SegmentFiles, expected: WalExpectation, fences: 
     for (const step of noted) await files.carryOut(step);
   }
   const fenced: [name: string, bytes: Buffer][] = [];
-  const reader = new FileReader(names.map((name) => join(files.directory, name)));
+  const paths = names.map((name) => join(files.directory, name));
+  // With three or four segments in memory that V8 counts, it would mark its whole heap in one turn.
+  const reader = new FileReader(paths, stateMemory);
   for (const [at, name] of names.entries()) {
     const bytes = await reader.next();
     if (fences && at >= names.length - openSegmentsMax) fenced.push([name, bytes]);

@@ -64,3 +64,8 @@ test('two loads that take turns do not share a window', async () => {
   fastPacks()?.giveBack(first);
   expect([first === undefined, second === undefined]).toEqual([false, true]);
 });
+
+test('V8 does not count the memory of the segments', async () => {
+  await (await boot(await freshMember())).disks.close();
+  expect(vi.mocked(decodeEntries).mock.lastCall?.[0].buffer).toBeInstanceOf(SharedArrayBuffer);
+});

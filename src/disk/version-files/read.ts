@@ -41,8 +41,9 @@ export async function passVersions(
   isDigested = false,
 ): Promise<boolean> {
   const checksAll = !isDigested || (await isMarkedDamaged(directory));
+  const slice = new TimeSlice();
   const borrowed = fastPacks()?.borrowWindow();
-  const [window, slice] = [new FileWindow(borrowed), new TimeSlice()];
+  const window = new FileWindow(borrowed);
   try {
     for (const { file, swept } of files) {
       const name = fileName(file.number);
