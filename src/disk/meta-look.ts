@@ -5,12 +5,14 @@
  */
 import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { workOfValue } from '../base/steps.ts';
 import type { MetaRecord, UnknownRecord } from '../state/image-meta.ts';
 import { decodeRecord } from '../state/image-records.ts';
 import { Opener } from '../state/opener.ts';
 import { recordsOf } from './level-files/log-records.ts';
 import { tablesInUse } from './level-files/manifest.ts';
 import { VarintReader } from './level-files/varint-reader.ts';
+import { inSlices } from './time-slice.ts';
 
 /** A version of the meta record, or its deletion; the highest sequence number wins. */
 interface Seen {
@@ -32,12 +34,9 @@ export async function lookAtMeta(directory: string): Promise<MetaRecord | Unknow
   for (const name of await readdir(directory)) {
     // A large image has thousands of tables, and few of them begin with the meta record.
     if ((listed?.get(name)?.lowest[0] ?? 0) !== 0) continue;
+    if (!/^\d+\.log$|\.(ldb|sst)$/.test(name)) continue;
     const path = join(directory, name);
-    const seen = /^\d+\.log$/.test(name)
-      ? inLog(await readFile(path))
-      : /\.(ldb|sst)$/.test(name)
-        ? await inTable(path)
-        : [];
+    const seen = name.endsWith('.log') ? await inSlices(inLog(await readFile(path))) : await inTable(path);
     for (const one of seen) if (newest === undefined || one.sequence > newest.sequence) newest = one;
   }
   if (newest?.value === undefined) return undefined;
@@ -71,17 +70,22 @@ async function inTable(path: string): Promise<Seen[]> {
   }
 }
 
-function* inLog(file: Buffer): Generator<Seen> {
+/** Takes a step for each entry. */
+function* inLog(file: Buffer): Generator<number, Seen[]> {
+  let seen: Seen[] = [];
   for (const batch of recordsOf(file)) {
-    if (batch.length < batchHeadBytes) return;
+    if (batch.length < batchHeadBytes) return seen;
     let sequence = batch.readUIntLE(0, 6);
     const reader = new VarintReader(batch, batchHeadBytes, batch.length);
     for (; !reader.finished; sequence++) {
       const kind = reader.bytes(1)?.[0];
       const key = reader.bytes(reader.varint());
       const value = kind === deletion ? undefined : reader.bytes(reader.varint());
-      if (key === undefined || (kind !== deletion && value === undefined)) return;
-      if (key.length === metaKey.length && key[0] === 0) yield { sequence, value };
+      if (key === undefined || (kind !== deletion && value === undefined)) return seen;
+      if (key.length === metaKey.length && key[0] === 0 && sequence > (seen[0]?.sequence ?? -1))
+        seen = [{ sequence, value }];
+      yield workOfValue(value?.length ?? 0);
     }
   }
+  return seen;
 }

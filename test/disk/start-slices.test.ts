@@ -1,12 +1,15 @@
 /** Each long part of a start gives way to the event loop. The clock here ends a slice at every look. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { DiskImage } from '../../src/disk/disk-image.ts';
+import { VarintReader } from '../../src/disk/level-files/varint-reader.ts';
+import { lookAtMeta } from '../../src/disk/meta-look.ts';
 import { KeyIndex } from '../../src/state/key-index.ts';
 import { MachineLoader } from '../../src/state/machine-loader.ts';
 import { fastPacks } from '../../src/state/wasm/fast-packs.ts';
 import { decodeEntries } from '../../src/store/wal-group.ts';
+import { copyingIfSparse } from '../../src/store/wal-payloads.ts';
 import { put } from '../state/commands.ts';
-import { boot, freshMember, run } from './small-member.ts';
+import { boot, entryAt, freshMember, run } from './small-member.ts';
 import { Subject } from './version-files/subject.ts';
 
 vi.mock('../../src/store/wal-group.ts', { spy: true });
@@ -45,6 +48,20 @@ test.each([
   const subject = await written('v', isInFiles);
   const { all, most } = await callsOf(spy(), async () => expect(await subject.reopen()).toBe(subject.machine.digest()));
   expect(most).toBeLessThan(all / 5);
+});
+
+test('no turn has much of the log that LevelDB has left', async () => {
+  const { image } = await written('v', false);
+  const look = async (): Promise<void> => expect((await lookAtMeta(image.directory))?.type).toBe('meta');
+  const { all, most } = await callsOf(vi.spyOn(VarintReader.prototype, 'bytes'), look);
+  expect(most).toBeLessThan(all / 5);
+});
+
+test('a step copies one large entry of a sparse segment', () => {
+  const file = Buffer.alloc(2 ** 22);
+  const entries = [2, 3, 4].map((index) => ({ ...entryAt(index), payload: file.subarray(0, 2 ** 18) }));
+  const views = (): number => entries.filter(({ payload }) => payload.buffer === file.buffer).length;
+  expect([...Array.from(copyingIfSparse(entries, 0, file), views), views()]).toEqual([3, 2, 1, 0]);
 });
 
 test('a turn has one group of the log', async () => {
