@@ -70,9 +70,9 @@ async function inTable(path: string): Promise<Seen[]> {
   }
 }
 
-/** Takes a step for each entry. */
+/** In steps, as such a log may have megabytes of small entries. */
 function* inLog(file: Buffer): Generator<number, Seen[]> {
-  let seen: Seen[] = [];
+  const seen: Seen[] = [];
   for (const batch of recordsOf(file)) {
     if (batch.length < batchHeadBytes) return seen;
     let sequence = batch.readUIntLE(0, 6);
@@ -82,8 +82,7 @@ function* inLog(file: Buffer): Generator<number, Seen[]> {
       const key = reader.bytes(reader.varint());
       const value = kind === deletion ? undefined : reader.bytes(reader.varint());
       if (key === undefined || (kind !== deletion && value === undefined)) return seen;
-      if (key.length === metaKey.length && key[0] === 0 && sequence > (seen[0]?.sequence ?? -1))
-        seen = [{ sequence, value }];
+      if (key.length === metaKey.length && key[0] === 0) seen.push({ sequence, value });
       yield workOfValue(value?.length ?? 0);
     }
   }

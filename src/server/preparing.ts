@@ -12,6 +12,9 @@ export const longTurnsPassedMax = 20;
 /** By then the other threads of a long start have their work. */
 const longStartMs = 500;
 
+/** Callers share it: a loop for each would take several steps in a turn. */
+let loading: Promise<void> | undefined;
+
 /** Call it as the start begins. A long one loads the types meanwhile. */
 export async function prepareDuringLongStart(stop: AbortSignal): Promise<void> {
   await pause(longStartMs, undefined, { ref: false });
@@ -20,6 +23,12 @@ export async function prepareDuringLongStart(stop: AbortSignal): Promise<void> {
 
 /** Loads what is left of the types and of the code of txns, a step each turn. */
 export async function loadTypes(stop: AbortSignal): Promise<void> {
+  loading ??= takeSteps(stop);
+  await loading;
+  loading = undefined;
+}
+
+async function takeSteps(stop: AbortSignal): Promise<void> {
   do await nextTurn();
   while (!stop.aborted && loadsTypes());
 }
