@@ -23,7 +23,8 @@ beforeEach(() => {
 });
 afterEach(async () => {
   for (const line of lines.splice(0)) line.close();
-  for (const one of open.splice(0)) await one.stop();
+  // A later member may run in the folder that an earlier cluster removes.
+  for (const one of open.splice(0).reverse()) await one.stop();
   rmSync(home, { recursive: true, force: true });
 });
 
