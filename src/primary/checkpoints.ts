@@ -4,7 +4,7 @@
  * its record; 10,000 leases of a minute that nobody renews cost 0.9 MB of log and a quarter of a second of CPU. Keeps L6 (bounds, never
  * rising between renewals) and the second half of L7 (scheduling never stops and never multiplies).
  */
-import { checkpointEveryMs, leaseMovesPerTurnMax } from '../base/limits.ts';
+import { checkpointEveryMs, leaseMovesPerTurnMax, promotionSliceLeasesMax } from '../base/limits.ts';
 import { Wheel } from '../base/wheel.ts';
 import type { Checkpoint } from '../state/command.ts';
 import type { Term } from '../store/entry.ts';
@@ -39,6 +39,9 @@ export class Checkpoints {
   #allowance = 0;
   #refilledMs: number;
   #decidedMs = Number.NEGATIVE_INFINITY;
+  /** The slots that `again` has yet to look at. */
+  #againFrom = 0;
+  #againTo = 0;
 
   constructor(table: LeaseTable, decisions: Decisions, expiry: Expiry, nowMs: number) {
     this.#table = table;
@@ -50,7 +53,7 @@ export class Checkpoints {
 
   /** As `Expiry.behind`. */
   get behind(): boolean {
-    return this.#behind;
+    return this.#behind || this.#againFrom < this.#againTo;
   }
 
   /** Leases whose record is overdue. */
@@ -84,11 +87,11 @@ export class Checkpoints {
     this.#schedule(slot, isKnown ? Math.max(nowMs, deadlineMs - idleMs(grantedMs)) : soonMs);
   }
 
-  /** A member came back without notes of its own: records all recorded leases again. */
+  /** A member came back without notes of its own: records all recorded leases again. Each `decide` goes on with a slice of them. */
   again(nowMs: number): void {
-    for (let slot = 0; slot < this.#table.slotCount; slot++)
-      if (this.#table.isLive(slot) && this.#table.remainingMsAt(slot) > 0 && this.#wheel.has(slot))
-        this.#wheel.set(slot, Math.min(nowMs, this.#wheel.dueAt(slot)));
+    this.#againFrom = 0;
+    this.#againTo = this.#table.slotCount;
+    this.#sliceAgain(nowMs);
   }
 
   /** The lease ended. */
@@ -103,6 +106,7 @@ export class Checkpoints {
 
   /** Decides which records to make now. Reschedules every slot it examines, with or without a record. */
   decide(term: Term, nowMs: number, limits: DutyLimits): Checkpoint[] {
+    this.#sliceAgain(nowMs);
     this.#behind = !this.#wheel.advance(nowMs, leaseMovesPerTurnMax);
     this.#refill(nowMs, limits);
     const commands: Checkpoint[] = [];
@@ -132,6 +136,14 @@ export class Checkpoints {
     if (leases.length > 0) commands.push({ type: 'checkpoint', term, leases });
     if (commands.length > 0) this.#decidedMs = nowMs;
     return commands;
+  }
+
+  #sliceAgain(nowMs: number): void {
+    const end = Math.min(this.#againTo, this.#againFrom + promotionSliceLeasesMax);
+    for (let slot = this.#againFrom; slot < end; slot++)
+      if (this.#table.isLive(slot) && this.#table.remainingMsAt(slot) > 0 && this.#wheel.has(slot))
+        this.#wheel.set(slot, Math.min(nowMs, this.#wheel.dueAt(slot)));
+    this.#againFrom = end;
   }
 
   #schedule(slot: number, dueMs: number): void {

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { checkpointEveryMs, promotionSliceLeasesMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { idleMs, spacingMs } from '../../src/primary/checkpoints.ts';
@@ -444,6 +444,22 @@ test('a lease taken over and not renewed is recorded c after the promotion; a re
   bench.primary.recordAgain(bench.nowMs);
   bench.pass(200);
   expect(bench.decided.slice(1)).toMatchObject([{ type: 'checkpoint', leases: [{ id: 1n }] }]);
+});
+
+test('many leases are recorded again in slices, whose turns follow at once', () => {
+  const count = 3 * promotionSliceLeasesMax + 1;
+  const bench = new Bench({ checkpointLeasesPerSecondMax: 100 * count });
+  for (let id = 1; id <= count; id++) bench.grant(BigInt(id), 200_000);
+  const recorded = () => bench.decided.splice(0).flatMap((each) => (each.type === 'checkpoint' ? each.leases : []));
+  bench.lead().pass(12_000);
+  expect(recorded().length).toBe(count);
+  const looks = vi.spyOn(bench.table, 'isLive');
+  bench.primary.recordAgain(bench.nowMs);
+  expect(looks.mock.calls.length).toBe(promotionSliceLeasesMax);
+  expect(bench.primary.pressed).toBe(true);
+  bench.pass(2_000);
+  expect(recorded().length).toBe(count);
+  expect(bench.primary.pressed).toBe(false);
 });
 
 test('a lease handed over is recorded when half of its time is left', () => {
