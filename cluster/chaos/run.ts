@@ -98,8 +98,6 @@ async function runOn(options: ChaosOptions, dataDirs: string): Promise<ChaosRepo
     const kept = new KeptLeases();
     const silent = new SilentLeases(client, options.silentLeases, () => ttls.between(least, most));
     await kept.start(client, options.keptLeases, options.keptTtlSeconds);
-    await silent.start();
-    say(`${kept.keys.length} leases kept alive, ${silent.leases.length} that nobody renews`);
 
     const startedMs = nowMs();
     const violations = new Violations(startedMs);
@@ -109,6 +107,12 @@ async function runOn(options: ChaosOptions, dataDirs: string): Promise<ChaosRepo
     const watch = new KeyWatch(client, 'leased/', (keys, sentMs, receivedMs) =>
       look(keys, sentMs, receivedMs, kept, silent, violations),
     );
+    // The first leases may end before the last ones are granted, so the watch is there before.
+    await silent.start().catch(async (error: unknown) => {
+      await Promise.all([watch.stop(), roles.stop()]);
+      throw error;
+    });
+    say(`${kept.keys.length} leases kept alive, ${silent.leases.length} that nobody renews`);
     puts.start(client, 8);
 
     const changes: LeaderChange[] = [];
