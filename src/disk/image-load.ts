@@ -65,6 +65,8 @@ export async function loadFiles(
     : readInParts(all, loader, threads));
   // They end while this one makes the keys.
   const closed = threads.close();
+  // The code that follows runs for the first time, and is slow.
+  await new Promise(setImmediate);
   const machine = isWhole ? await inSlices(loader.finishing(onRead)) : undefined;
   await closed;
   return machine === undefined || machine instanceof ImageDamage ? undefined : { machine, format: loader.imageFormat };

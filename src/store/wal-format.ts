@@ -176,16 +176,14 @@ export function readUint53(buffer: Buffer, offset: number): number {
   return buffer.readUInt32LE(offset + 4) * 0x1_0000_0000 + buffer.readUInt32LE(offset);
 }
 
+const zeros = Buffer.alloc(64 * 1024);
+
 /** Offset after the last non-zero byte of `bytes[from, …)`; `from` if all are zero. */
 export function endOfBytes(bytes: Buffer, from: number): number {
-  const step = 4096;
-  const zeros = Buffer.alloc(Math.min(step, bytes.length - from));
   let end = bytes.length;
-  while (end > from) {
-    const start = Math.max(from, end - step);
-    if (bytes.compare(zeros, 0, end - start, start, end) !== 0) break;
-    end = start;
-  }
+  // A blank segment takes few calls, and few bytes are left to look at one by one.
+  for (const step of [zeros.length, SECTOR_BYTES])
+    while (end - step >= from && bytes.compare(zeros, 0, step, end - step, end) === 0) end -= step;
   while (end > from && bytes[end - 1] === 0) end -= 1;
   return end;
 }

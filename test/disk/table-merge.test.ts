@@ -1,12 +1,13 @@
 /** A start reads an image's tables without LevelDB, and must find what LevelDB finds. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { DiskImage } from '../../src/disk/disk-image.ts';
 import * as manifest from '../../src/disk/level-files/manifest.ts';
 import { MalformedTable, TableCursor } from '../../src/disk/level-files/table.ts';
 import { mergeTables, type TableRange } from '../../src/disk/level-files/table-merge.ts';
+import { TimeSlice } from '../../src/disk/time-slice.ts';
 import type { ImageOp, ImageRecord } from '../../src/store/image.ts';
 import { scratchDirectory } from './scratch.ts';
 
@@ -59,6 +60,24 @@ test('tables that overlap, with replaced and deleted records, give what LevelDB 
     ];
     expect((await image.level.readTables(inParts))?.flat()).toEqual(its);
   }
+  await image.close();
+});
+
+test('a merge pauses among entries that are deleted, replaced or before its range', async () => {
+  let image = await DiskImage.create(join(await scratchDirectory(), 'image'));
+  const records = Array.from({ length: 200 }, (_, n) => ({ key: Uint8Array.of(9, n), value: Uint8Array.of(n) }));
+  await write(image, records);
+  await write(
+    image,
+    records.slice(100, -1).map(({ key }) => ({ key, value: undefined })),
+  );
+  image = await reopened(image);
+  const isOver = vi.spyOn(TimeSlice.prototype, 'isOver').mockReturnValue(true);
+  const next = vi.spyOn(TimeSlice.prototype, 'next');
+  onTestFinished(() => void [isOver, next].map((spy) => spy.mockRestore()));
+  const texts = await image.level.readTables((all) => textsOf({ ...all, from: Uint8Array.of(9, 100) }));
+  expect(texts).toEqual(records.slice(-1).map(textOf));
+  expect(next.mock.calls.length).toBeGreaterThanOrEqual(100 + 2 * 99);
   await image.close();
 });
 

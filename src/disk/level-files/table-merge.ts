@@ -33,7 +33,7 @@ export async function mergeTables(range: TableRange, take: TakeRecord): Promise<
     isTaken = take(record);
     return isTaken && !slice.isOver();
   };
-  for await (const _ of merging(range, takeInSlice)) {
+  for await (const _ of merging(range, takeInSlice, () => slice.isOver())) {
     if (!isTaken) return false;
     await slice.next();
   }
@@ -49,8 +49,11 @@ export function isLeftToLevel(error: unknown): boolean {
   );
 }
 
-/** Passes the records. Yields whenever `take` returns false, and then goes on behind that record. */
-export async function* merging(range: TableRange, take: TakeRecord): AsyncGenerator<void> {
+/**
+ * Passes the records. Yields whenever `take` returns false, and then goes on behind that record; also if `pauses`, which is asked after each
+ * entry that is passed over.
+ */
+export async function* merging(range: TableRange, take: TakeRecord, pauses = () => false): AsyncGenerator<void> {
   const { directory, from = emptyBytes, to } = range;
   const tables = [...range.tables]
     .filter(
@@ -59,37 +62,41 @@ export async function* merging(range: TableRange, take: TakeRecord): AsyncGenera
     )
     .sort(([, a], [, b]) => compareBytes(a.lowest, b.lowest));
   const files = new FileReader(tables.map(([name]) => join(directory, name)));
-  const merge = new Merge(take, (file) => files.giveBack(file));
+  const merge = new Merge(take, pauses, (file) => files.giveBack(file));
   // A table is read when its first key is due, so only those that overlap are in memory together.
   for (const [, { lowest }] of tables) {
     while (!merge.passBelow(lowest)) yield;
-    merge.add(new TableCursor(await files.next()), from);
+    const cursor = new TableCursor(await files.next());
+    while (!merge.add(cursor, from)) yield;
   }
   while (!merge.passBelow(to)) yield;
 }
 
 class Merge {
   readonly #take: TakeRecord;
+  readonly #pauses: () => boolean;
   readonly #ended: (file: Buffer) => void;
   /** The one whose entry is next stands last. */
   readonly #cursors: TableCursor[] = [];
   readonly #passed = new LastKey();
 
-  constructor(take: TakeRecord, ended: (file: Buffer) => void) {
+  constructor(take: TakeRecord, pauses: () => boolean, ended: (file: Buffer) => void) {
     this.#take = take;
+    this.#pauses = pauses;
     this.#ended = ended;
   }
 
-  /** Adds a table, without its keys below `from`. */
-  add(cursor: TableCursor, from: Uint8Array): void {
+  /** Adds a table, without its keys below `from`. False at a pause: call it again. */
+  add(cursor: TableCursor, from: Uint8Array): boolean {
     const first = new Viewed(asBuffer(from));
     let has = cursor.next();
-    while (has && cursor.compare(first, from.length) < 0) has = cursor.next();
+    for (; has && cursor.compare(first, from.length) < 0; has = cursor.next()) if (this.#pauses()) return false;
     this.#cursors.push(cursor);
     this.#place(cursor, has);
+    return true;
   }
 
-  /** Passes the records below a key, or all. Returns whether they were taken. */
+  /** Passes the records below a key, or all. False at a pause, or if one is not taken. */
   passBelow(key: Uint8Array | undefined): boolean {
     const cursors = this.#cursors;
     const end = key === undefined ? undefined : new Viewed(asBuffer(key));
@@ -97,8 +104,10 @@ class Merge {
       const cursor = cursors[cursors.length - 1] as TableCursor;
       if (end !== undefined && cursor.compare(end, end.bytes.length) >= 0) break;
       const isNewKey = this.#passed.ascendsTo(cursor.key.view, 0, cursor.keyLength);
-      if (isNewKey && !cursor.isDeletion && !this.#take(cursor.record())) return false;
+      const isLive = isNewKey && !cursor.isDeletion;
+      if (isLive && !this.#take(cursor.record())) return false;
       this.#place(cursor, cursor.next());
+      if (!isLive && this.#pauses()) return false;
     }
     return true;
   }
