@@ -8,6 +8,12 @@ import { type Jobs, jobs } from './image-jobs.ts';
 /** Number of threads that help with an image of so many bytes. */
 export type ThreadsFor = (imageBytes: number) => number;
 
+/**
+ * From this size of an image on, the main thread leaves the jobs to the others, if there are several. Such an image is seldom all in the
+ * page cache, and a read blocks its thread while the system finds pages and waits for the disk.
+ */
+export const handedOverBytesMin = 2 * 1024 ** 3;
+
 /** The same from sources, modules and programs. */
 const threadProgram = new URL('../../dist/programs/image-thread.cjs', import.meta.url);
 
@@ -17,6 +23,7 @@ export class ImageThreads {
   readonly #threadsFor: ThreadsFor;
   readonly #program: URL;
   readonly #threads = new Set<Worker>();
+  #handsOver = false;
 
   constructor(threadsFor: ThreadsFor = () => 0, program = threadProgram) {
     this.#threadsFor = threadsFor;
@@ -38,6 +45,7 @@ export class ImageThreads {
     } catch {
       // The system has no further thread.
     }
+    this.#handsOver = imageBytes >= handedOverBytesMin && this.#threads.size > 1;
   }
 
   /**
@@ -72,7 +80,7 @@ export class ImageThreads {
     try {
       const helping = Promise.all([...this.#threads].map(help));
       if (!(await first())) goesOn = false;
-      await work();
+      if (!this.#handsOver) await work();
       await helping;
       // What threads have left undone.
       await work();

@@ -8,6 +8,7 @@ import { availableParallelism } from 'node:os';
 import type { DiskImage } from '../disk/disk-image.ts';
 import { bytesOfFiles } from '../disk/file-sizes.ts';
 import { passRecords } from '../disk/image-load.ts';
+import { handedOverBytesMin } from '../disk/image-threads.ts';
 import { availableMemory, holdsMore } from '../ops/memory.ts';
 import { versionQuotaBytes } from '../state/growth.ts';
 import { Opener } from '../state/opener.ts';
@@ -54,13 +55,14 @@ export async function refuseTooLarge(image: WeighedImage, availableBytes = avail
   throw new StartFailure(`${image.directory}: the state takes ${needs} MB of memory and ${has} MB are left; ${remedy}`);
 }
 
-/** Threads that help to read an image: one for each further core, as far as memory holds them beside its content. */
+/** Threads that help to read an image: one for each core that the main thread leaves, as far as memory holds them beside its content. */
 export function threadsFor(
   imageBytes: number,
   cores = availableParallelism(),
   availableBytes = availableMemory(),
 ): number {
   let count = Math.min(cores - 1, threadsMax, Math.floor(imageBytes / imageBytesPerThread));
+  if (count > 0 && imageBytes >= handedOverBytesMin) count++;
   while (count > 0 && !holdsMore(imageBytes + count * threadBytes, availableBytes)) count--;
   return count;
 }

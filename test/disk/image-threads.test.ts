@@ -6,7 +6,7 @@ import { expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { DiskImage } from '../../src/disk/disk-image.ts';
 import { createImage, readImage } from '../../src/disk/image-directory.ts';
-import { ImageThreads } from '../../src/disk/image-threads.ts';
+import { handedOverBytesMin, ImageThreads } from '../../src/disk/image-threads.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { ImageOp } from '../../src/store/image.ts';
 import { del, Feeder, put } from '../state/commands.ts';
@@ -93,6 +93,21 @@ test.each([
   expect(seen(await read(directory, new ImageThreads(() => 2, pathToFileURL(program))))).toEqual(seen(feeder.machine));
   expect(scan).not.toHaveBeenCalled();
   scan.mockRestore();
+});
+
+test.each([
+  ['leaves all jobs of a large image to several others', handedOverBytesMin, 2, undefined, true],
+  ['shares those of a smaller image', handedOverBytesMin - 1, 2, undefined, false],
+  ['shares those of a large image with a single other', handedOverBytesMin, 1, undefined, false],
+  ['does those of a large image if the others fail', handedOverBytesMin, 2, pathToFileURL('missing.cjs'), false],
+])('the main thread %s', async (_, imageBytes, count, program, isSpared) => {
+  const parts = Array.from({ length: 20 }, () => ({ directory: '', names: [] }));
+  const threads = new ImageThreads(() => count, program);
+  threads.start(imageBytes);
+  const good = vi.fn(() => true);
+  await threads.all('check', parts, good).finally(() => threads.close());
+  expect(good).toHaveBeenCalledTimes(parts.length);
+  expect(threads.helped === parts.length).toBe(isSpared);
 });
 
 test('no job begins after a bad one', async () => {

@@ -73,6 +73,7 @@ test('an image that is too large is refused with what it needs; a small one is n
 test('threads help with a large image, if there are cores and memory for them', () => {
   const [large, plenty] = [1_000 * mebibyte, 2 ** 40];
   expect([1, 2, 4, 64].map((cores) => threadsFor(large, cores, plenty))).toEqual([0, 1, 3, 3]);
+  expect([1, 2, 4, 64].map((cores) => threadsFor(2_048 * mebibyte, cores, plenty))).toEqual([0, 2, 4, 4]);
   expect([0, 63, 64, 128].map((size) => threadsFor(size * mebibyte, 4, plenty))).toEqual([0, 0, 1, 2]);
   expect([-1, 63, 64, 128].map((left) => threadsFor(large, 4, large + memoryReserve() + left * mebibyte))).toEqual([
     0, 0, 1, 2,

@@ -32,7 +32,8 @@ export class FileWindow implements FileBytes {
   room: Viewed;
   start = 0;
   end = 0;
-  #fd = -1;
+  /** A descriptor, or the file's bytes. */
+  #source: number | Buffer = -1;
   readonly #usual: Viewed;
   #large: Viewed;
 
@@ -45,15 +46,21 @@ export class FileWindow implements FileBytes {
 
   /** Calls `read` while the window is on the first `length` bytes of a file. */
   async over<T>(path: string, length: number, read: () => T | Promise<T>): Promise<T> {
-    this.#fd = openSync(path, 'r');
+    const fd = openSync(path, 'r');
     try {
-      const { size } = fstatSync(this.#fd);
+      const { size } = fstatSync(fd);
       if (size < length) throw new ShortFile(size, length);
-      [this.length, this.start, this.end] = [length, 0, 0];
+      [this.#source, this.length, this.start, this.end] = [fd, length, 0, 0];
       return await read();
     } finally {
-      closeSync(this.#fd);
+      closeSync(fd);
     }
+  }
+
+  /** The same for a file that is in memory. */
+  overBytes<T>(bytes: Buffer, read: () => T): T {
+    [this.#source, this.length, this.start, this.end] = [bytes, bytes.length, 0, 0];
+    return read();
   }
 
   hold(from: number, to: number): void {
@@ -66,7 +73,10 @@ export class FileWindow implements FileBytes {
     this.start = from;
     this.end = Math.max(from, this.end);
     while (this.end < end) {
-      const count = readSync(this.#fd, this.room.bytes, this.end - from, end - this.end, this.end);
+      const count =
+        typeof this.#source === 'number'
+          ? readSync(this.#source, this.room.bytes, this.end - from, end - this.end, this.end)
+          : this.#source.copy(this.room.bytes, this.end - from, this.end, end);
       if (count === 0) throw new ShortFile(this.end, this.length);
       this.end += count;
     }

@@ -12,6 +12,7 @@ import { FileReader } from '../file-reader.ts';
 import { inSlices, TimeSlice } from '../time-slice.ts';
 import { CatalogReader, fileName, isOfCatalog, type ListedFile, POSITION_BYTES } from './catalog.ts';
 import { isMarkedDamaged, markDamaged, VersionFileDamage } from './damage.ts';
+import { areMostlyUncached, DirectReader } from './direct-reader.ts';
 import { type FileBytes, FileWindow, ShortFile, wholeFile } from './file-bytes.ts';
 import { RunReader } from './runs.ts';
 
@@ -42,18 +43,24 @@ export async function passVersions(
 ): Promise<boolean> {
   const checksAll = !isDigested || (await isMarkedDamaged(directory));
   const slice = new TimeSlice();
+  const starts = files.map(({ file }) => ({ path: join(directory, fileName(file.number)), length: file.length }));
+  const direct = areMostlyUncached(starts) ? new DirectReader(starts) : undefined;
   const borrowed = fastPacks()?.borrowWindow();
   const window = new FileWindow(borrowed);
   try {
     for (const { file, swept } of files) {
       const name = fileName(file.number);
       const versions = new LiveVersions(name, window, await positionsOf(swept), checksAll || swept.length > 0);
-      const passed = window.over(join(directory, name), file.length, () => inSlices(versions.passing(take), slice));
+      const pass = (): Promise<boolean> => inSlices(versions.passing(take), slice);
+      const bytes = await direct?.next();
+      const passed =
+        bytes === undefined ? window.over(join(directory, name), file.length, pass) : window.overBytes(bytes, pass);
       if (!(await passed.catch((error: unknown) => Promise.reject(asDamage(name, error))))) return false;
     }
     return true;
   } finally {
     fastPacks()?.giveBack(borrowed);
+    await direct?.close();
   }
 }
 

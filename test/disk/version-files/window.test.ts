@@ -59,8 +59,10 @@ test.each([true, false])('records that end anywhere in a window, or exceed it; c
     writeFileSync(path, Buffer.concat([bytes, Buffer.alloc(5_000, 7)]));
     const wanted = linesOf(wholeFile(bytes), checks);
     expect(wanted).toHaveLength(versionCount);
-    for (const window of windows)
+    for (const window of windows) {
       expect(await window.over(path, bytes.length, () => linesOf(window, checks))).toEqual(wanted);
+      expect(window.overBytes(bytes, () => linesOf(window, checks))).toEqual(wanted);
+    }
   }
 });
 
