@@ -50,8 +50,8 @@ export function isLeftToLevel(error: unknown): boolean {
 }
 
 /**
- * Passes the records. Yields whenever `take` returns false, and then goes on behind that record; also if `pauses`, which is asked after each
- * entry that is passed over.
+ * Passes the records. Yields whenever `take` returns false, and then goes on behind that record; also if `pauses`, which is asked after
+ * each entry that is passed over.
  */
 export async function* merging(range: TableRange, take: TakeRecord, pauses = () => false): AsyncGenerator<void> {
   const { directory, from = emptyBytes, to } = range;

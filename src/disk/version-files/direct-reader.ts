@@ -54,10 +54,12 @@ export class DirectReader {
   }
 
   /** The next file, valid until the next call; undefined if it cannot be read whole in this way. */
-  next(): Promise<Buffer | undefined> {
+  async next(): Promise<Buffer | undefined> {
     const read = (at: number) => this.#read(at).catch(() => undefined);
     const file = this.#ahead ?? read(this.#taken);
     this.#ahead = read(++this.#taken);
+    // The caller may need the descriptor of the one ahead.
+    if ((await file) === undefined) await this.#ahead;
     return file;
   }
 

@@ -1,6 +1,6 @@
 /** Files that the page cache lacks are read past it. A start would hide a fault here, as it then reads the image another way. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect, onTestFinished, type TestContext, test, vi } from 'vitest';
 import { DiskImage } from '../../../src/disk/disk-image.ts';
@@ -17,7 +17,7 @@ function evict(files: readonly FileStart[]): void {
 
 /** An image of five files with some swept versions. */
 async function written(skip: TestContext['skip']): Promise<{ subject: Subject; files: FileStart[] }> {
-  skip(process.platform !== 'linux', 'only Linux tells what a thread reads from a disk');
+  skip(!existsSync('/proc/thread-self/io'), 'this system does not tell what a thread reads from a disk');
   const subject = await Subject.create(2 ** 16);
   for (let round = 0; round < 5; round++) {
     for (let n = 0; n < 100 + 10 * round; n++)
