@@ -1,5 +1,6 @@
 /** The text that a scraper reads, as prom-client writes it, but in steps: all of it takes some 15 ms. A part of `Metrics`. */
 import { Registry } from 'prom-client';
+import { stepsMsMax } from '../base/steps.ts';
 import { Distributions, register, Tallies } from './tallies.ts';
 
 /** Others have a turn after a text of so many characters. The member's own figures are short, and so all of one moment. */
@@ -11,12 +12,17 @@ const headLines = /^[^\n]*\n[^\n]*/;
 
 export async function metricsText(registry: Registry): Promise<string> {
   const texts: string[] = [];
+  let beganMs = performance.now();
   for (const { name } of registry.getMetricsAsArray()) {
     let text = '';
     for (const part of await partsOf(registry, name)) {
       const more = await part.getSingleMetricAsString(name);
       text += text === '' ? more : more.replace(headLines, '');
-      if (more.length >= longTextMin) await new Promise(setImmediate);
+      // Node's figures are slow to collect for the first time.
+      const isLate = name.startsWith('nodejs_') && performance.now() - beganMs > stepsMsMax;
+      if (more.length < longTextMin && !isLate) continue;
+      await new Promise(setImmediate);
+      beganMs = performance.now();
     }
     texts.push(text);
   }

@@ -55,6 +55,7 @@ export class RpcMetrics {
   readonly #clientReceived: Tally;
   readonly #clientSent: Tally;
   readonly #slowCalls: SlowCalls | undefined;
+  readonly #meters = new Map<string, RpcMeter>();
 
   constructor(registry: Registry, etcd: EtcdCounters, slowCalls?: SlowCalls) {
     this.#etcd = etcd;
@@ -74,6 +75,13 @@ export class RpcMetrics {
 
   /** The counters of a method, with all series starting at zero. */
   meter(service: string, method: string, type: string): RpcMeter {
+    const key = `${service} ${method} ${type}`;
+    const meter = this.#meters.get(key) ?? this.#newMeter(service, method, type);
+    this.#meters.set(key, meter);
+    return meter;
+  }
+
+  #newMeter(service: string, method: string, type: string): RpcMeter {
     const labels = { grpc_method: method, grpc_service: service, grpc_type: type };
     const started = this.#started.series(labels);
     const received = this.#received.series(labels);

@@ -1,9 +1,11 @@
 /** Maps the flags for client URLs to listeners, and opens them. Owns neither the services nor the sockets. */
+import { inSlices, TimeSlice } from '../disk/time-slice.ts';
 import { type ClientPortOptions, clientPort, pagesPort } from '../gateway/client-port.ts';
 import type { ClientListener } from '../grpc/accept.ts';
 import type { MemberConfig } from '../ops/config.ts';
 import type { ListenUrl } from '../ops/config-urls.ts';
 import type { Log } from '../ops/log.ts';
+import { makingSeries } from '../services/instrument.ts';
 import type { TlsDoor } from '../tls/door.ts';
 import { listenAt } from './listen.ts';
 import { placesOf } from './schemes.ts';
@@ -15,6 +17,14 @@ export interface Listening {
   readonly flag: string;
   readonly url: ListenUrl;
   readonly listener: ClientListener;
+}
+
+/** Does half of the work of `listenersOf` beforehand, in turns of its own. */
+export async function prepareListeners({ metrics }: ClientPortOptions): Promise<void> {
+  const slice = new TimeSlice();
+  await slice.next();
+  await inSlices(makingSeries(metrics), slice);
+  await slice.next();
 }
 
 /** Creates them without opening them. `door`: for `https://`. An address that is listed with both schemes takes both. */

@@ -7,8 +7,9 @@ import { loadsTypes, preparing } from '../wire/codec.ts';
 const afterMs = 1_000;
 /** Leaves nearly all the time to calls. */
 const everyMs = 10;
-/** A step waits for a turn that is not long, but not for ever. */
+/** A step waits for a turn that is not long, in a loop that is not busy, but not for ever. */
 export const longTurnsPassedMax = 20;
+const busyShareMin = 1 / 2;
 /** By then the other threads of a long start have their work. */
 const longStartMs = 500;
 
@@ -39,7 +40,9 @@ export async function prepareMessages(stop: AbortSignal): Promise<void> {
 }
 
 async function nextChance(): Promise<void> {
-  let passed = 0;
-  do await pause(everyMs, undefined, { ref: false });
-  while (isLongTurn() && passed++ < longTurnsPassedMax);
+  for (let passed = 0; passed <= longTurnsPassedMax; passed++) {
+    const before = performance.eventLoopUtilization();
+    await pause(everyMs, undefined, { ref: false });
+    if (!isLongTurn() && performance.eventLoopUtilization(before).utilization < busyShareMin) return;
+  }
 }

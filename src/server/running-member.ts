@@ -24,7 +24,7 @@ import { readTurns } from '../wire/read-turns.ts';
 import { appliedNews } from './applied-news.ts';
 import { autoCompactor } from './auto-compactor.ts';
 import { CatchingUp } from './catching-up.ts';
-import { type Listening, listenersOf, openAll } from './client-ports.ts';
+import { type Listening, listenersOf, openAll, prepareListeners } from './client-ports.ts';
 import type { Doors } from './doors.ts';
 import { Ending } from './ending.ts';
 import { hostPorts } from './host-ports.ts';
@@ -176,7 +176,7 @@ export class RunningMember {
     try {
       const { config, log, peerPort, booted, doors } = this.#parts;
       // Code that runs for the first time is slow, and the first measurement has V8 collect what a load has left: each gets a turn.
-      await nextTurn();
+      await prepareListeners(this.#portOptions);
       this.#listeners.push(...listenersOf(config, this.#portOptions, doors.clients));
       await nextTurn();
       await this.space.measure();

@@ -53,6 +53,14 @@ export function instrument(table: ServiceTable, metrics: Metrics, onBug: (error:
   return counted;
 }
 
+/** Makes the series of a method at each step. Otherwise the first `instrument` makes those of all. */
+export function* makingSeries(metrics: Metrics): Generator<undefined, void> {
+  for (const [name, type] of declaredMethods()) {
+    meterOf(name, type, metrics);
+    yield;
+  }
+}
+
 function meterOf(name: string, type: string, metrics: Metrics): Meter {
   const meter = metrics.rpc(...splitMethodName(name), type);
   const failed = ({ code, message }: RpcError, startedMs: number): void => {

@@ -23,6 +23,8 @@ const keyBytesPerRecord = 512;
 const versionsPerRecord = 2;
 /** History takes most places a whole piece at a time, if a step has several. */
 const changesPerItem = 32;
+/** For the first run, during which V8 still interprets the code. */
+const coldChangesPerItem = 4;
 const stepBytes = workPerStep * keyBytesPerRecord;
 /** Fresh versions, which are not read, that are as much work as a small record. */
 const freshPerRecord = 64;
@@ -50,6 +52,7 @@ export class KeyLoader {
   readonly #ahead = new Int32Array(1);
   /** Keys that are not in the index yet. The last one may have more versions. */
   readonly #batch = new KeyBatch(keysPerStepMax);
+  #changesPerItem = coldChangesPerItem;
 
   constructor(loaded: LoadedVersions, history: History, index: KeyIndex, lessor: Lessor) {
     this.#loaded = loaded;
@@ -88,7 +91,8 @@ export class KeyLoader {
     const change = this.#loaded.blocks.at(place);
     if (run.wholeFrom > first || !this.#history.follows(change)) return false;
     this.#history.append(change, place);
-    yield* passing(first + 1, places.length, (from, to) => this.#history.restore(run, from, to), changesPerItem);
+    yield* passing(first + 1, places.length, (from, to) => this.#history.restore(run, from, to), this.#changesPerItem);
+    this.#changesPerItem = changesPerItem;
     return true;
   }
 

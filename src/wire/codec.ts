@@ -11,6 +11,7 @@ import { rpcError } from './errors.ts';
 import type { Int } from './int64.ts';
 import type { CallKind, ProtoMethod } from './proto-files.ts';
 import { declared } from './protos.ts';
+import { makingTypes } from './type-steps.ts';
 
 /** Message to encode. Every field may be missing, as in proto3. */
 export type Sparse<T> = T extends Int | Uint8Array | string | boolean
@@ -52,12 +53,7 @@ function* loadingTypes(): Steps<void> {
   // Its own is an array, which is no `Uint8Array`: a field that a client left out would end the member.
   Object.assign(protobuf.types.defaults, { bytes: emptyBytes });
   yield false;
-  const types = new protobuf.Root();
-  const { options = {}, nested } = declared('types');
-  types.setOptions(options);
-  types.addJSON(nested ?? {});
-  yield false;
-  types.resolveAll();
+  const types = yield* makingTypes(declared('types'));
   yield false;
   defineFlatTxn(types);
   types.resolveAll();

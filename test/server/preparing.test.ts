@@ -25,12 +25,18 @@ test('a long start leaves neither types nor code to the first txn, unless it is 
 });
 
 test.each([
-  [5, [6, 7]],
-  [Number.POSITIVE_INFINITY, [longTurnsPassedMax + 1, 2 * (longTurnsPassedMax + 1)]],
-])('steps pass over some of %d long turns', async (longTurns, wanted) => {
+  [5, 0, [6, 7]],
+  [0, 5, [6, 7]],
+  [Number.POSITIVE_INFINITY, 0, [longTurnsPassedMax + 1, 2 * (longTurnsPassedMax + 1)]],
+])('steps pass over some of %d long turns and %d busy ones', async (longTurns, busyTurns, wanted) => {
   let turns = 0;
   const turnsOfSteps: number[] = [];
   vi.mocked(isLongTurn).mockImplementation(() => ++turns <= longTurns);
+  vi.spyOn(performance, 'eventLoopUtilization').mockImplementation(() => ({
+    idle: 0,
+    active: 0,
+    utilization: turns <= busyTurns ? 0.9 : 0.1,
+  }));
   vi.mocked(preparing).mockImplementation(function* () {
     do yield false;
     while (turnsOfSteps.push(turns) < 2);
