@@ -1,6 +1,7 @@
 /** Reads the versions of listed files, without the swept ones. A file that is missing, short or unreadable is damage. Keeps S2. */
 
 import { join } from 'node:path';
+import { isMainThread } from 'node:worker_threads';
 import { asBuffer } from '../../base/bytes.ts';
 import { imageScanRecordsMax } from '../../base/limits.ts';
 import { workOfValue } from '../../base/steps.ts';
@@ -44,7 +45,8 @@ export async function passVersions(
   const checksAll = !isDigested || (await isMarkedDamaged(directory));
   const slice = new TimeSlice();
   const starts = files.map(({ file }) => ({ path: join(directory, fileName(file.number)), length: file.length }));
-  const direct = areMostlyUncached(starts) ? new DirectReader(starts) : undefined;
+  // On the main thread, direct reads have shown turns of 20 ms and more.
+  const direct = !isMainThread && areMostlyUncached(starts) ? new DirectReader(starts) : undefined;
   const borrowed = fastPacks()?.borrowWindow();
   const window = new FileWindow(borrowed);
   try {

@@ -9,6 +9,8 @@ import { FileWindow } from '../../../src/disk/version-files/file-bytes.ts';
 import { put } from '../../state/commands.ts';
 import { Subject } from './subject.ts';
 
+vi.mock('node:worker_threads', async (real) => ({ ...(await real<object>()), isMainThread: false }));
+
 const dd = (path: string, ...words: string[]) => spawnSync('dd', [`if=${path}`, 'of=/dev/null', ...words]);
 
 function evict(files: readonly FileStart[]): void {
@@ -39,7 +41,7 @@ async function written(skip: TestContext['skip']): Promise<{ subject: Subject; f
   return { subject, files };
 }
 
-test('a start reads past the cache only what is not in it, and has the same state', async ({ skip }) => {
+test('a thread that helps reads past the cache only what is not in it, and has the same state', async ({ skip }) => {
   const { subject, files } = await written(skip);
   const [scan, overBytes] = [vi.spyOn(DiskImage.prototype, 'scan'), vi.spyOn(FileWindow.prototype, 'overBytes')];
   onTestFinished(() => void vi.restoreAllMocks());
