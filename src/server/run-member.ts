@@ -1,4 +1,5 @@
 /** Runs one member, from its configuration to its exit code. Owns the order of the start, the wiring, and the exit. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { bootMember } from '../disk/boot.ts';
 import { createMember } from '../disk/data-dir.ts';
 import { DataDirError } from '../disk/data-dir-error.ts';
@@ -83,10 +84,13 @@ async function runBehind(doors: Doors, given: Given, stop: AbortSignal): Promise
   // 1. Identity. For an empty directory the flags decide it, and a mistake in them ends the start before anything is opened or made.
   const resident = await forceNewCluster(config, await residentOf(paths), log);
   const known = resident === undefined ? await begin(config, doors, log, stop) : knownOf(config, resident);
+  // Node compiles its modules for sockets at their first use: the steps that follow get a turn each.
+  await nextTurn();
   // 2. Ports before files: a port in use must leave nothing behind.
   const peerPort = await openPeers(config, known, doors.members, log.part('peer'));
   try {
     await checkClientPorts(config);
+    await nextTurn();
     stop.throwIfAborted();
     // 3. An empty directory asks the other members first. A member that they know must not return without its data, nor leave a trace.
     if (known.fresh && known.joins !== true) await peerPort.askBeforeFirstStart(known.membership, stop);
@@ -133,6 +137,7 @@ async function bootedMember(
     notice,
   });
   await loadTypes(stop);
+  await nextTurn();
   if (stop.aborted) {
     await booted.disks.close();
     stop.throwIfAborted();
