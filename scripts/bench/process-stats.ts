@@ -46,3 +46,12 @@ export function writeCalls(pid: number): number {
     return 0;
   }
 }
+
+/** Time so far in which the cores of a virtual machine have waited for its host, together; 0 without /proc. */
+export function stolenSeconds(): number {
+  try {
+    return Number(readFileSync('/proc/stat', 'latin1').split(/\s+/)[8] ?? 0) * tickSeconds;
+  } catch {
+    return 0;
+  }
+}

@@ -11,7 +11,7 @@ import { countOf, largePaths, largeRequests, spanOf } from './load/large-message
 import { framed, paths, requests, revisionOf } from './load/messages.ts';
 import { onMetered, type TurnMeter } from './meter/metered.ts';
 import { clockMs } from './meter/turns.ts';
-import { anonymousMib } from './process-stats.ts';
+import { anonymousMib, stolenSeconds } from './process-stats.ts';
 import { progress, type Row } from './row.ts';
 
 export interface SizeOptions {
@@ -34,6 +34,7 @@ const startMbPerSecondMin = 500;
 export async function size(options: SizeOptions, found: (row: Row) => void): Promise<void> {
   const { members, keys, valueBytes } = options;
   const contentMb = (keys * (keyAt(prefix, 0).length + valueBytes)) / 1e6;
+  const stolenBefore = stolenSeconds();
   const figures = await onMetered({ members, starts: true, flags: ['--quota-backend-bytes=-1'] }, (cluster, meter) =>
     new Trial(cluster, meter, options).run(),
   );
@@ -48,7 +49,7 @@ export async function size(options: SizeOptions, found: (row: Row) => void): Pro
   ];
   found({
     road: `size: ${keys.toLocaleString('en')} values of ${valueBytes} B, ${members} ${members === 1 ? 'member' : 'members'}`,
-    figures: { contentMb, ...figures },
+    figures: { contentMb, ...figures, cpuSecondsStolen: stolenSeconds() - stolenBefore },
     checks: [
       {
         name: `memory is at most ${residentTimesMax} times the content`,
