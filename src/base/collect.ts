@@ -10,6 +10,8 @@ const nudgeBytes = 96 * 1024 * 1024;
 export function collectSoon(): void {
   try {
     void new ArrayBuffer(nudgeBytes);
+    // The next buffer costs a scavenge: in this turn, and not on top of the work of a busy one.
+    void new ArrayBuffer(1_024);
   } catch {
     // If even address space is short, V8 is collecting already.
   }
