@@ -55,6 +55,7 @@ export class RpcMetrics {
   readonly #clientReceived: Tally;
   readonly #clientSent: Tally;
   readonly #slowCalls: SlowCalls | undefined;
+  /** Kept, as a start makes them in steps before its listeners ask for them. */
   readonly #meters = new Map<string, RpcMeter>();
 
   constructor(registry: Registry, etcd: EtcdCounters, slowCalls?: SlowCalls) {

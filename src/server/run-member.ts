@@ -137,6 +137,7 @@ async function bootedMember(
     notice,
   });
   await loadTypes(stop);
+  // To make the member takes a long turn by itself.
   await nextTurn();
   if (stop.aborted) {
     await booted.disks.close();

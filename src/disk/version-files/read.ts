@@ -45,7 +45,7 @@ export async function passVersions(
   const checksAll = !isDigested || (await isMarkedDamaged(directory));
   const slice = new TimeSlice();
   const starts = files.map(({ file }) => ({ path: join(directory, fileName(file.number)), length: file.length }));
-  // On the main thread, direct reads have shown turns of 20 ms and more.
+  // With direct reads some turns take 20 ms and more, which only the main thread must avoid.
   const direct = !isMainThread && areMostlyUncached(starts) ? new DirectReader(starts) : undefined;
   const borrowed = fastPacks()?.borrowWindow();
   const window = new FileWindow(borrowed);
