@@ -7,6 +7,8 @@ import { Distributions, register, Tallies } from './tallies.ts';
 const longTextMin = 1_000;
 /** The calls by method and status alone are more than a thousand. */
 export const seriesPerStepMax = 128;
+/** Node's figures are slow to collect for the first time. Those of the loop's lag stay in one turn: another scrape would reset them. */
+const slowNames = /^nodejs_(?!eventloop_lag)/;
 /** `# HELP` and `# TYPE`. */
 const headLines = /^[^\n]*\n[^\n]*/;
 
@@ -18,8 +20,7 @@ export async function metricsText(registry: Registry): Promise<string> {
     for (const part of await partsOf(registry, name)) {
       const more = await part.getSingleMetricAsString(name);
       text += text === '' ? more : more.replace(headLines, '');
-      // Node's figures are slow to collect for the first time.
-      const isLate = name.startsWith('nodejs_') && performance.now() - beganMs > stepsMsMax;
+      const isLate = slowNames.test(name) && performance.now() - beganMs > stepsMsMax;
       if (more.length < longTextMin && !isLate) continue;
       await new Promise(setImmediate);
       beganMs = performance.now();

@@ -1,6 +1,7 @@
 import { closeSync, openSync, readdirSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
 import { Registry } from 'prom-client';
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { Metrics, type NodeFigures } from '../../src/ops/metrics.ts';
 import { seriesPerStepMax } from '../../src/ops/metrics-text.ts';
 
@@ -221,4 +222,16 @@ test.for(['process_open_fds', 'os_fd_used'])('%s counts the open files', async (
   const text = await registry.getSingleMetricAsString(name);
   for (const file of files) closeSync(file);
   expect(text.split('\n').at(-1)).toBe(`${name} ${listed}`);
+});
+
+test('of two slow scrapes at once, the first tells that the loop stood still', async () => {
+  const metrics = new Metrics({ processMetrics: true });
+  for (let ticks = 0; ticks < 3; ticks++) await pause(15);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+  await pause(15);
+  let nowMs = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => (nowMs += 10));
+  onTestFinished(() => clock.mockRestore());
+  const [first] = await Promise.all([metrics.page(), new Promise(setImmediate).then(() => metrics.page())]);
+  expect(Number(/^nodejs_eventloop_lag_max_seconds (\S+)/m.exec(first.text)?.[1])).toBeGreaterThan(0.25);
 });
