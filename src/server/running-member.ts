@@ -18,7 +18,6 @@ import type { RecentLines } from '../ops/recent-lines.ts';
 import { SlowCalls } from '../ops/slow-calls.ts';
 import { Logins } from '../services/auth/logins.ts';
 import { ownReport } from '../services/look.ts';
-import { NO_MEMBER } from '../store/entry.ts';
 import { decodeMembership, listNumberOf } from '../store/membership.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import { appliedNews } from './applied-news.ts';
@@ -27,6 +26,7 @@ import { CatchingUp } from './catching-up.ts';
 import { type Listening, listenersOf, openAll, prepareListeners } from './client-ports.ts';
 import type { Doors } from './doors.ts';
 import { Ending } from './ending.ts';
+import { handOver } from './hand-over.ts';
 import { hostPorts } from './host-ports.ts';
 import { untilAdded } from './joining.ts';
 import { LeaderNews } from './leader-news.ts';
@@ -44,7 +44,6 @@ import { Upkeep } from './upkeep.ts';
 
 const leaderEveryMs = 100;
 const totalsEveryMs = 5_000;
-const handOverMsMax = 2_000;
 const drainMsMax = 1_000;
 /** Minimum time between attempts to hand over because of a damaged image. */
 const retireEveryMs = 60_000;
@@ -185,6 +184,8 @@ export class RunningMember {
       const news = new LeaderNews(this.#node.raft, this.#nodeMetrics, log, this.#memberNews, peerPort.peers);
       this.#every(leaderEveryMs, () => news.look());
       await untilAdded(booted, this.#node, () => signal.aborted || this.#stopping);
+      if (signal.aborted) stop();
+      if (this.#stopping) return await this.#ended;
       const clientUrls = await this.#listen();
       if (signal.aborted) stop();
       else signal.addEventListener('abort', stop);
@@ -241,7 +242,7 @@ export class RunningMember {
     if (this.#stopping || performance.now() - this.#retiredAtMs < retireEveryMs) return;
     this.#retiredAtMs = performance.now();
     log.error('no snapshot can be sent', { error: damage });
-    if (!(await this.#handOver())) {
+    if (!(await handOver(this.#node, this.#member, log))) {
       log.error(
         'this member goes on with the damaged image: no other can lead, and its state may be the last whole one',
       );
@@ -249,15 +250,6 @@ export class RunningMember {
       process.stderr.write(`leasehold: ${damage.message}\n`);
       this.#endWith(1);
     }
-  }
-
-  /** True if this member does not lead (any more). */
-  async #handOver(): Promise<boolean> {
-    if (this.#node.raft.role !== 'leader' || this.#node.raft.configuration.voters.length === 1) return true;
-    const patience = { timeoutMs: handOverMsMax, signal: AbortSignal.timeout(handOverMsMax) };
-    const handed = await this.#member.moveLeader(NO_MEMBER, patience);
-    this.#parts.log.info(handed ? 'handed leadership over' : 'no member could take over');
-    return handed;
   }
 
   /** Begins an orderly stop, once. */
@@ -278,7 +270,7 @@ export class RunningMember {
     const { log, booted, peerPort } = this.#parts;
     log.info('stopping');
     const ending = new Ending(log);
-    await ending.waitFor('another member to lead', this.#handOver());
+    await ending.waitFor('another member to lead', handOver(this.#node, this.#member, log));
     const drained = Promise.all(this.#listeners.map(({ listener }) => listener.close(drainMsMax)));
     await new Promise((resolve) => setTimeout(resolve, 20));
     this.#node.enqueue({ type: 'stop' });

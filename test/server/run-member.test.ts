@@ -1,25 +1,31 @@
-/** A whole member in this process, to see what stays in its memory. */
+/** A whole member in this process, to see what stays in its memory and how a start ends. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { freePorts } from '../../cluster/layout.ts';
 import { Applier } from '../../src/node/applier.ts';
-import { readConfig } from '../../src/ops/config.ts';
+import { type MemberConfig, readConfig } from '../../src/ops/config.ts';
 import { createLog } from '../../src/ops/log.ts';
+import * as peerPorts from '../../src/server/peer-port.ts';
 import { runMember } from '../../src/server/run-member.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { WalRecovery } from '../../src/store/wal-recovery.ts';
 import { collectGarbage } from '../support/collect-garbage.ts';
 
-test('only the node keeps the state and the entries that a member has started with', async () => {
+async function loneMember(): Promise<MemberConfig> {
   const home = mkdtempSync(join(tmpdir(), 'leasehold-run-'));
+  onTestFinished(() => rmSync(home, { recursive: true, force: true }));
   const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
   const urls = [`--listen-client-urls=${client}`, `--advertise-client-urls=${client}`, `--listen-peer-urls=${peer}`];
   const read = readConfig([`--data-dir=${home}`, ...urls, `--initial-advertise-peer-urls=${peer}`], {});
   if (read.type !== 'run') throw new Error(JSON.stringify(read));
+  return read.config;
+}
 
+test('only the node keeps the state and the entries that a member has started with', async () => {
+  const config = await loneMember();
   // A spy would keep what it has seen.
   const loaded = new Map<string, WeakRef<object>>();
   const [{ fit }, { finish }] = [Applier.prototype, WalRecovery.prototype];
@@ -40,11 +46,10 @@ test('only the node keeps the state and the entries that a member has started wi
     await ended;
     Object.assign(Applier.prototype, { fit });
     Object.assign(WalRecovery.prototype, { finish });
-    rmSync(home, { recursive: true, force: true });
   });
 
   await new Promise<void>((ready) => {
-    ended = runMember(read.config, createLog('error', 'json'), stop.signal, ready);
+    ended = runMember(config, createLog('error', 'json'), stop.signal, ready);
   });
   await turn();
   collectGarbage();
@@ -53,3 +58,26 @@ test('only the node keeps the state and the entries that a member has started wi
     ['state', false],
   ]);
 });
+
+test.for(['removed', 'told to stop'])(
+  'a member that is %s in its first turns opens no port for clients',
+  async (how) => {
+    const stop = new AbortController();
+    const { openPeers } = peerPorts;
+    const opened = vi.spyOn(peerPorts, 'openPeers').mockImplementation(async (...given) => {
+      const port = await openPeers(...given);
+      return {
+        ...port,
+        start(booted, user) {
+          port.start(booted, user);
+          setImmediate(() => (how === 'removed' ? user.removed() : stop.abort()));
+        },
+      };
+    });
+    onTestFinished(() => opened.mockRestore());
+    const said: string[] = [];
+    const log = { ...createLog('error', 'json'), info: (words: string) => void said.push(words) };
+    expect(await runMember(await loneMember(), log, stop.signal)).toBe(0);
+    expect(said.filter((words) => /^(serving|start|stop)/.test(words))).toEqual(['stopping', 'stopped']);
+  },
+);
