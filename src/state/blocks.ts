@@ -14,6 +14,9 @@ import { wordsOf, wordsOfRecord, writeRecord, writeVersion } from './version-wri
 /** Where a version stands; 0 means that there is none. */
 export type Place = number;
 
+/** Gets the pages of new memory that is about to be filled. Changes no byte. */
+export type Populate = (memory: Uint8Array) => void;
+
 /** Pairs of words in a block, but for one that holds a single version with a huge key. */
 const PLACE_BITS = 17;
 const PLACE_MASK = (1 << PLACE_BITS) - 1;
@@ -35,13 +38,15 @@ export class Blocks {
   #bytes = 0;
   readonly #joined = new Viewed(Buffer.alloc(wordsBytesMax));
   readonly #blockBytesMin: number;
+  readonly #populate: Populate | undefined;
   /** Memory given up so far, blocks and large values. It is free once V8 has collected it, and nobody reads it any more. */
   givenUpBytes = 0;
   /** A block may have so many freed bytes more than used ones. Tests lower it. */
   slackBytes = blockBytesMin / 2;
 
   /** `isLarge`: the first block already has the full size. */
-  constructor(isLarge = false) {
+  constructor(isLarge = false, populate?: Populate) {
+    this.#populate = populate;
     this.#blockBytesMin = isLarge ? blockBytesMax : blockBytesMin;
   }
 
@@ -166,7 +171,10 @@ export class Blocks {
     const bytes = Math.min(blockBytesMax, Math.max(this.#blockBytesMin, 2 ** Math.floor(Math.log2(this.#bytes + 1))));
     // A large one gets a block of its own, so that none is left with hardly anything in it.
     const isAlone = words * 4 > bytes / 4;
-    const number = this.adopt(new Block(roomFor(isAlone ? (FIRST_WORD + words) * 4 : bytes)));
+    const block = new Block(roomFor(isAlone ? (FIRST_WORD + words) * 4 : bytes));
+    // Versions of this size may leave so much of its end untouched.
+    this.#populate?.(block.bytes.subarray(0, -words * 4));
+    const number = this.adopt(block);
     if (!isAlone) this.#open = number;
     return number;
   }
