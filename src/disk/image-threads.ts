@@ -22,7 +22,7 @@ export class ImageThreads {
   helped = 0;
   readonly #threadsFor: ThreadsFor;
   readonly #program: URL;
-  /** Each with the end of its first job. */
+  /** Each with the end of its first job: to end the thread earlier could abort the process (decision 0047). */
   readonly #threads = new Map<Worker, Promise<unknown>>();
   #handsOver = false;
 
@@ -69,6 +69,7 @@ export class ImageThreads {
     };
     const help = async ([thread, prepared]: [Worker, Promise<unknown>]): Promise<void> => {
       for (let job = next(); job !== undefined; job = next()) {
+        // Answers do not name their job, so a thread has one at a time.
         await prepared;
         const answer = this.#threads.has(thread) ? await ask<Jobs[K]['output']>(thread, [name, job[1]]) : undefined;
         if (answer === undefined) return void waiting.push(job);

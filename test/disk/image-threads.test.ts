@@ -6,6 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { DiskImage } from '../../src/disk/disk-image.ts';
 import { createImage, readImage } from '../../src/disk/image-directory.ts';
+import { jobs } from '../../src/disk/image-jobs.ts';
 import { handedOverBytesMin, ImageThreads } from '../../src/disk/image-threads.ts';
 import * as populating from '../../src/disk/populate.ts';
 import { Machine } from '../../src/state/machine.ts';
@@ -84,6 +85,7 @@ test.each([
 test.each([
   ['is missing', undefined],
   ['throws at its first job', 'throw new Error("no")'],
+  ['throws at the check', 'if (name === "check") throw new Error("no"); port.postMessage(undefined)'],
   ['ends after the check', 'name === "read" ? process.exit() : port.postMessage(undefined)'],
 ])('the main thread does the jobs of one whose program %s', async (_, onJob) => {
   const { directory, feeder } = await written();
@@ -126,6 +128,18 @@ test('no thread is ended during its first job', async () => {
   threads.start(0);
   await threads.close();
   expect(await readdir(directory)).toContain('prepare');
+});
+
+test('a first job lasts until the native package is loaded', async () => {
+  let isLoaded = false;
+  const loaded = vi.spyOn(populating, 'loadPopulate').mockImplementation(async () => {
+    await new Promise(setImmediate);
+    isLoaded = true;
+    return undefined;
+  });
+  onTestFinished(() => loaded.mockRestore());
+  await jobs.prepare(undefined);
+  expect(isLoaded).toBe(true);
 });
 
 test('the blocks of a part get their pages before they are filled', async () => {
