@@ -1,5 +1,5 @@
 /**
- * Checks rules that the compiler does not know: allowed imports, the purity line, import cycles, sizes, words, invariants with their tests,
+ * Checks rules that the compiler does not know: allowed imports, the purity line, import cycles, file headers, invariants with their tests,
  * and a page with every method. Prints `file:line reason` for each violation, and exits with 1 if there is any. Never writes.
  */
 import { join } from 'node:path';

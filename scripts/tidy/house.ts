@@ -1,18 +1,15 @@
-/** Rules for every file: size, words, headers, no barrel files, no unfinished work. */
+/** Rules for every file: line width, headers, no barrel files, no unfinished work. */
 import ts from 'typescript';
 import { lineOf, type Problem, type Source, walk } from './source.ts';
 
-const linesMax = 300;
 const columnsMax = 140;
-const bannedWords: readonly string[] = ['manager', 'handler', 'helper', 'util', 'utils'];
 /** Split in two, so that this file passes its own check. */
 const unfinished = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX'].join('|')})\\b`);
 
-/** Checks every file. Size, header, barrels and `any` count only in `src/` and `cluster/`, as tests may hold long golden lines. */
+/** Checks every file. The rules on headers, barrel files and `any` apply only to `src/` and `cluster/`. */
 export function checkHouse(sources: readonly Source[]): readonly Problem[] {
   return sources.flatMap((source) => [
     ...checkText(source),
-    ...checkWords(source),
     ...(/^(src|cluster)\//.test(source.path) ? checkShape(source) : []),
   ]);
 }
@@ -32,8 +29,6 @@ function checkText(source: Source): readonly Problem[] {
 function checkShape(source: Source): readonly Problem[] {
   const problems: Problem[] = [];
   const add = (line: number, reason: string): void => void problems.push({ file: source.path, line, reason });
-  const lines = source.text.trimEnd().split('\n').length;
-  if (lines > linesMax) add(linesMax + 1, `${lines} lines (at most ${linesMax}): two jobs in one file?`);
   if (!/^(#!.*\n)?\/\*\*/.test(source.text)) add(1, 'no header comment saying what the file owns');
   const reexports = source.tree.statements.filter((s) => ts.isExportDeclaration(s) && s.moduleSpecifier !== undefined);
   for (const statement of reexports) {
@@ -49,44 +44,4 @@ function checkShape(source: Source): readonly Problem[] {
       add(lineOf(source, node), 'private accessor: V8 calls its runtime for each use, so make it a method');
   });
   return problems;
-}
-
-/** Checks file names and declared top-level names, but not names of external APIs. */
-function checkWords(source: Source): readonly Problem[] {
-  const problems: Problem[] = [];
-  const name = source.path.split('/').at(-1) ?? '';
-  for (const word of wordsOf(name.replace(/(\.test)?\.ts$/, ''))) {
-    if (bannedWords.includes(word)) problems.push({ file: source.path, line: 1, reason: `file name says "${word}"` });
-  }
-  for (const statement of source.tree.statements) {
-    for (const declared of declaredNames(statement)) {
-      const banned = wordsOf(declared.text).find((word) => bannedWords.includes(word));
-      if (banned === undefined) continue;
-      problems.push({
-        file: source.path,
-        line: lineOf(source, declared),
-        reason: `${declared.text} says "${banned}"`,
-      });
-    }
-  }
-  return problems;
-}
-
-function declaredNames(statement: ts.Statement): readonly ts.Identifier[] {
-  if (ts.isVariableStatement(statement)) {
-    return statement.declarationList.declarations.map((d) => d.name).filter(ts.isIdentifier);
-  }
-  const named =
-    ts.isFunctionDeclaration(statement) ||
-    ts.isClassDeclaration(statement) ||
-    ts.isInterfaceDeclaration(statement) ||
-    ts.isTypeAliasDeclaration(statement);
-  return named && statement.name !== undefined ? [statement.name] : [];
-}
-
-function wordsOf(name: string): readonly string[] {
-  return name
-    .replace(/([a-z0-9])([A-Z])/g, '$1 $2')
-    .toLowerCase()
-    .split(/[^a-z0-9]+/);
 }

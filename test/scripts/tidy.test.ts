@@ -180,9 +180,8 @@ describe('layers', () => {
 });
 
 describe('house rules', () => {
-  it('refuses long files, long lines, unfinished work, any and private accessors', () => {
+  it('refuses long lines, unfinished work, any and private accessors', () => {
     const found = complaints({
-      'src/base/long.ts': header + 'export {};\n'.repeat(300),
       'src/base/wide.ts': `${header}// ${'x'.repeat(138)}\nexport {};\n`,
       'src/base/later.ts': `${header}// ${'TO'}${'DO'}: think\nexport {};\n`,
       'src/base/loose.ts': `${header}export const f = (x: any) => x;\n`,
@@ -190,7 +189,6 @@ describe('house rules', () => {
     });
     expect(found.map((line) => line.replace(/:/, ' ').split(' ').slice(0, 3).join(' '))).toEqual([
       `src/base/later.ts 2 ${'TO'}${'DO'}:`,
-      'src/base/long.ts 301 301',
       'src/base/loose.ts 2 any',
       'src/base/slow.ts 2 private',
       'src/base/wide.ts 2 line',
@@ -210,18 +208,6 @@ describe('house rules', () => {
       'src/base/b.ts:1 barrel file: import from where it is',
       'src/base/c.ts:2 export *: import from where it is',
       'src/base/index.ts:1 index.ts: name the file after what it owns',
-    ]);
-  });
-
-  it('refuses words the house does not use, in file names and declared names', () => {
-    const found = complaints({
-      'src/base/lease-manager.ts': `${header}export class LeaseManager {}\n`,
-      'src/base/utility.ts': `${header}export const stringUtils = 1;\nexport const unhandled = 2;\n`,
-    });
-    expect(found).toEqual([
-      'src/base/lease-manager.ts:1 file name says "manager"',
-      'src/base/lease-manager.ts:2 LeaseManager says "manager"',
-      'src/base/utility.ts:2 stringUtils says "utils"',
     ]);
   });
 });
