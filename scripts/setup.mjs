@@ -96,6 +96,7 @@ async function build(force) {
   const digest = digestOf(sources);
   if (!force && existsSync(stampPath) && readFileSync(stampPath, 'utf8') === digest) return;
   rmSync(stampPath, { force: true });
+  if (force) rmSync(join(dist, '.tsbuildinfo'), { force: true });
   const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
   await step('build', 'src/ to dist/', process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json')]);
   removeOrphans(dist, sources);
