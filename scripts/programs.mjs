@@ -1,13 +1,14 @@
 /**
  * Bundles the programs of `dist/` from the compiled modules: one file for each program in `src/programs/` and for `npm start`, with all
  * imports and packages, as loading hundreds of modules takes three times as long. Packages run on first use, and `proto/` is read at build
- * time, so that no start pays for what it does not need. Also bundles the console's page.
+ * time, so that no start pays for what it does not need. Also builds the console's page and the library.
  */
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join, relative } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { buildLibrary, siblingModule } from './library.mjs';
 import { assignedFields, withPlainFields } from './plain-fields.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -87,6 +88,7 @@ await Promise.all([
   build({ ...ofPrograms, entryPoints: tools }),
   build({ ...ofMember, entryPoints: { leasehold } }),
   build({ ...ofMember, entryPoints: { 'image-thread': 'src/disk/image-thread.ts' }, sourcemap: false }),
+  buildLibrary(common, [protoTexts()]),
 ]);
 giveConstants(join(dist, 'programs', 'image-thread.cjs'));
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
@@ -171,8 +173,7 @@ function modulesApart() {
     setup({ onResolve }) {
       onResolve({ filter: /^\.{1,2}\/.*\.ts$/ }, ({ kind, path, resolveDir }) => {
         if (kind !== 'dynamic-import') return undefined;
-        const module = relative(join(root, 'src'), join(resolveDir, path)).replace(/\.ts$/, '.js');
-        return { path: `../${module}`, external: true };
+        return { path: siblingModule(join(resolveDir, path)), external: true };
       });
     },
   };

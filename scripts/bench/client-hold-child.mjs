@@ -2,7 +2,7 @@
  * The client process of `client-hold`: keeps leases with the built `leasehold/client`, and answers its parent with counts. It counts in the
  * transport, so the library stays unchanged. Plain JavaScript, as a loader would distort the figures.
  */
-import { Client } from 'leasehold/client';
+import { Client } from '../../dist/client/client.js';
 import { CallFailure, grpcCodes } from '../../dist/client/errors.js';
 import { grpcConnect } from '../../dist/client/transport/grpc-channel.js';
 import { batchDialect, etcdDialect } from '../../dist/client/wire/keep-alive.js';

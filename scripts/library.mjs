@@ -1,0 +1,129 @@
+/**
+ * Builds `dist/library/`, the package's exports, from the compiled modules. The code is CommonJS, which every test runner and bundler
+ * loads. The ES module entry points re-export it, so `require` and `import` return the same classes and the same types.
+ */
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, posix, relative, sep } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+
+const root = fileURLToPath(new URL('..', import.meta.url));
+const dist = join(root, 'dist');
+const library = join(dist, 'library');
+
+/** The module behind each entry point. */
+const entries = { client: 'client/client', msgpack: 'client/msgpack', testing: 'testing/test-cluster' };
+
+/**
+ * An ES module bundle has no `require`, but gRPC and other CommonJS dependencies need it for Node's built-in modules. esbuild falls back
+ * to a global `require`, so this function defines one while the library loads.
+ */
+const loader = `'use strict';
+module.exports = function load(requireModule) {
+  if (canRequire()) return requireModule();
+  globalThis.require = (name) => {
+    const builtin = process.getBuiltinModule(name);
+    if (builtin === undefined) throw new Error('Cannot require "' + name + '" in an ES module bundle: bundle it, or make leasehold external');
+    return builtin;
+  };
+  try {
+    return requireModule();
+  } finally {
+    delete globalThis.require;
+  }
+};
+function canRequire() {
+  try {
+    return require('node:os') !== undefined;
+  } catch {
+    return false;
+  }
+}
+`;
+
+/** `common` holds esbuild's options for CommonJS; `plugins` apply to the server code in the test cluster. */
+export async function buildLibrary(common, plugins) {
+  rmSync(library, { recursive: true, force: true });
+  write('package.json', '{ "type": "commonjs" }\n');
+  write('load.js', loader);
+  await Promise.all([
+    buildClient(common),
+    buildTestCluster(common, plugins),
+    ...Object.entries(entries).map(([name, module]) => writeEntry(name, module)),
+  ]);
+}
+
+/** One file per module, because the test cluster shares the client's internal classes. */
+function buildClient(common) {
+  const modules = readdirSync(join(dist, 'client'), { recursive: true }).filter((file) => file.endsWith('.js'));
+  return build({
+    ...common,
+    bundle: false,
+    entryPoints: modules.map((file) => join(dist, 'client', file)),
+    outdir: join(library, 'client'),
+  });
+}
+
+function buildTestCluster(common, plugins) {
+  return build({
+    ...common,
+    entryPoints: [`src/${entries.testing}.ts`],
+    outfile: join(library, `${entries.testing}.js`),
+    packages: 'external',
+    // Its only use there is `createRequire`, which also accepts a path.
+    define: { 'import.meta.url': '__filename' },
+    plugins: [...plugins, sharedClient()],
+  });
+}
+
+/** Leaves the client's modules out of a bundle. */
+function sharedClient() {
+  return {
+    name: 'shared client',
+    setup({ onResolve }) {
+      onResolve({ filter: /^\.\.\// }, ({ path, resolveDir }) => {
+        const module = siblingModule(join(resolveDir, path));
+        return module.startsWith('../client/') ? { path: module, external: true } : undefined;
+      });
+    },
+  };
+}
+
+/** The specifier of a source file's compiled module, as seen from another top-level folder. It uses `/` on Windows too. */
+export function siblingModule(sourceFile) {
+  return `../${relative(join(root, 'src'), sourceFile).replaceAll(sep, '/').replace(/\.ts$/, '.js')}`;
+}
+
+async function writeEntry(name, module) {
+  const names = await exportsOf(module);
+  // Node finds the named exports of a CommonJS module by these assignments.
+  const assignments = names.map((each) => `exports.${each} = loaded.${each};\n`).join('');
+  write(
+    `${name}.js`,
+    `'use strict';\nconst loaded = require('./load.js')(() => require('./${module}.js'));\n${assignments}`,
+  );
+  write(`${name}.mjs`, `export { ${names.join(', ')} } from './${name}.js';\n`);
+  for (const extension of ['d.ts', 'd.mts']) write(`${name}.${extension}`, `export * from './${module}.js';\n`);
+  copyDeclarations(module);
+}
+
+async function exportsOf(module) {
+  const entryPoints = [join(dist, `${module}.js`)];
+  const { metafile } = await build({ entryPoints, format: 'esm', write: false, metafile: true });
+  return Object.values(metafile.outputs)[0].exports;
+}
+
+/** Copies a module's type declarations and those that they import. TypeScript reads the copies as CommonJS. */
+function copyDeclarations(module) {
+  const file = `${module}.d.ts`;
+  if (existsSync(join(library, file))) return;
+  const specifiers = /(?<=(?:from |import\()['"])(\.[^'"]+)\.ts(?=['"])/g;
+  const text = readFileSync(join(dist, file), 'utf8');
+  write(file, text.replace(specifiers, '$1.js'));
+  for (const [, imported] of text.matchAll(specifiers)) copyDeclarations(posix.join(posix.dirname(module), imported));
+}
+
+function write(file, text) {
+  mkdirSync(dirname(join(library, file)), { recursive: true });
+  writeFileSync(join(library, file), text);
+}
