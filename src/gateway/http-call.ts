@@ -158,11 +158,24 @@ export class HttpCall implements CallContext, Outgoing {
   #push(text: string): boolean {
     const bytes = Buffer.from(text);
     this.#pendingBytes += bytes.length;
-    this.#response.write(bytes, () => {
+    this.#writeChunk(bytes, () => {
       this.#pendingBytes -= bytes.length;
       if (this.#pendingBytes <= this.#wakeAt) this.#wakeWaiters();
     });
     return this.#pendingBytes < this.#options.bufferBytesMax;
+  }
+
+  /**
+   * Some clients parse each HTTP chunk as one JSON value. Node 26 merges the writes of one tick into one chunk, unless the socket is
+   * already corked. The chunks of one tick still share a system call.
+   */
+  #writeChunk(chunk: Buffer | string, written?: () => void): void {
+    const { socket } = this.#response;
+    if (socket !== null && socket.writableCorked === 0) {
+      socket.cork();
+      process.nextTick(() => socket.uncork());
+    }
+    this.#response.write(chunk, written);
   }
 
   whenWritable(pendingBytesMax = this.#options.bufferBytesMax / 2): Promise<void> {
@@ -187,7 +200,7 @@ export class HttpCall implements CallContext, Outgoing {
       return;
     }
     if (!this.#response.headersSent) this.#head(httpStatus(error), {});
-    this.#response.write(streamErrorJson(error));
+    this.#writeChunk(streamErrorJson(error));
     this.#finish(error);
     this.#last();
   }

@@ -118,7 +118,8 @@ test('whether a body owns its memory is told', () => {
   expect(parser.next()).toMatchObject({ owned: true });
   // Most of a read.
   const large = make(writer, 'message', Buffer.alloc(20_000));
-  parser.push(Buffer.concat([large, one]));
+  // Copied, because `concat` may return a part of Node's pool, whose size differs between releases.
+  parser.push(Buffer.from(Uint8Array.from(Buffer.concat([large, one])).buffer));
   expect([parser.next(), parser.next()]).toMatchObject([{ owned: true }, { owned: false }]);
 });
 
