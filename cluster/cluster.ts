@@ -3,10 +3,11 @@
  * whose data stay. Tests, benchmarks and chaos use a `ProcessCluster`: free ports, links that can be cut, and everything removed
  * afterwards.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { removePath } from '../src/platform/files.ts';
 import { type ClientCertificate, certificateFlags, clientCertificateIn } from './certificates.ts';
 import { freeLayout, memberFlagsOf } from './layout.ts';
 import { isReady, MemberProcess, metric } from './member-process.ts';
@@ -175,7 +176,7 @@ export class ProcessCluster extends Cluster {
     this.kill();
     await Promise.all(this.members.map((member) => member.ended));
     await this.#links.close();
-    rmSync(this.directory, { recursive: true, force: true });
+    await removePath(this.directory);
   }
 }
 

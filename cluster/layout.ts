@@ -117,7 +117,8 @@ export async function portMistake(places: readonly Place[]): Promise<string | un
       if (code === 'EADDRINUSE') {
         return `port ${port} (${what} port of ${place.name}) is in use; stop what listens there, or choose others with --base-port`;
       }
-      if (code !== undefined) return `cannot listen on port ${port} (${what} port of ${place.name}): ${code}`;
+      if (code !== undefined)
+        return `cannot listen on port ${port} (${what} port of ${place.name}): ${code}; choose others with --base-port`;
     }
   }
   return undefined;

@@ -7,6 +7,7 @@ import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from 'node:f
 import { get } from 'node:https';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { sendSignal, shutdownStdio } from '../src/platform/shutdown.ts';
 import { clientTarget, type Place } from './layout.ts';
 import { commandOn } from './machines.ts';
 
@@ -86,7 +87,8 @@ export class MemberProcess {
     const node = strange === undefined ? [] : ['--import', strangeMachine];
     const [command = '', ...args] = commandOn(this.name, [process.execPath, ...node, this.program, ...this.flags]);
     const child = spawn(command, args, {
-      stdio: ['ignore', log, log],
+      stdio: ['ignore', log, log, ...shutdownStdio],
+      windowsHide: true,
       detached: this.#ownGroup,
       env: { ...process.env, ...strange },
     });
@@ -108,7 +110,7 @@ export class MemberProcess {
 
   /** Sends a signal, if the process still runs. */
   signal(signal: NodeJS.Signals): void {
-    if (this.#running) this.#child?.kill(signal);
+    if (this.#running && this.#child !== undefined) sendSignal(this.#child, signal);
   }
 
   /** Sends the signal, even to a process stopped by SIGSTOP, and waits for the end. */

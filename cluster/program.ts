@@ -5,6 +5,7 @@
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import pc from 'picocolors';
+import { hasParentExited, shutdownSignals } from '../src/platform/shutdown.ts';
 import { start } from './start.ts';
 
 const beside = (name: string): string => fileURLToPath(new URL(`../bin/${name}`, import.meta.url));
@@ -13,14 +14,14 @@ const paint = pc.createColors(
 );
 const stop = new AbortController();
 const stopNow = new AbortController();
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+for (const signal of new Set([...shutdownSignals, 'SIGHUP'])) {
   process.on(signal, () => (stop.signal.aborted ? stopNow : stop).abort());
 }
 // npm passes signals only to its shell, which then dies without telling this process: its end is the signal to stop.
 const parent = process.ppid;
 const lookMs = 200;
 if (process.env['npm_lifecycle_event'] !== undefined) {
-  setInterval(() => process.ppid !== parent && stop.abort(), lookMs).unref();
+  setInterval(() => hasParentExited(parent) && stop.abort(), lookMs).unref();
 }
 // The reader of the output may end first; the members must still be stopped in order.
 process.stdout.on('error', () => stop.abort());

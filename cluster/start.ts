@@ -215,7 +215,7 @@ function announce({ places, leader, seconds, client }: Announced, world: StartWo
     world.say(`  and ${shown(client.paths.ca)} as an authority, or go on past the browser's warning`);
   }
   world.say('try:');
-  world.say('  export ETCDCTL_API=3');
+  if (process.platform !== 'win32') world.say('  export ETCDCTL_API=3');
   world.say(`  etcdctl --endpoints=${targets.join(',')}${files} lease grant 60`);
   world.say(`  ${world.toolCommand} --endpoints=${targets.join(',')}${files} endpoint status -w table`);
   world.say('Ctrl-C stops everything.');
@@ -230,6 +230,7 @@ function mourn(member: MemberProcess, how: string, cluster: Cluster, world: Star
 
 /** Quotes a word for a shell. */
 function quoted(word: string): string {
+  if (process.platform === 'win32') return `"${word}"`;
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 

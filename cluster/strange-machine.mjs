@@ -32,7 +32,7 @@ if (names !== undefined) {
 
 const failed = () => Object.assign(new Error('EIO: i/o error, write'), { code: 'EIO', syscall: 'write' });
 
-/** The open files with synced writes. */
+/** Descriptors of log segments: nothing else is opened for writing through `fs.open`. */
 const watchSynced = () => {
   const { open } = fs;
   const synced = new Set();
@@ -40,7 +40,7 @@ const watchSynced = () => {
     const done = rest.pop();
     open(path, flags, ...rest, (error, fd) => {
       synced.delete(fd);
-      if ((flags & fs.constants.O_DSYNC) !== 0) synced.add(fd);
+      if ((flags & (fs.constants.O_WRONLY | fs.constants.O_RDWR)) !== 0) synced.add(fd);
       done(error, fd);
     });
   };

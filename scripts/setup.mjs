@@ -86,7 +86,10 @@ function firstMissingPackage() {
 function npmCommand() {
   const cli = process.env.npm_execpath;
   if (cli !== undefined && /npm-cli\.c?js$/.test(cli)) return { command: process.execPath, args: [cli] };
-  return { command: process.platform === 'win32' ? 'npm.cmd' : 'npm', args: [] };
+  // On Windows npm is a batch file, which only the shell can run.
+  return process.platform === 'win32'
+    ? { command: 'cmd.exe', args: ['/d', '/c', 'npm'] }
+    : { command: 'npm', args: [] };
 }
 
 async function build(force) {

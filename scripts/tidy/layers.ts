@@ -29,21 +29,35 @@ export const layers: ReadonlyMap<string, Layer> = new Map([
   ['node', pure(['base', 'store', 'raft', 'state', 'primary', 'watch'])],
   ['h2', pure(['base'])],
   ['etcd-file', pure(['base', 'store', 'state'])],
-  ['disk', impure(['base', 'store', 'raft', 'state', 'node', 'etcd-file'])],
+  ['platform', impure([])],
+  ['disk', impure(['base', 'platform', 'store', 'raft', 'state', 'node', 'etcd-file'])],
   ['peer', impure(['base', 'store', 'raft', 'state', 'node', 'tls', 'socket'])],
   ['socket', impure(['base'])],
-  ['tls', impure(['base'])],
-  ['ops', impure(['base', 'store', 'tls'], ['node', 'state', 'raft'])],
+  ['tls', impure(['base', 'platform', 'client'])],
+  ['ops', impure(['base', 'platform', 'store', 'tls'], ['node', 'state', 'raft'])],
   ['wire', impure(['base', 'store', 'state', 'watch', 'ops'], ['node', 'client'])],
   ['services', impure(['base', 'store', 'state', 'watch', 'lock', 'node', 'ops', 'wire'], ['raft'])],
   ['grpc', impure(['base', 'h2', 'ops', 'wire', 'tls', 'socket'])],
-  ['gateway', impure(['base', 'store', 'state', 'node', 'ops', 'wire', 'services', 'grpc'], ['tls'])],
+  ['gateway', impure(['base', 'store', 'state', 'node', 'ops', 'wire', 'services', 'grpc', 'h2', 'socket'], ['tls'])],
   // Uses the client because a new member asks a discovery service for the others.
   [
     'server',
-    impure([...core, 'disk', 'peer', 'wire', 'services', 'grpc', 'gateway', 'ops', 'client', 'tls', 'socket']),
+    impure([
+      ...core,
+      'disk',
+      'peer',
+      'wire',
+      'services',
+      'grpc',
+      'gateway',
+      'ops',
+      'client',
+      'tls',
+      'socket',
+      'platform',
+    ]),
   ],
-  ['restore', impure([...core, 'etcd-file', 'disk', 'ops', 'server'])],
+  ['restore', impure([...core, 'platform', 'etcd-file', 'disk', 'ops', 'server'])],
   ['client', impure([])],
   // The lines of `why`, for the tool and for the page: without Node.
   ['why', impure([])],
@@ -52,8 +66,8 @@ export const layers: ReadonlyMap<string, Layer> = new Map([
   // Tests without a server: whole members answer the library's calls.
   ['testing', impure([...core, 'disk', 'peer', 'wire', 'services', 'ops', 'server', 'client'])],
   // The floors below the client are for `leasectl log`, which loads them when it runs.
-  ['cli', impure(['base', 'store', 'raft', 'disk', 'etcd-file', 'client', 'tls', 'why'])],
-  ['programs', impure(['base', 'ops', 'server', 'restore', 'cli'])],
+  ['cli', impure(['base', 'platform', 'store', 'raft', 'disk', 'etcd-file', 'client', 'tls', 'why'])],
+  ['programs', impure(['base', 'platform', 'ops', 'server', 'restore', 'cli'])],
   // Only settings that must be made before a program loads.
   ['bin', impure(['programs'])],
 ]);
@@ -85,7 +99,7 @@ export function checkLayers(sources: readonly Source[]): readonly Problem[] {
 }
 
 /** Folders of `src/` that `cluster/` may import from. Members are processes to it, reached through their ports. */
-const clusterUses: readonly string[] = ['base', 'disk', 'ops', 'tls', 'wire'];
+const clusterUses: readonly string[] = ['base', 'disk', 'ops', 'platform', 'tls', 'wire'];
 
 /** `cluster/` may import `src/`, and tests and scripts may import `cluster/`. */
 export function checkCluster(sources: readonly Source[]): readonly Problem[] {

@@ -52,7 +52,7 @@ export function isFileSystemAnswer(error: unknown): boolean {
 
 /** LevelDB's errors have no such code, but its text. */
 function remedyFor(code: string, doing: string): string {
-  switch (/: no space left/i.test(doing) ? 'ENOSPC' : code) {
+  switch (/: (no space left|there is not enough space)/i.test(doing) ? 'ENOSPC' : code) {
     case 'ENOSPC':
     case 'EDQUOT':
       return 'free some space on its disk';

@@ -3,15 +3,16 @@
  * lost data, and the removal of generations that are uncommitted or replaced. Invariants: S1, S6.
  */
 import { closeSync, fsyncSync, openSync, readFileSync, writeSync } from 'node:fs';
-import { readdir, rename } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { oldestDataFormat } from '../base/data-format.ts';
+import { renamePath, syncDirectory, syncDirectoryBlocking } from '../platform/files.ts';
 import type { LogBase, WriteGroup } from '../store/entry.ts';
 import type { Membership } from '../store/membership.ts';
 import { DataDirError, fileSystemError, isFileSystemAnswer } from './data-dir-error.ts';
 import { type DataPaths, generationOfName, generationPaths, memberPaths } from './data-paths.ts';
 import type { DiskImage } from './disk-image.ts';
-import { type Guard, isThere, makeDirectory, noSeam, removeTree, type StepSeam, syncDirectory } from './durable.ts';
+import { type Guard, isThere, makeDirectory, noSeam, removeTree, type StepSeam } from './durable.ts';
 import { fsLogDisk } from './fs-log-disk.ts';
 import { type Identity, type MemberKey, parseIdentity, writeIdentity } from './identity.ts';
 import { createImage } from './image-directory.ts';
@@ -91,7 +92,7 @@ export async function createMember(paths: DataPaths, creation: Creation): Promis
       bootToken: 0n,
     });
     seam('name the member');
-    await rename(paths.memberNew, paths.member);
+    await renamePath(paths.memberNew, paths.member);
     seam('sync the name');
     await syncDirectory(paths.root);
   } catch (error) {
@@ -122,12 +123,7 @@ export function disownMember(paths: DataPaths, why: string, start: StartOfOurs |
   } finally {
     closeSync(mark);
   }
-  const directory = openSync(paths.member, 'r');
-  try {
-    fsyncSync(directory);
-  } finally {
-    closeSync(directory);
-  }
+  syncDirectoryBlocking(paths.member);
   return true;
 }
 

@@ -2,8 +2,9 @@
  * Creates and removes directories durably, and looks for files that may be missing. Owns those syncs (S1). Knows no file names. Directories
  * are 0700 and files 0600, as they hold clients' secrets.
  */
-import { mkdir, open, readFile, rm, stat } from 'node:fs/promises';
+import { mkdir, readFile, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import { removePath, syncDirectory } from '../platform/files.ts';
 
 /** Called with a step's name just before the step. Tests throw here to simulate a crash. */
 export type StepSeam = (step: string) => void;
@@ -14,16 +15,6 @@ export type Guard = () => Promise<void>;
 /** Does nothing; for production. */
 export const noSeam: StepSeam = () => undefined;
 
-/** Syncs a directory: a created, renamed or removed entry survives power loss only after this. */
-export async function syncDirectory(path: string): Promise<void> {
-  const handle = await open(path, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
-}
-
 /**
  * Creates a directory and its missing parents, durably. An existing one is fine. Goes one level at a time: Node's recursive mkdir loops for
  * ever where a file system answers ENOENT below an existing directory (/proc/x).
@@ -32,7 +23,7 @@ export async function makeDirectory(directory: string): Promise<void> {
   const path = resolve(directory);
   let there = dirname(path);
   const missing = [path];
-  for (; !(await isThere(there)); there = dirname(there)) missing.push(there);
+  for (; there !== dirname(there) && !(await isThere(there)); there = dirname(there)) missing.push(there);
   for (const level of missing.reverse()) await makeLevel(level);
   // Syncs up to the nearest existing parent, and at least one level, as an earlier process may have died before this sync.
   for (let named = dirname(path); named.length >= there.length; named = dirname(named)) {
@@ -51,7 +42,7 @@ async function makeLevel(path: string): Promise<void> {
 
 /** Removes a tree durably; a missing one is fine. */
 export async function removeTree(path: string): Promise<void> {
-  await rm(path, { recursive: true, force: true });
+  await removePath(path);
   await syncDirectory(dirname(path));
 }
 

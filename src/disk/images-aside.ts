@@ -3,10 +3,11 @@
  * copy of the state, and its damage may be reversible. Owns their names and their removal: only after an image with at least as much
  * content was written and synced (S7).
  */
-import { readdir, rename } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { renamePath, syncDirectory } from '../platform/files.ts';
 import type { Index } from '../store/entry.ts';
-import { type Guard, isThere, removeTree, syncDirectory } from './durable.ts';
+import { type Guard, isThere, removeTree } from './durable.ts';
 
 /** The ones of one generation. */
 export class ImagesAside {
@@ -80,7 +81,7 @@ export class ImagesAside {
 
   async #rename(from: string, to: string): Promise<void> {
     await this.guard?.();
-    await rename(from, to);
+    await renamePath(from, to);
     await syncDirectory(dirname(this.#image));
   }
 }

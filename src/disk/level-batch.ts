@@ -4,10 +4,11 @@
  * A record of its own marks the part written ahead, from the first write to the last; a start after a crash in between drops that part.
  * 0.1.0, which does not know this record, takes such an image for damaged. Invariants: D3, S1.
  */
-import type { FileHandle } from 'node:fs/promises';
+
 import type { Level } from 'level';
 import { assert } from '../base/assert.ts';
 import { imageOpsPerStepMax } from '../base/limits.ts';
+import type { DirectoryHandle } from '../platform/files.ts';
 import { aheadFrom, aheadKey, aheadRecord } from '../state/ahead-record.ts';
 import type { ImageOps } from '../store/image.ts';
 
@@ -55,7 +56,7 @@ export class SharedMoment {
 }
 
 /** Writes the operations at once. */
-export async function writeWhole(store: Store, names: FileHandle, ops: ImageOps): Promise<void> {
+export async function writeWhole(store: Store, names: DirectoryHandle, ops: ImageOps): Promise<void> {
   // The array form of the same batch costs four times as much.
   const batch = store.batch();
   let made = 0;
@@ -68,7 +69,12 @@ export async function writeWhole(store: Store, names: FileHandle, ops: ImageOps)
 }
 
 /** Writes the new records from `newFrom` on in parts, then all other operations at once. */
-export async function writeAhead(store: Store, names: FileHandle, ops: ImageOps, newFrom: Uint8Array): Promise<void> {
+export async function writeAhead(
+  store: Store,
+  names: DirectoryHandle,
+  ops: ImageOps,
+  newFrom: Uint8Array,
+): Promise<void> {
   const mark = aheadRecord(newFrom);
   let part = store.batch().put(mark.key, mark.value);
   const rest = store.batch();
@@ -113,9 +119,10 @@ export async function dropAhead(store: Store): Promise<boolean> {
   return true;
 }
 
-async function commit(batch: Batch, names: FileHandle): Promise<void> {
+async function commit(batch: Batch, names: DirectoryHandle): Promise<void> {
   await batch.write({ sync: true });
-  // LevelDB may have started a new log file for this batch. It syncs the file, but not its name.
+  // LevelDB may have started a new log file for this batch. It syncs the file, but not its name. On macOS this also flushes the
+  // drive's cache, which LevelDB's own sync does not.
   await names.sync();
 }
 

@@ -3,9 +3,10 @@
  * records (`state/image-verifier.ts` does), and never repairs: LevelDB's own checks are too weak to trust, so any damage leads to a rebuilt
  * image. Invariants: S1 (synced before it resolves), D3 (a batch is atomic).
  */
-import { type FileHandle, open as openFile } from 'node:fs/promises';
+
 import { Level } from 'level';
 import { assert } from '../base/assert.ts';
+import { type DirectoryHandle, openDirectory } from '../platform/files.ts';
 import type { ImageBatch, ImageRecord } from '../store/image.ts';
 import { withDescriptor } from './descriptors.ts';
 import { dropAhead, nativeOf, SharedMoment, type Store, writeAhead, writeWhole } from './level-batch.ts';
@@ -41,7 +42,7 @@ export class LevelImage {
   readonly #store: Store;
   readonly #directory: string;
   /** Open from the start, so that it can be synced even without free descriptors. */
-  readonly #names: FileHandle;
+  readonly #names: DirectoryHandle;
   readonly #seam: LevelImageSeam | undefined;
   /** Never rejects. */
   #outstanding: Promise<void> | undefined;
@@ -55,7 +56,7 @@ export class LevelImage {
   /** Calls of `compact` under way. Listing the tables would wait for their merge, and all writes with it. */
   #compactions = 0;
 
-  private constructor(store: Store, directory: string, names: FileHandle, seam: LevelImageSeam | undefined) {
+  private constructor(store: Store, directory: string, names: DirectoryHandle, seam: LevelImageSeam | undefined) {
     this.#store = store;
     this.#directory = directory;
     this.#names = names;
@@ -91,7 +92,7 @@ export class LevelImage {
     try {
       // Once more, so that these deletions stand in a table too.
       if (await dropAhead(store)) await store.close().then(() => store.open());
-      return new LevelImage(store, directory, await openFile(directory, 'r'), seam);
+      return new LevelImage(store, directory, await openDirectory(directory), seam);
     } catch (error) {
       await store.close();
       throw error;

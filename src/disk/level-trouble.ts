@@ -1,4 +1,6 @@
 /** Classifies errors of the image: those of LevelDB by their codes and texts. */
+
+import { isEnvironmentError } from '../platform/files.ts';
 import { VersionFileDamage } from './version-files/damage.ts';
 
 /**
@@ -21,7 +23,5 @@ export function levelTrouble(error: unknown): { readonly kind: LevelTroubleKind;
   if (codes.includes('LEVEL_LOCKED')) return { kind: 'locked', text };
   if (codes.some((code) => /^E[A-Z]+$/.test(code))) return { kind: 'fileSystem', text };
   if (!codes.some((code) => code.startsWith('LEVEL_'))) return { kind: 'other', text };
-  const machine =
-    /permission denied|not permitted|too many open files|no space left|read-only|quota exceeded|cannot allocate/i;
-  return { kind: machine.test(text) ? 'fileSystem' : 'damaged', text };
+  return { kind: isEnvironmentError(text) ? 'fileSystem' : 'damaged', text };
 }

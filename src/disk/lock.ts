@@ -10,9 +10,10 @@
  * possible there, so `disownMember` checks the owner before it marks a directory.
  */
 
-import { readdir, realpath, rm, writeFile } from 'node:fs/promises';
+import { readdir, realpath, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Level } from 'level';
+import { removePath } from '../platform/files.ts';
 import { DataDirError, fileSystemError } from './data-dir-error.ts';
 import type { DataPaths } from './data-paths.ts';
 import { makeDirectory } from './durable.ts';
@@ -84,6 +85,6 @@ function inUse(paths: DataPaths, holder: string, cause?: unknown): DataDirError 
  */
 async function clearLockStore(directory: string): Promise<void> {
   for (const name of await readdir(directory)) {
-    if (name !== 'LOCK') await rm(join(directory, name), { recursive: true, force: true });
+    if (name !== 'LOCK') await removePath(join(directory, name));
   }
 }

@@ -10,6 +10,7 @@ import {
   takenOverImageDataFormat,
   versionFilesDataFormat,
 } from '../base/data-format.ts';
+import { syncDirectory } from '../platform/files.ts';
 import type { SnapshotHead } from '../raft/message.ts';
 import { IMAGE_FORMAT } from '../state/image-meta.ts';
 import type { Index, WriteGroup } from '../store/entry.ts';
@@ -18,7 +19,7 @@ import { dataFormatOfEntries, dataFormatOfMembership, decodeMembership } from '.
 import type { DiskDone } from '../store/wal.ts';
 import { type DataPaths, generationPaths, memberPaths } from './data-paths.ts';
 import type { DiskImage } from './disk-image.ts';
-import { removeTree, type StepSeam, syncDirectory } from './durable.ts';
+import { removeTree, type StepSeam } from './durable.ts';
 import { type Identity, writeIdentity } from './identity.ts';
 import type { ImagesAside } from './images-aside.ts';
 import type { ClosableWal, LogDisk } from './log-disk.ts';

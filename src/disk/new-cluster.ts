@@ -9,6 +9,7 @@
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { syncDirectory } from '../platform/files.ts';
 import { restoredClusterId } from '../raft/membership.ts';
 import { type Entry, type MemberId, NO_MEMBER } from '../store/entry.ts';
 import {
@@ -21,7 +22,7 @@ import {
 import { type Booted, type BootOptions, bootMember } from './boot.ts';
 import { DataDirError, type DataDirTrouble } from './data-dir-error.ts';
 import { type DataPaths, memberPaths } from './data-paths.ts';
-import { isThere, syncDirectory } from './durable.ts';
+import { isThere } from './durable.ts';
 import { replaceFile } from './replace-file.ts';
 
 export interface NewCluster {

@@ -7,9 +7,10 @@
  * at any step, and never overwrites what was written meanwhile unless its guard allows it.
  */
 import { randomBytes } from 'node:crypto';
-import { open, readdir, rename, rm } from 'node:fs/promises';
+import { open, readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { type Guard, isNotThere, noSeam, type StepSeam, syncDirectory } from './durable.ts';
+import { removePath, renamePath, syncDirectory } from '../platform/files.ts';
+import { type Guard, isNotThere, noSeam, type StepSeam } from './durable.ts';
 
 export interface Replacing {
   readonly guard?: Guard | undefined;
@@ -29,7 +30,7 @@ export async function replaceFile(path: string, text: string, replacing: Replaci
     await guard?.();
     seam('rename');
     try {
-      await rename(draft, path);
+      await renamePath(draft, path);
       break;
     } catch (error) {
       if (left === 0 || !isNotThere(error)) throw error;
@@ -60,6 +61,5 @@ async function writeDraft(path: string, text: string, seam: StepSeam): Promise<s
 /** Also those of a crash, and of older releases, whose names end in `.new`. */
 async function removeOtherDrafts(path: string, draft: string): Promise<void> {
   const isOther = (name: string): boolean => name.startsWith(`${basename(path)}.new`) && name !== basename(draft);
-  for (const name of (await readdir(dirname(path))).filter(isOther))
-    await rm(join(dirname(path), name), { force: true });
+  for (const name of (await readdir(dirname(path))).filter(isOther)) await removePath(join(dirname(path), name));
 }

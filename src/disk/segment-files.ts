@@ -7,6 +7,13 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { assert } from '../base/assert.ts';
 import { walFillBytes } from '../base/limits.ts';
+import {
+  directorySyncFlag,
+  durableWriteFlag,
+  ignoreUnsupportedDirectorySync,
+  needsSyncAfterWrite,
+  retryWhileInUse,
+} from '../platform/files.ts';
 import { parseSegmentName, segmentName, type WalStep } from '../store/wal-format.ts';
 import type { RepairStep } from '../store/wal-repair.ts';
 
@@ -16,7 +23,7 @@ type CallDone = (error?: Error | null) => void;
 /** The system calls whose failure matters. Tests replace single ones: `{ ...realWalCalls, write: … }`. */
 export interface WalCalls {
   open(path: string, flags: number, mode: number, done: (error: Error | null, fd: number) => void): void;
-  /** One pwrite, synced on segments; may write less than asked. */
+  /** One pwrite; may write less than asked. */
   write(
     fd: number,
     bytes: Buffer,
@@ -43,12 +50,7 @@ export const realWalCalls: WalCalls = {
 
 const TEMPORARY_SUFFIX = '.new';
 
-/**
- * Segments are opened with synced writes: a write and its fdatasync are one call, and so one trip to libuv's threads (docs/decisions/0023).
- * On the event loop they would cost half the CPU, but a hanging disk would block heartbeats.
- */
-const SYNCED_WRITES = fs.constants.O_DSYNC;
-const { O_RDONLY, O_WRONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
+const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
 
 /** The disk, or the user's share of it, is full. */
 export function isNoSpace(error: unknown): boolean {
@@ -65,7 +67,6 @@ export class SegmentFiles {
   #names: number | undefined;
 
   constructor(directory: string, calls: WalCalls) {
-    assert(SYNCED_WRITES > 0, 'S1: this system has synced writes');
     this.directory = directory;
     this.#calls = calls;
   }
@@ -79,7 +80,7 @@ export class SegmentFiles {
     const all = await promisify(fs.readdir)(this.directory);
     for (const name of all) {
       const whole = name.endsWith(TEMPORARY_SUFFIX) ? name.slice(0, -TEMPORARY_SUFFIX.length) : '';
-      if (parseSegmentName(whole) !== undefined) await promisify(this.#calls.unlink)(join(this.directory, name));
+      if (parseSegmentName(whole) !== undefined) await this.#unlink(join(this.directory, name));
     }
     return all.filter((name) => parseSegmentName(name) !== undefined).sort();
   }
@@ -90,7 +91,7 @@ export class SegmentFiles {
 
   /** Opens a segment for writing. */
   open(segment: number): Promise<number> {
-    return promisify(this.#calls.open)(this.path(segment), O_RDWR | SYNCED_WRITES, 0);
+    return promisify(this.#calls.open)(this.path(segment), O_RDWR | durableWriteFlag, 0);
   }
 
   /**
@@ -101,7 +102,7 @@ export class SegmentFiles {
   async make(creation: WalStep & { readonly type: 'create' }, begin: Buffer = Buffer.alloc(0)): Promise<number> {
     const unfinished = this.path(creation.segment) + TEMPORARY_SUFFIX;
     await this.guard();
-    const fd = await promisify(this.#calls.open)(unfinished, O_WRONLY | O_CREAT | O_TRUNC | SYNCED_WRITES, 0o600);
+    const fd = await promisify(this.#calls.open)(unfinished, O_WRONLY | O_CREAT | O_TRUNC | durableWriteFlag, 0o600);
     try {
       const written = Buffer.concat([creation.head, begin]);
       await this.#writeSynced(fd, written, 0);
@@ -111,12 +112,12 @@ export class SegmentFiles {
       }
       await promisify(this.#calls.fsync)(fd);
       await this.guard();
-      await promisify(this.#calls.rename)(unfinished, this.path(creation.segment));
+      await retryWhileInUse(() => promisify(this.#calls.rename)(unfinished, this.path(creation.segment)));
       await this.syncNames();
       return fd;
     } catch (error) {
       await this.close(fd);
-      await promisify(this.#calls.unlink)(unfinished).catch(() => undefined);
+      await this.#unlink(unfinished).catch(() => undefined);
       throw error;
     }
   }
@@ -149,14 +150,18 @@ export class SegmentFiles {
   /** Removes a segment's file durably. */
   async remove(segment: number): Promise<void> {
     await this.guard();
-    await promisify(this.#calls.unlink)(this.path(segment));
+    await this.#unlink(this.path(segment));
     await this.syncNames();
   }
 
   /** Makes created and removed names durable. */
   async syncNames(): Promise<void> {
-    this.#names ??= await promisify(this.#calls.open)(this.directory, O_RDONLY, 0);
-    await promisify(this.#calls.fsync)(this.#names);
+    try {
+      this.#names ??= await promisify(this.#calls.open)(this.directory, directorySyncFlag, 0);
+      await promisify(this.#calls.fsync)(this.#names);
+    } catch (error) {
+      ignoreUnsupportedDirectorySync(error);
+    }
   }
 
   /** Closes the directory's descriptor. */
@@ -173,6 +178,7 @@ export class SegmentFiles {
         if (error !== null && error !== undefined) done(error);
         else if (written <= 0) done(new Error('the disk took no byte'));
         else if (offset + written < bytes.length) writeFrom(offset + written);
+        else if (needsSyncAfterWrite) this.#calls.fsync(fd, done);
         else done();
       });
     };
@@ -182,6 +188,10 @@ export class SegmentFiles {
   /** Closes a descriptor. Its data was synced before, so an error here does not matter. */
   close(fd: number): Promise<void> {
     return new Promise((resolve) => this.#calls.close(fd, () => resolve()));
+  }
+
+  #unlink(path: string): Promise<void> {
+    return retryWhileInUse(() => promisify(this.#calls.unlink)(path));
   }
 
   #writeSynced(fd: number, bytes: Buffer, position: number): Promise<void> {

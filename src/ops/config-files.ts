@@ -9,7 +9,7 @@ export function dataDirMistake(dataDir: string): string | undefined {
   const found = statusOf(path);
   if (found !== undefined && !found.isDirectory()) return line('is not a directory; name another');
   const place = found === undefined ? nearestExisting(path) : path;
-  if (!statSync(place).isDirectory()) return line(`cannot be created: ${place} is not a directory`);
+  if (!statusOf(place)?.isDirectory()) return line(`cannot be created: ${place} is not a directory`);
   try {
     accessSync(place, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch {
@@ -73,7 +73,8 @@ export function listenMistake(flag: string, url: string, error: NodeJS.ErrnoExce
 
 function nearestExisting(path: string): string {
   let place = path;
-  while (statusOf(place) === undefined) place = dirname(place);
+  // On Windows the root can be missing too: a drive that does not exist.
+  while (statusOf(place) === undefined && place !== dirname(place)) place = dirname(place);
   return place;
 }
 

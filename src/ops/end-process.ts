@@ -31,9 +31,15 @@ export function endAtOnce(code: number, log: Pick<Log, 'flush'>, line?: string):
 
 /** Has no effect on process 1 of a container, which only its runtime can kill. */
 function killIfStuck(): void {
-  const kill = `setTimeout(() => process.ppid === ${process.pid} && process.kill(${process.pid}, 'SIGKILL'), ${graceMs})`;
+  // The child's standard input closes when this process exits, so it never kills a later process with the same id.
+  const kill = `process.stdin.resume(); setTimeout(() => process.kill(${process.pid}, 'SIGKILL'), ${graceMs}).unref()`;
   try {
-    const watcher = spawn(process.execPath, ['-e', kill], { detached: true, stdio: 'ignore', env: {} });
+    const watcher = spawn(process.execPath, ['-e', kill], {
+      detached: true,
+      windowsHide: true,
+      stdio: ['pipe', 'ignore', 'ignore'],
+      env: {},
+    });
     watcher.on('error', () => {});
   } catch {
     // Without descriptors or memory for a child, this process exits without the guard.

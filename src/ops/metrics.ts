@@ -3,12 +3,13 @@
  * gauges read the member's state at each scrape.
  */
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
+import { openFiles } from '../platform/proc.ts';
 import { AccessMetrics } from './access-metrics.ts';
 import { lagBuckets, powersOfTwo, shareBuckets } from './buckets.ts';
 import { DiskMetrics } from './disk-metrics.ts';
 import { EtcdCounters } from './etcd-counters.ts';
 import { metricsText } from './metrics-text.ts';
-import { openFiles, openFilesMax } from './open-files.ts';
+import { openFilesMax } from './open-files.ts';
 import { PeerMetrics } from './peer-metrics.ts';
 import { type RpcMeter, RpcMetrics } from './rpc-metrics.ts';
 import type { SlowCalls } from './slow-calls.ts';

@@ -2,9 +2,8 @@
  * The limit on open files, and the share left for client connections. Log, image, peers and clients draw on one limit, and a member that
  * cannot open its next log or image file ends. Owns the reserve.
  */
-import { readdirSync, statSync } from 'node:fs';
 import { connectionsMax } from '../base/limits.ts';
-import { processLimit } from './process-limits.ts';
+import { processLimit } from '../platform/proc.ts';
 
 /** Reserve for files, peers and connections being refused. If the limit is very low, half of it. */
 const keptBack = 500;
@@ -26,16 +25,6 @@ export function openFilesWarning(openFiles = openFilesMax()): string | undefined
   if (room >= connectionsMax) return undefined;
   const remedy = `for ${connectionsMax}, raise it to ${connectionsMax + keptBack} (LimitNOFILE= in a unit, ulimit -n in a shell)`;
   return `this process may open ${openFiles} files, which is enough for ${room} connections of clients; ${remedy}`;
-}
-
-/** Undefined if the system does not say. */
-export function openFiles(): number | undefined {
-  try {
-    // Linux counts them since 6.2. A list takes long with thousands of clients, and has its own descriptor too.
-    return statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length - 1;
-  } catch {
-    return undefined;
-  }
 }
 
 /** Node raises the soft limit to the hard one. Infinity if the system does not say. */

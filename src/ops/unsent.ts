@@ -5,6 +5,7 @@
  */
 import { open } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
+import { tcpTablePaths } from '../platform/proc.ts';
 
 /** Of a connection, seen from this end. */
 export interface Ports {
@@ -85,7 +86,7 @@ function nameOf({ here, there }: Ports): string {
 
 /** Whole rows, some at a time. */
 async function* connections(): AsyncIterable<string> {
-  for (const path of ['/proc/net/tcp', '/proc/net/tcp6']) yield* rowsOf(path);
+  for (const path of tcpTablePaths) yield* rowsOf(path);
 }
 
 async function* rowsOf(path: string): AsyncIterable<string> {

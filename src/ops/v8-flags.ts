@@ -3,7 +3,7 @@
  * with others it compiles them anew, on each thread.
  */
 import { setFlagsFromString } from 'node:v8';
-import { processLimit } from './process-limits.ts';
+import { processLimit } from '../platform/proc.ts';
 
 /** Call it first. For WebAssembly V8 reserves 10 GiB of addresses on each thread, which the state would lack. Loads then do without it. */
 export function spareAddresses(): void {

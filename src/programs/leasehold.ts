@@ -11,6 +11,7 @@ import { openLogPlaces } from '../ops/log-places.ts';
 import { notifier } from '../ops/notify.ts';
 import { openFilesWarning } from '../ops/open-files.ts';
 import { setMemoryFlags, spareAddresses } from '../ops/v8-flags.ts';
+import { onShutdownRequest } from '../platform/shutdown.ts';
 import { runRestore } from '../restore/restore.ts';
 import { runMember } from '../server/run-member.ts';
 
@@ -37,7 +38,7 @@ async function main(): Promise<void> {
     case 'run': {
       // Listens before the first line is logged, as launchers may react to it. Further signals neither hurry the stop nor end the process.
       const stop = new AbortController();
-      for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => stop.abort());
+      onShutdownRequest(() => stop.abort());
       const config = { ...read.config, dataDir: keptDataDir(read.config) };
       const log = dataDirMistake(config.dataDir) ?? logOf(config);
       if (typeof log !== 'string') {

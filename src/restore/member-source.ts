@@ -2,7 +2,7 @@
  * The state of a leasehold member that is stopped, from its data directory, or of a member that wrote a snapshot file (FORMATS.md). Changes
  * neither: a start repairs logs and images, so it is done on a copy.
  */
-import { cp, rm } from 'node:fs/promises';
+import { cp } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { readSnapshotHead, snapshotBlockBytes, snapshotBodyBytes, snapshotHashBytes } from '../base/snapshot-head.ts';
 import { bootMember } from '../disk/boot.ts';
@@ -11,6 +11,7 @@ import { isThere, makeDirectory, removeTree } from '../disk/durable.ts';
 import { presentHolder } from '../disk/lock-holder.ts';
 import { isHashed, type OpenFile } from '../disk/open-file.ts';
 import { holdsMore } from '../ops/memory.ts';
+import { removePath } from '../platform/files.ts';
 import { refuseTooLarge } from '../server/image-weight.ts';
 import { versionQuotaBytes } from '../state/growth.ts';
 import { ImageDamage } from '../state/image-verifier.ts';
@@ -36,7 +37,7 @@ export async function readMember(source: DataPaths, scratch: string): Promise<Me
   if (holder !== undefined) throw new RestoreMistake(`${source.root} is in use by ${holder}; stop that member first`);
   const copy = dataPaths(scratch);
   const notes: string[] = [];
-  await rm(scratch, { recursive: true, force: true });
+  await removePath(scratch);
   await makeDirectory(scratch);
   const { disowned } = memberPaths(source.member);
   if (await isThere(disowned))

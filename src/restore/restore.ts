@@ -3,7 +3,7 @@
  * of the source was read and judged, and the new ids: they follow from the state, so members restored from different ones never meet.
  * Invariants: S1, S6, S8.
  */
-import { realpath, rm, rmdir } from 'node:fs/promises';
+import { realpath, rmdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { emptyBytes } from '../base/bytes.ts';
 import { oldestDataFormat, usersDataFormat } from '../base/data-format.ts';
@@ -15,6 +15,7 @@ import { isThere } from '../disk/durable.ts';
 import { lockDataDir } from '../disk/lock.ts';
 import type { MemberConfig } from '../ops/config.ts';
 import { dataDirMistake } from '../ops/config-files.ts';
+import { removePath } from '../platform/files.ts';
 import {
   type InitialMembership,
   initialMembership,
@@ -81,8 +82,8 @@ async function restore(order: RestoreOrder, progress: Progress): Promise<string>
   } finally {
     await lock.release();
     if (!isDone) {
-      await rm(paths.memberNew, { recursive: true, force: true });
-      if (isNew) await rm(paths.lock, { recursive: true, force: true });
+      await removePath(paths.memberNew);
+      if (isNew) await removePath(paths.lock);
       if (isNew) await rmdir(paths.root).catch(() => undefined);
     }
   }

@@ -3,7 +3,8 @@
  * the limits.
  */
 import { collectSoon } from '../base/collect.ts';
-import { availableMemory, memoryLimit, memoryReserve } from '../ops/memory.ts';
+import { memoryReserve } from '../ops/memory.ts';
+import { availableMemory, memoryLimit } from '../platform/memory.ts';
 import type { Blocks } from '../state/blocks.ts';
 import type { KeyTable } from '../state/key-table.ts';
 

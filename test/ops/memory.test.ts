@@ -1,18 +1,8 @@
 /** Which part of the memory the state may have. */
-import { mkdir, writeFile } from 'node:fs/promises';
 import { totalmem } from 'node:os';
-import { dirname, join } from 'node:path';
-import { expect, onTestFinished, test, vi } from 'vitest';
-import {
-  availableMemory,
-  cachedFileBytes,
-  countedQuota,
-  heapFigures,
-  holdsMore,
-  memoryLimit,
-  memoryReserve,
-} from '../../src/ops/memory.ts';
-import { scratchDirectory } from '../disk/scratch.ts';
+import { expect, test } from 'vitest';
+import { countedQuota, heapFigures, holdsMore, memoryReserve } from '../../src/ops/memory.ts';
+import { availableMemory, memoryLimit } from '../../src/platform/memory.ts';
 
 const mebibyte = 2 ** 20;
 
@@ -36,38 +26,4 @@ test('this machine has a limit, and some of it left', () => {
   expect(availableMemory()).toBeGreaterThan(mebibyte);
   expect(availableMemory()).toBeLessThanOrEqual(memoryLimit());
   expect(heapFigures().usedBytes).toBeLessThan(heapFigures().limitBytes);
-});
-
-test.each([
-  ['no limit', 0, false],
-  ['a limit beyond the machine', 2 ** 63, false],
-  ['a limit', 512 * mebibyte, true],
-])('with %s, what is left in the container counts: %s', (_, limitBytes, counts) => {
-  onTestFinished(() => void vi.restoreAllMocks());
-  vi.spyOn(process, 'constrainedMemory').mockReturnValue(limitBytes);
-  vi.spyOn(process, 'availableMemory').mockReturnValue(Number.NEGATIVE_INFINITY);
-  expect(availableMemory() < 0).toBe(counts);
-});
-
-test.each([
-  ['version 2', '0::/pod/a\n', 'pod/a', 'anon 9\nfile 50\ninactive_file 20\nactive_file 10\n'],
-  ['version 2 in a container', '0::/\n', '', 'inactive_file 20\nactive_file 10\n'],
-  [
-    'version 1',
-    '9:cpu:/\n4:memory:/pod/a\n0::/\n',
-    'memory/pod/a',
-    'inactive_file 1\nactive_file 2\ntotal_inactive_file 20\ntotal_active_file 10\n',
-  ],
-  ['version 1 in a container', '4:memory:/pod/a\n', 'memory', 'total_inactive_file 20\ntotal_active_file 10\n'],
-])('files that a container keeps in memory are room, control groups of %s', async (_, groups, folder, stat) => {
-  const root = await scratchDirectory();
-  expect(cachedFileBytes(root)).toBe(0);
-  for (const [path, text] of [
-    ['proc/self/cgroup', groups],
-    [join('sys/fs/cgroup', folder, 'memory.stat'), stat],
-  ] as const) {
-    await mkdir(dirname(join(root, path)), { recursive: true });
-    await writeFile(join(root, path), text);
-  }
-  expect(cachedFileBytes(root)).toBe(30);
 });

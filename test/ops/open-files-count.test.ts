@@ -1,7 +1,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { Metrics } from '../../src/ops/metrics.ts';
-import { openFiles } from '../../src/ops/open-files.ts';
+import { openFiles } from '../../src/platform/proc.ts';
 
 vi.mock('node:fs', { spy: true });
 

@@ -2,11 +2,12 @@
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
+import { durableWriteFlag, needsSyncAfterWrite } from '../../platform/files.ts';
 import type { LevelImage } from '../level-image.ts';
 import { fileName, type VersionFile } from './catalog.ts';
 import type { RunWriter } from './runs.ts';
 
-const { O_WRONLY, O_CREAT, O_EXCL, O_DSYNC } = constants;
+const { O_WRONLY, O_CREAT, O_EXCL } = constants;
 
 export class Appender {
   readonly file: VersionFile;
@@ -33,6 +34,7 @@ export class Appender {
       if (bytesWritten === 0) throw new Error('the disk took no byte');
       at += bytesWritten;
     }
+    if (needsSyncAfterWrite) await this.#handle.sync();
     if (file.length === 0) await this.#level.syncNames();
     file.length += bytes.length;
     file.liveBytes += recordBytes;
@@ -50,7 +52,7 @@ export class Appender {
       try {
         const handle = await open(
           join(this.#level.directory, fileName(number)),
-          O_WRONLY | O_CREAT | O_EXCL | O_DSYNC,
+          O_WRONLY | O_CREAT | O_EXCL | durableWriteFlag,
           0o600,
         );
         this.file.number = number;

@@ -2,8 +2,9 @@
  * Reads files that the page cache lacks past it, each while its caller works on the one before. Through the cache, a start would take twice
  * as many new pages. It only helps: its caller reads what it cannot, and so reports every error. Decision 0040.
  */
-import { closeSync, constants, openSync, readFileSync, readSync } from 'node:fs';
+import { closeSync, constants, openSync, readSync } from 'node:fs';
 import { open } from 'node:fs/promises';
+import { threadStorageReadBytes } from '../../platform/proc.ts';
 
 /** The first `length` bytes of a file, which are whole pages. */
 export interface FileStart {
@@ -27,7 +28,7 @@ export function areMostlyUncached(files: readonly FileStart[]): boolean {
 }
 
 function needsDisk({ path, length }: FileStart): boolean {
-  const before = bytesFromDisk();
+  const before = threadStorageReadBytes();
   const fd = openSync(path, 'r');
   try {
     // At a fixed place, a start would find the samples of the one before.
@@ -35,11 +36,7 @@ function needsDisk({ path, length }: FileStart): boolean {
   } finally {
     closeSync(fd);
   }
-  return bytesFromDisk() > before;
-}
-
-function bytesFromDisk(): number {
-  return Number(/^read_bytes: (\d+)/m.exec(readFileSync('/proc/thread-self/io', 'latin1'))?.[1]);
+  return threadStorageReadBytes() > before;
 }
 
 export class DirectReader {

@@ -1,0 +1,46 @@
+/** Finds the process that holds a lock on a file, without taking the lock. */
+import { execFile } from 'node:child_process';
+import { open, stat } from 'node:fs/promises';
+import { readKernelFile } from './proc.ts';
+
+/** As in /proc/locks: `fcntl` or `flock`. */
+type LockKind = 'POSIX' | 'FLOCK';
+
+const lsofTimeoutMs = 10_000;
+
+/** The id of the locking process; undefined if none is visible. `expectedPid`: the process that last recorded itself as the holder. */
+export async function lockingProcess(path: string, kind: LockKind, expectedPid?: string): Promise<string | undefined> {
+  if (process.platform === 'linux') return findInLockTable(path, kind, expectedPid);
+  if (process.platform === 'win32') return (await isOpenExclusively(path)) ? expectedPid : undefined;
+  return findWithLsof(path);
+}
+
+/** A container does not see the locks of others. btrfs and overlayfs list another device number, so the process id must match there. */
+async function findInLockTable(path: string, kind: LockKind, expectedPid?: string): Promise<string | undefined> {
+  const file = await stat(path).catch(() => undefined);
+  if (file === undefined) return undefined;
+  const fileDevice = [(file.dev >>> 8) & 0xfff, (file.dev & 0xff) | ((file.dev >>> 12) & 0xfff00)]
+    .map((part) => part.toString(16).padStart(2, '0'))
+    .join(':');
+  const locks = readKernelFile('/proc/locks').matchAll(/^\d+: (\w+) .* (\d+) ([\da-f]+:[\da-f]+):(\d+) /gm);
+  for (const [, lockKind, pid, device, inode] of locks)
+    if (lockKind === kind && inode === String(file.ino) && (device === fileDevice || pid === expectedPid)) return pid;
+  return undefined;
+}
+
+/** On Windows, LevelDB locks a file by opening it without sharing. */
+async function isOpenExclusively(path: string): Promise<boolean> {
+  try {
+    await (await open(path)).close();
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EBUSY';
+  }
+}
+
+/** macOS does not list locks, so any process that has the file open counts. */
+function findWithLsof(path: string): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    execFile('lsof', ['-t', '--', path], { timeout: lsofTimeoutMs }, (_, pids) => resolve(/^\d+/.exec(pids)?.[0]));
+  });
+}

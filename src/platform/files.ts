@@ -1,0 +1,99 @@
+/** File operations whose behavior differs between Linux, macOS and Windows: durable writes, directory sync, rename and removal. */
+import { closeSync, constants, fsyncSync, openSync } from 'node:fs';
+import { open, rename, rm } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const isWindows = process.platform === 'win32';
+
+/**
+ * Whether a write is durable only after `fsync`. On Linux, O_DSYNC is enough. Windows has no such flag, and on macOS it leaves the data in
+ * the drive's cache, which Node's `fsync` flushes with F_FULLFSYNC.
+ */
+export const needsSyncAfterWrite: boolean = process.platform !== 'linux';
+
+/** The `open` flag for files whose writes must be durable. See `needsSyncAfterWrite`. */
+export const durableWriteFlag: number = needsSyncAfterWrite ? 0 : constants.O_DSYNC;
+
+/** The `open` flag for a directory that will be synced. Windows flushes only handles with write access. */
+export const directorySyncFlag: number = isWindows ? constants.O_RDWR : constants.O_RDONLY;
+
+/** Rethrows an error from opening or syncing a directory, unless Windows does not support the operation on that directory. */
+export function ignoreUnsupportedDirectorySync(error: unknown): undefined {
+  if (!isWindowsError(error, ['EPERM', 'EACCES', 'EISDIR', 'EINVAL', 'ENOTSUP'])) throw error;
+}
+
+/** An open directory. A created, renamed or removed entry survives a power failure only after `sync`. */
+export interface DirectoryHandle {
+  sync(): Promise<void>;
+  close(): Promise<void>;
+}
+
+export async function openDirectory(path: string): Promise<DirectoryHandle> {
+  const handle = await open(path, directorySyncFlag).catch(ignoreUnsupportedDirectorySync);
+  return {
+    sync: async () => handle?.sync().catch(ignoreUnsupportedDirectorySync),
+    close: async () => handle?.close(),
+  };
+}
+
+export async function syncDirectory(path: string): Promise<void> {
+  const directory = await openDirectory(path);
+  try {
+    await directory.sync();
+  } finally {
+    await directory.close();
+  }
+}
+
+/** The same as `syncDirectory`, for a process that is about to exit. */
+export function syncDirectoryBlocking(path: string): void {
+  let fd: number | undefined;
+  try {
+    fd = openSync(path, directorySyncFlag);
+    fsyncSync(fd);
+  } catch (error) {
+    ignoreUnsupportedDirectorySync(error);
+  } finally {
+    if (fd !== undefined) closeSync(fd);
+  }
+}
+
+const inUseRetryMs = 50;
+const inUseRetriesMax = 100;
+
+/** Windows refuses to replace or remove a file while a reader, such as a virus scanner, has it open. Retries for five seconds there. */
+export async function retryWhileInUse(operation: () => Promise<void>): Promise<void> {
+  for (let retries = 0; ; retries++) {
+    try {
+      return await operation();
+    } catch (error) {
+      if (retries === inUseRetriesMax || !isWindowsError(error, ['EPERM', 'EACCES', 'EBUSY', 'ENOTEMPTY'])) throw error;
+    }
+    await sleep(inUseRetryMs);
+  }
+}
+
+/** Renames a file or a directory. The caller must have closed all files in a directory. */
+export function renamePath(from: string, to: string): Promise<void> {
+  return retryWhileInUse(() => rename(from, to));
+}
+
+/** Removes a file or a directory tree, if it exists. */
+export function removePath(path: string): Promise<void> {
+  return retryWhileInUse(() => rm(path, { recursive: true, force: true }));
+}
+
+/**
+ * Whether a LevelDB error message blames the environment (permissions, space, limits) rather than the stored data. Windows translates its
+ * messages, so there every I/O error does unless it is known to mean a missing file: intact data must never count as corrupt.
+ */
+export function isEnvironmentError(message: string): boolean {
+  if (isWindows) return message.startsWith('IO error') && !/cannot find|not found/i.test(message);
+  return /permission denied|not permitted|too many open files|no space left|read-only|quota exceeded|cannot allocate/i.test(
+    message,
+  );
+}
+
+function isWindowsError(error: unknown, codes: readonly string[]): boolean {
+  return isWindows && error instanceof Error && 'code' in error && codes.includes(String(error.code));
+}
