@@ -116,6 +116,7 @@ function sourceFiles() {
     'tsconfig.json',
     'tsconfig.build.json',
     join('scripts', 'programs.mjs'),
+    join('scripts', 'library.mjs'),
     join('scripts', 'plain-fields.mjs'),
   ];
   for (const folder of ['src', 'cluster', 'proto']) {
