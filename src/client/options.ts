@@ -63,8 +63,7 @@ export function settingsOf(options: ClientOptions): Settings {
   if (!Array.isArray(endpoints) || endpoints.length === 0)
     throw new LeaseError('invalid_argument', "endpoints is empty; name at least one, as in ['127.0.0.1:2379']");
   for (const endpoint of endpoints) parseEndpoint(endpoint, tls !== undefined);
-  if (auth !== undefined && !('token' in auth) && auth.user === '')
-    throw new LeaseError('invalid_argument', 'auth.user is empty; leave auth out to come without a name');
+  if (auth !== undefined) checkCredentials(auth);
   if (prefer !== 'any' && prefer !== 'leader')
     throw new LeaseError('invalid_argument', `prefer is ${JSON.stringify(prefer)}; write 'any' or 'leader'`);
   return {
@@ -79,4 +78,13 @@ export function settingsOf(options: ClientOptions): Settings {
     clock: options.clock ?? systemClock,
     connect: options.connect ?? grpcConnect({ tls, pingMs, pingAnswerMs }),
   };
+}
+
+/** Missing fields are accepted: they often come from environment variables that are unset where authentication is disabled. */
+function checkCredentials({ user, password, token }: Credentials): void {
+  for (const [name, value] of Object.entries({ user, password, token }))
+    if (typeof (value ?? '') !== 'string')
+      throw new LeaseError('invalid_argument', `auth.${name} must be a string; its type is ${typeof value}`);
+  if (user === '' && token === undefined)
+    throw new LeaseError('invalid_argument', 'auth.user is empty; omit auth to connect without authentication');
 }

@@ -9,8 +9,19 @@ import { calls } from '../wire/schema.ts';
 import type { Members } from './members.ts';
 import { type Patience, patiently } from './patience.ts';
 
-/** A user with a password, or a token (JWT) from another source. */
-export type Credentials = { readonly user: string; readonly password: string } | { readonly token: string };
+/**
+ * Either `user` and `password`, or a `token` (JWT) from another source. All are strings, which `new Client` checks.
+ *
+ * The fields are loosely typed for compatibility: programs for 0.1.0 extend this interface and use `user` as a string, while programs for
+ * 0.2.0 omit `user`. No stricter type accepts both.
+ */
+// biome-ignore-start lint/suspicious/noExplicitAny: see above
+export interface Credentials {
+  readonly user?: any;
+  readonly password?: any;
+  readonly token?: any;
+}
+// biome-ignore-end lint/suspicious/noExplicitAny: see above
 
 /** Maximum time for one attempt to get a token. Members hash passwords slowly on purpose. */
 const fetchMsMax = 5_000;
@@ -31,7 +42,7 @@ export class Tokens {
 
   /** Whether there can be another token after one that is refused. */
   get renewable(): boolean {
-    return 'password' in this.#credentials;
+    return this.#credentials.token === undefined && this.#credentials.user !== undefined;
   }
 
   /** The token to send; undefined if authentication is disabled. Rejects with a `LeaseError`. */
@@ -49,7 +60,7 @@ export class Tokens {
   }
 
   async #fetch(): Promise<string | undefined> {
-    if ('token' in this.#credentials) {
+    if (!this.renewable) {
       this.#held = { token: this.#credentials.token };
       return this.#held.token;
     }
