@@ -61,3 +61,17 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Prom
     });
   });
 }
+
+/** Runs `step` with a signal that aborts with the first of `signals`. Unlike `AbortSignal.any`, it leaves nothing attached afterwards. */
+export async function withAnySignal<T>(
+  signals: readonly (AbortSignal | undefined)[],
+  step: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const any = new AbortController();
+  const undoes = signals.map((signal) => signal && onAbort(signal, () => any.abort(signal.reason)));
+  try {
+    return await step(any.signal);
+  } finally {
+    for (const undo of undoes) undo?.();
+  }
+}

@@ -8,10 +8,11 @@ import type { ScanOptions } from './kv/pages.ts';
 import { Txn } from './kv/txn.ts';
 import type { Deleted, KeyValue, Listing, Written } from './kv/views.ts';
 import { LeaseClient } from './lease/lease-client.ts';
+import { deleteKeys } from './lock/cleanup.ts';
 import type { Election, ElectionOptions } from './lock/election.ts';
 import type { Held } from './lock/held.ts';
 import { Locking } from './lock/locking.ts';
-import type { LockOptions } from './lock/locks.ts';
+import type { LockCallback, LockOptions, SemaphoreOptions } from './lock/locks.ts';
 import type { Session, SessionOptions } from './lock/session.ts';
 import { type ClientOptions, settingsOf } from './options.ts';
 import type { RegistrationParts } from './registry/keeping.ts';
@@ -56,7 +57,7 @@ export type { LeaseStory } from './lease/story.ts';
 export type { CampaignOptions, Election, ElectionOptions } from './lock/election.ts';
 export type { Held } from './lock/held.ts';
 export type { Leader } from './lock/leaders.ts';
-export type { LockOptions } from './lock/locks.ts';
+export type { LockCallback, LockOptions, SemaphoreOptions } from './lock/locks.ts';
 export type { Session, SessionOptions } from './lock/session.ts';
 export type { Term } from './lock/term.ts';
 export type { ClientOptions } from './options.ts';
@@ -78,26 +79,33 @@ export type { DeleteEvent, ProgressEvent, PutEvent, ResyncEvent, WatchEvent } fr
 export type { View } from './watch/view.ts';
 export type { Watch, WatchOptions } from './watch/watch.ts';
 
+/** How long `close` tries to delete the keys of waiters. */
+const closeMsMax = 1_000;
+
 /** A client of one cluster. Options: `ClientOptions`. Close it after use, or create it with `await using`. */
 export class Client extends LeaseClient implements AsyncDisposable {
   readonly #kv: Kv;
   readonly #locking: Locking;
   readonly #members: Members;
   readonly #closed: AbortController;
+  /** For the requests that `close` itself sends. */
+  readonly #closingCalls: Calls;
+  #closing: Promise<void> | undefined;
 
   /** Throws a `LeaseError` (`invalid_argument`) that names the wrong option. Connects on the first call. */
   constructor(options: ClientOptions) {
     const { endpoints, connect, clock, auth, timeoutMs, connectMs, namespace, ...how } = settingsOf(options);
     const members = new Members(endpoints, connect, clock, connectMs);
     const tokens = auth === undefined ? undefined : new Tokens(members, auth, clock);
-    const calls = new Calls(members, clock, tokens, timeoutMs);
+    const closed = new AbortController();
+    const calls = new Calls(members, clock, tokens, timeoutMs, closed.signal);
     const streams = new Streams(members, calls);
     if (how.prefer === 'leader') preferLeader(clock, members, calls);
     if (how.discover) discover(clock, members, calls, endpoints, how.secure);
-    const closed = new AbortController();
     super({ calls, streams, clock, namespace, timeoutMs, closed: closed.signal });
     this.#members = members;
     this.#closed = closed;
+    this.#closingCalls = new Calls(members, clock, tokens, closeMsMax);
     this.#kv = new Kv(this.core, this.leasedTxns);
     this.#locking = new Locking(this.leaseParts, this.lanes, (ttl, settings) => this.lease({ ttl, ...settings }));
   }
@@ -175,31 +183,67 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Waits for the lock, first come, first served. With a body: runs it under the lock, then releases the lock. Without: returns the lock,
-   * and you release it. Rejects with `cancelled` or `timeout` if the wait is given up, which leaves no key behind, and with `lease_lost` if
-   * the session ends meanwhile. An error of the body comes first; else an error of the release, which is `lease_lost` or `not_held` if the
-   * lock was lost before the body ended.
+   * Waits for an exclusive lock, first come, first served, also through outages. Locks are not reentrant. Rejects with `cancelled`,
+   * `timeout` or `lease_lost` if the wait ends early, which leaves no key behind.
+   *
+   * Without a callback, returns the lock for you to release. With one, runs it, releases the lock and returns its result, even if the
+   * release fails. If the lock was lost before the callback finished, rejects with `lease_lost` or `not_held`, and `mayHaveApplied`.
    * @example
    * await client.lock('invoice/42', { ttl: '15s', signal: request.signal }, async (held) => {
    *   await db.query('update … where fence < $1', [held.token]);
    * });
    * await using held = await client.lock('report');
    */
-  lock<T>(name: KeyLike, body: (held: Held) => T | Promise<T>): Promise<T>;
-  lock<T>(name: KeyLike, options: LockOptions, body: (held: Held) => T | Promise<T>): Promise<T>;
+  lock<T>(name: KeyLike, body: LockCallback<T>): Promise<T>;
+  lock<T>(name: KeyLike, options: LockOptions, body: LockCallback<T>): Promise<T>;
   lock(name: KeyLike, options?: LockOptions): Promise<Held>;
-  lock<T>(
-    name: KeyLike,
-    ...[first, last]: readonly (LockOptions | ((held: Held) => T | Promise<T>) | undefined)[]
-  ): Promise<T | Held> {
-    const { locks } = this.#locking;
-    if (typeof first === 'function') return locks.during(name, {}, first);
-    return typeof last === 'function' ? locks.during(name, first ?? {}, last) : locks.lock(name, first ?? {});
+  lock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
+    return this.#locking.locks.acquire('lock', name, args);
   }
 
-  /** Takes the lock if it is free, else returns undefined without waiting. Release it with `release` or `await using`. */
-  tryLock(name: KeyLike, options: LockOptions = {}): Promise<Held | undefined> {
-    return this.#locking.locks.tryLock(name, options);
+  /** Like `lock`, but if the lock is not free, returns undefined without waiting or running the callback. */
+  tryLock<T>(name: KeyLike, body: LockCallback<T>): Promise<T | undefined>;
+  tryLock<T>(name: KeyLike, options: LockOptions, body: LockCallback<T>): Promise<T | undefined>;
+  tryLock(name: KeyLike, options?: LockOptions): Promise<Held | undefined>;
+  tryLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
+    return this.#locking.locks.tryAcquire('lock', name, args);
+  }
+
+  /**
+   * Like `lock`, but shared with other readers; `lock` on the same name is the write side. A reader waits for all earlier writers, even
+   * those that are still waiting, so writers do not starve.
+   */
+  readLock<T>(name: KeyLike, body: LockCallback<T>): Promise<T>;
+  readLock<T>(name: KeyLike, options: LockOptions, body: LockCallback<T>): Promise<T>;
+  readLock(name: KeyLike, options?: LockOptions): Promise<Held>;
+  readLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
+    return this.#locking.locks.acquire('read lock', name, args);
+  }
+
+  /** Like `readLock`, but returns undefined if a writer holds the lock or waits for it. */
+  tryReadLock<T>(name: KeyLike, body: LockCallback<T>): Promise<T | undefined>;
+  tryReadLock<T>(name: KeyLike, options: LockOptions, body: LockCallback<T>): Promise<T | undefined>;
+  tryReadLock(name: KeyLike, options?: LockOptions): Promise<Held | undefined>;
+  tryReadLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
+    return this.#locking.locks.tryAcquire('read lock', name, args);
+  }
+
+  /**
+   * Like `lock`, but admits up to `limit` holders at a time. Rejects with `invalid_argument` if the name is in use with another limit.
+   * @example
+   * await client.semaphore('exports', { limit: 3 }, ({ signal }) => runExport({ signal }));
+   */
+  semaphore<T>(name: KeyLike, options: SemaphoreOptions, body: LockCallback<T>): Promise<T>;
+  semaphore(name: KeyLike, options: SemaphoreOptions): Promise<Held>;
+  semaphore(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
+    return this.#locking.locks.acquire('semaphore', name, args);
+  }
+
+  /** Like `semaphore`, but returns undefined if no slot is free. */
+  trySemaphore<T>(name: KeyLike, options: SemaphoreOptions, body: LockCallback<T>): Promise<T | undefined>;
+  trySemaphore(name: KeyLike, options: SemaphoreOptions): Promise<Held | undefined>;
+  trySemaphore(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
+    return this.#locking.locks.tryAcquire('semaphore', name, args);
   }
 
   /**
@@ -229,15 +273,27 @@ export class Client extends LeaseClient implements AsyncDisposable {
     return new Registry(this.#registrationParts(), options);
   }
 
-  /** Closes everything that is open; pending calls fail with `closed`. Leases stay until their TTL runs out. */
+  /**
+   * Closes the client; pending calls fail with `closed`. Removes its waiters from their queues, which takes at most a second. Leases, and
+   * locks that are still held, remain until their TTL expires, because the work under them may still be running.
+   */
   async close(): Promise<void> {
-    if (this.#closed.signal.aborted) return;
-    this.#closed.abort();
-    this.#members.close();
+    if (!this.#closed.signal.aborted) this.#closing = this.#close();
+    await this.#closing;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  async #close(): Promise<void> {
+    const keys = this.#locking.unheldKeys;
+    this.#closed.abort();
+    if (keys.length > 0) {
+      const deleted = deleteKeys(this.#closingCalls, keys);
+      await (this.core.clock.advanceUntil?.(deleted, closeMsMax) ?? deleted);
+    }
+    this.#members.close();
   }
 
   #registrationParts(): RegistrationParts {

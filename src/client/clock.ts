@@ -19,6 +19,8 @@ export interface Clock {
   after(delayMs: number, step: () => void, background?: 'background'): Timer;
   /** In [0, 1); spreads retries and renewals. */
   random(): number;
+  /** @internal Only on a simulated clock: advances time until `work` settles, for at most `withinMs`. Never rejects. */
+  advanceUntil?: (work: Promise<void>, withinMs: number) => Promise<void>;
 }
 
 /** Node's longest timer; a longer one would fire at once. */

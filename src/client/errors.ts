@@ -56,7 +56,7 @@ export class LeaseError extends Error {
   readonly code: ErrorCode;
   /** The same call may succeed later or on another member. */
   readonly retryable: boolean;
-  /** The write may have been applied. Always false for reads. */
+  /** The write may have been applied, or the callback of a lock has run. Always false for reads. */
   readonly mayHaveApplied: boolean;
 
   constructor(code: ErrorCode, message: string, options: LeaseErrorOptions = {}) {
@@ -205,4 +205,11 @@ export function closedError(what: string, mayHaveApplied = false): LeaseError {
 /** The error of a call whose own signal fired; the signal's reason is its cause. */
 export function cancelledError(signal: AbortSignal, mayHaveApplied = false): LeaseError {
   return new LeaseError('cancelled', 'cancelled by the caller', { cause: signal.reason, mayHaveApplied });
+}
+
+/** The same error with other flags. Errors may be shared by several callers, so it is copied. */
+export function withFlags(error: LeaseError, flags: Omit<LeaseErrorOptions, 'cause'>): LeaseError {
+  const { retryable = error.retryable, mayHaveApplied = error.mayHaveApplied } = flags;
+  if (retryable === error.retryable && mayHaveApplied === error.mayHaveApplied) return error;
+  return new LeaseError(error.code, error.message, { retryable, mayHaveApplied, cause: error.cause });
 }

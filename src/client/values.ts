@@ -22,9 +22,8 @@ export function durationMs(duration: Duration, name: string): number {
   const [, digits = '', unit = ''] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(String(duration)) ?? [];
   const ms = typeof duration === 'number' ? duration : Number(digits) * (unitMs[unit] ?? Number.NaN);
   if (Number.isFinite(ms) && ms >= 0 && (digits !== '') === (typeof duration === 'string')) return ms;
-  throw invalid(
-    `${name} ${JSON.stringify(duration)} is no duration; write milliseconds, or '500ms', '10s', '5m', '1h'`,
-  );
+  const given = typeof duration === 'number' || typeof duration === 'bigint' ? duration : JSON.stringify(duration);
+  throw invalid(`${name} ${given} is no duration; write milliseconds, or '500ms', '10s', '5m', '1h'`);
 }
 
 /** The wire has whole seconds; fractions are rounded up, so that a lease never gets less than requested. */
@@ -163,4 +162,11 @@ export function joined(...parts: readonly Uint8Array[]): Uint8Array {
     at += part.length;
   }
   return whole;
+}
+
+/** A string that identifies the bytes and sorts like them. */
+export function keyId(key: Uint8Array): string {
+  let id = '';
+  for (const byte of key) id += String.fromCharCode(byte);
+  return id;
 }

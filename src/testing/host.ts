@@ -22,6 +22,8 @@ interface Waiting {
 }
 
 export class Host implements Clock {
+  /** Set for the hosts of clients, so that `client.close()` also completes while the test does not advance time. */
+  advanceUntil?: (work: Promise<void>, withinMs: number) => Promise<void>;
   readonly name: string;
   readonly timeline: Timeline;
   readonly #prng: Prng;

@@ -238,6 +238,11 @@ export class TestCluster implements AsyncDisposable {
     this.#driver.stop();
   }
 
+  /** The same as `stop`. */
+  close(): Promise<void> {
+    return this.stop();
+  }
+
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
@@ -246,6 +251,7 @@ export class TestCluster implements AsyncDisposable {
 
   #process(name: string, rate: number, startMs: number): ClientProcess {
     const host = new Host(name, this.#timeline, new Prng(this.#seed, `host ${name}`), rate, startMs);
+    host.advanceUntil = (work, withinMs) => this.#driver.until(work, withinMs).catch(() => {});
     const process = new ClientProcess(host, {
       network: this.#network,
       members: this.#members,

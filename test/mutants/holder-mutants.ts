@@ -115,8 +115,8 @@ export const holderMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/client/lock/queue.ts',
-        '        failures = 0;\n',
-        '        failures = 0;\n        return { modRevision: own.modRevision, revision };\n',
+        'position.revision, signal);\n',
+        'position.revision, signal);\n      return position;\n',
       ),
     ],
     caughtBy: ['F3', 'F6', 'F7'],

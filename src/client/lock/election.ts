@@ -1,15 +1,17 @@
 /** Elections: candidates queue as for a lock. The first in the queue leads, and its key's value is its proclamation. */
+import { withAnySignal } from '../abort.ts';
 import { sleep } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { bytesOf, type Duration, type KeyLike, type ValueLike, type WireRange } from '../values.ts';
-import { Ends } from './ends.ts';
 import { type Leader, leaders, oldest } from './leaders.ts';
-import { firstPlace, type QueueParts } from './queue.ts';
+import { exclusive } from './mode.ts';
+import { Candidate, type QueueParts } from './queue.ts';
 import { queueRange } from './queue-wire.ts';
 import type { Session, Sessions } from './session.ts';
 import { Term } from './term.ts';
+import { Wait } from './wait.ts';
 
 export interface ElectionOptions {
   /** Session for the terms. By default one of the client's own, replaced after each loss. */
@@ -68,7 +70,7 @@ export class Election {
   }
 
   async *#terms(value: Uint8Array, stop: AbortSignal): AsyncGenerator<Term, void, undefined> {
-    const { clock } = this.#parts.core;
+    const { clock, closed } = this.#parts.core;
     for (let failures = 0; !stop.aborted; ) {
       let term: Term;
       try {
@@ -78,7 +80,7 @@ export class Election {
         if (stop.aborted) return;
         if (!this.#mayPass(error)) throw error;
         const pauseMs = Math.min(pauseMsMax, pauseMsMin * 2 ** failures++) * (0.5 + clock.random());
-        await sleep(clock, pauseMs, stop);
+        await withAnySignal([stop, closed], (signal) => sleep(clock, pauseMs, signal));
         continue;
       }
       try {
@@ -89,15 +91,14 @@ export class Election {
     }
   }
 
-  async #term(value: Uint8Array, stop: AbortSignal): Promise<Term> {
-    const ends = new Ends(this.#parts.core, { signal: stop }, 'the campaign');
-    try {
-      const use = await this.#sessions.use(this.#options.session, this.#options.ttl, ends.signal);
-      const place = await firstPlace(this.#parts, this.#queue, { use, value }, ends);
-      return new Term(this.#parts, place, stop);
-    } finally {
-      ends.close();
-    }
+  #term(value: Uint8Array, stop: AbortSignal): Promise<Term> {
+    const parts = this.#parts;
+    const options = { signal: stop, timeoutMs: Number.POSITIVE_INFINITY, subject: 'the election' };
+    return Wait.run(parts.core, options, async (wait) => {
+      const use = await this.#sessions.use(this.#options.session, this.#options.ttl, wait.signal);
+      const candidate = new Candidate(parts, { queue: this.#queue, mode: exclusive, use, value }, wait);
+      return new Term(parts, await candidate.acquire(), stop);
+    });
   }
 
   /** Whether to campaign again after this error. */

@@ -3,34 +3,37 @@
  * clocks instead of trusting a timer, so the first one after a pause of the process is right.
  */
 import { onAbort } from '../abort.ts';
+import { elapsedMs, instantOf } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { withoutNamespace } from '../values.ts';
 import { Watch } from '../watch/watch.ts';
-import { lostError } from './ends.ts';
-import type { FirstPlace, QueueParts } from './queue.ts';
+import type { Place, QueueParts } from './queue.ts';
 import { heldCompares } from './queue-wire.ts';
+import { lostError } from './wait.ts';
 
 /** A lock that is held; terms of elections extend it. */
 export class Held implements AsyncDisposable {
   /** Its key, without the client's namespace. */
   readonly key: Uint8Array;
   /**
-   * Fencing token, greater than that of every earlier holder. Send it with each request to the protected resource, which should refuse
-   * tokens smaller than the greatest it has seen.
+   * Fencing token: unique, and increasing in queue order. That of an exclusive lock is greater than that of every earlier holder: send it
+   * with each request to the protected resource, which should reject tokens smaller than the greatest it has seen.
    */
   readonly token: bigint;
   /** @internal */
   protected readonly parts: QueueParts;
   /** @internal */
-  protected readonly place: FirstPlace;
+  protected readonly place: Place;
   readonly #lost = new AbortController();
   readonly #undo: (() => void)[] = [];
   #released: Promise<void> | undefined;
+  /** The last request to delete the key failed. */
+  #releaseFailed = false;
 
-  /** Internal: made for a place at the head of the queue. */
-  constructor(parts: QueueParts, place: FirstPlace) {
+  /** Internal: created for an admitted key. */
+  constructor(parts: QueueParts, place: Place) {
     this.parts = parts;
     this.place = place;
     this.key = withoutNamespace(place.key, parts.core.namespace);
@@ -48,7 +51,7 @@ export class Held implements AsyncDisposable {
     return this.lost();
   }
 
-  /** @internal The revision at which it was first in the queue. */
+  /** @internal The revision at which it was acquired. */
   get revision(): bigint {
     return this.place.revision;
   }
@@ -76,17 +79,35 @@ export class Held implements AsyncDisposable {
 
   /**
    * Releases it by deleting its key; a newer holder's key is never touched. Rejects with `lease_lost` or `not_held` if it was lost before.
-   * If the call fails, rejects with its error and keeps trying in the background until the lease ends. `signal` cancels the call. Further
-   * calls return the first one's result.
+   * If the request fails, rejects with its error and retries in the background; calling it again then sends a new request. Otherwise
+   * further calls return the first one's result.
    */
   release(settings: CallSettings = {}): Promise<void> {
+    if (this.#releaseFailed) this.#released = this.#releaseAgain(settings);
     this.#released ??= this.#release(settings);
     return this.#released;
   }
 
   /** Like `release`, but never rejects, so that it hides no error of the block it ends. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.release().catch(() => {});
+    await (this.#released ?? this.release()).catch(() => {});
+  }
+
+  /** @internal Runs the callback and releases the lock. Rejects only if the callback does, or if the lock was lost before it finished. */
+  async run<T>(callback: (held: Held) => T | Promise<T>): Promise<T> {
+    let result: T;
+    try {
+      result = await callback(this);
+    } catch (error) {
+      await this[Symbol.asyncDispose]();
+      throw error;
+    }
+    await (this.#released ?? this.release()).catch((cause: LeaseError) => {
+      if (this.#releaseFailed) return;
+      const message = `the callback ran, but the lock was lost: ${cause.message}`;
+      throw new LeaseError(cause.code, message, { mayHaveApplied: true, cause });
+    });
+    return result;
   }
 
   /** Throws if it is no longer held. */
@@ -110,14 +131,27 @@ export class Held implements AsyncDisposable {
 
   async #release(settings: CallSettings): Promise<void> {
     const lost = this.held() ? undefined : lostError(this.lost());
-    this.end(new LeaseError('not_held', 'it was given back'));
-    const { key, token, unsettled, use } = this.place;
-    const leaving = { key, token, unsettled, use };
+    const { core, cleanup } = this.parts;
+    const began = instantOf(core.clock);
+    const { remaining } = this.place.use.session.lease;
+    this.end(new LeaseError('not_held', 'it was released'));
     if (lost !== undefined) {
-      this.parts.leavings.leaveSoon(leaving);
+      cleanup.remove(this.place).catch(() => {});
       throw lost;
     }
-    if (!(await this.parts.leavings.leave(leaving, settings))) throw gone();
+    const found = await cleanup.remove(this.place, settings).catch((error) => this.#failed(error));
+    // The key may expire during a slow release. That does not mean that it was lost before the release.
+    if (!found && elapsedMs(core.clock, began) < remaining) throw gone();
+  }
+
+  async #releaseAgain(settings: CallSettings): Promise<void> {
+    this.#releaseFailed = false;
+    await this.parts.cleanup.delete(this.place, settings).catch((error) => this.#failed(error));
+  }
+
+  #failed(error: unknown): never {
+    this.#releaseFailed = true;
+    throw error;
   }
 
   /** Notices when the key is deleted by an operator or another user of the lease. */

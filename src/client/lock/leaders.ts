@@ -1,11 +1,12 @@
 /** The leader of an election: read once, or followed. Keeps all candidates up to date from a watch, so that no leader is missed. */
+import { withAnySignal } from '../abort.ts';
 import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import { listAll, type Page } from '../kv/pages.ts';
 import { KeyValue, raw } from '../kv/views.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { type KeyRange, type WireRange, withoutNamespace } from '../values.ts';
+import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchEvent } from '../watch/events.ts';
 import { pauseAfter } from '../watch/lanes.ts';
 import { Watch } from '../watch/watch.ts';
@@ -63,7 +64,7 @@ async function listed(core: Core, range: KeyRange, stop: AbortSignal): Promise<P
       return await listAll(core, range, { codec: raw, signal: stop });
     } catch (error) {
       if (stop.aborted || !(error instanceof LeaseError) || !error.retryable) throw error;
-      await sleep(core.clock, pauseAfter(core, failures), stop);
+      await withAnySignal([stop, core.closed], (signal) => sleep(core.clock, pauseAfter(core, failures), signal));
     }
   }
 }
@@ -76,7 +77,7 @@ class Candidates {
 
   list(items: readonly KeyValue[]): void {
     this.#kvs.clear();
-    for (const kv of items) this.#kvs.set(nameOf(kv.key), kv);
+    for (const kv of items) this.#kvs.set(keyId(kv.key), kv);
     this.#look();
   }
 
@@ -86,8 +87,8 @@ class Candidates {
     for (const event of events) {
       if (event.revision !== at) this.#look();
       at = event.revision;
-      if (event.type === 'put') this.#kvs.set(nameOf(event.key), event.kv);
-      else if (event.type === 'delete') this.#kvs.delete(nameOf(event.key));
+      if (event.type === 'put') this.#kvs.set(keyId(event.key), event.kv);
+      else if (event.type === 'delete') this.#kvs.delete(keyId(event.key));
       else if (event.type === 'resync') this.list(event.items);
     }
     this.#look();
@@ -112,9 +113,4 @@ class Candidates {
     this.#told = first;
     this.#unread.push(first === undefined ? undefined : leaderOf(first));
   }
-}
-
-/** Bytes as a Map key. */
-function nameOf(key: Uint8Array): string {
-  return String.fromCharCode(...key);
 }

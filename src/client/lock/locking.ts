@@ -2,8 +2,8 @@
 import type { LeaseParts } from '../lease/lease.ts';
 import type { KeyLike } from '../values.ts';
 import type { Lanes } from '../watch/lanes.ts';
+import { Cleanup } from './cleanup.ts';
 import { Election, type ElectionOptions } from './election.ts';
-import { Leavings } from './leavings.ts';
 import { Locks } from './locks.ts';
 import type { QueueParts } from './queue.ts';
 import { type KeepLease, type Session, type SessionOptions, Sessions } from './session.ts';
@@ -16,9 +16,14 @@ export class Locking {
 
   constructor(leaseParts: LeaseParts, lanes: Lanes, keep: KeepLease) {
     const { core } = leaseParts;
-    this.#parts = { core, lanes, leavings: new Leavings(core) };
+    this.#parts = { core, lanes, cleanup: new Cleanup(core) };
     this.#sessions = new Sessions(keep);
-    this.locks = new Locks(this.#parts, this.#sessions, new Shortcut(leaseParts, this.#parts.leavings));
+    this.locks = new Locks(this.#parts, this.#sessions, new Shortcut(leaseParts, this.#parts.cleanup));
+  }
+
+  /** The keys of waiters, and of locks whose release is pending. */
+  get unheldKeys(): readonly Uint8Array[] {
+    return this.#parts.cleanup.tracked;
   }
 
   session(options: SessionOptions = {}): Promise<Session> {

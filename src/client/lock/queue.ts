@@ -1,177 +1,207 @@
 /**
- * The queue of a lock or an election. A candidate waits only for the next older key, so that each release wakes one candidate and not all.
- * It owns the queue when one linearizable read shows its own key and no older one. A wait that ends early deletes its key. Keeps V9.
+ * The queue of a lock or an election. A candidate watches only the keys just ahead of it, so a release does not wake all waiters. It is
+ * admitted when one linearizable read shows its own key and no blocker. A wait that ends early deletes its key. Keeps V9.
  */
-import { sleep } from '../clock.ts';
+import { unlessAborted, withAnySignal } from '../abort.ts';
 import type { Core } from '../core.ts';
-import { LeaseError } from '../errors.ts';
-import { type WireRange, withoutNamespace } from '../values.ts';
+import { LeaseError, withFlags } from '../errors.ts';
+import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { Lanes } from '../watch/lanes.ts';
 import { Watch } from '../watch/watch.ts';
-import { type Ends, lostError } from './ends.ts';
-import type { Leavings } from './leavings.ts';
-import { candidateKey, entered, enterTxn, type Look, looked, lookTxn, type Seen } from './queue-wire.ts';
+import type { Cleanup } from './cleanup.ts';
+import { type Blockers, blockersOf, type Mode } from './mode.ts';
+import {
+  candidateKey,
+  type Entry,
+  entered,
+  enterTxn,
+  type Position,
+  positionOf,
+  positionTxn,
+  type QueueKey,
+  type Revisions,
+} from './queue-wire.ts';
 import type { SessionUse } from './session.ts';
+import { lostError, type Wait } from './wait.ts';
 
 /** Shared by all locks and elections of a client. */
 export interface QueueParts {
   readonly core: Core;
   /** The client's watch streams. */
   readonly lanes: Lanes;
-  readonly leavings: Leavings;
+  readonly cleanup: Cleanup;
 }
 
-/** The first place in a queue. Its holder must leave it in the end. */
-export interface FirstPlace {
+/** An admitted key. Its holder must delete it in the end. */
+export interface Place extends Revisions {
   /** Full key. */
   readonly key: Uint8Array;
-  readonly token: bigint;
-  readonly modRevision: bigint;
-  /** The revision at which the key was first in the queue. */
-  readonly revision: bigint;
-  /** See `Leaving`. */
+  /** See `Removal`. */
   readonly unsettled: boolean;
   readonly use: SessionUse;
 }
 
-const pauseMsMin = 50;
-const pauseMsMax = 2_000;
-
-/** A candidate: its session and its value. */
 export interface Candidacy {
-  readonly use: SessionUse;
+  readonly queue: WireRange;
+  readonly mode: Mode;
   readonly value: Uint8Array;
+  /** Passed on to the place, or ended if the candidate is not admitted. */
+  readonly use: SessionUse;
 }
 
-/**
- * Enters the queue and waits for the first place. Takes over the session use: the place keeps it, or it is released on failure. Rejects
- * with the reason of `ends`, with `lease_lost`, or with the error of entering.
- */
-export async function firstPlace(
-  parts: QueueParts,
-  queue: WireRange,
-  candidacy: Candidacy,
-  ends: Ends,
-): Promise<FirstPlace> {
-  const place = await enter(parts, queue, candidacy, ends, false);
-  if (place === undefined) throw new LeaseError('internal', 'the queue was not entered');
-  return place;
-}
+/** Above this many keys, a waiter opens one watch on the whole queue instead of one per key. */
+const keyWatchesMax = 16;
 
-/** Like `firstPlace`, but enters only an empty queue; else resolves to undefined. */
-export function placeIfEmpty(
-  parts: QueueParts,
-  queue: WireRange,
-  candidacy: Candidacy,
-  ends: Ends,
-): Promise<FirstPlace | undefined> {
-  return enter(parts, queue, candidacy, ends, true);
-}
-
-async function enter(
-  parts: QueueParts,
-  queue: WireRange,
-  { use, value }: Candidacy,
-  ends: Ends,
-  onlyEmpty: boolean,
-): Promise<FirstPlace | undefined> {
-  const { session } = use;
-  const key = candidateKey(queue, session.id, session.nextSerial());
-  const entry = new Entry(parts, { queue, key });
-  try {
-    ends.on(session.signal, () => lostError(session.signal));
-    ends.check();
-    const seen = await entry.enter(session.id, value, onlyEmpty, ends.signal);
-    if (seen === undefined) {
-      // An unanswered earlier attempt may still arrive and find the queue empty.
-      if (entry.unsettled) parts.leavings.leaveSoon({ key, token: undefined, unsettled: true, use });
-      else await use.giveBack();
-      return undefined;
-    }
-    const { token } = seen;
-    const own = seen.first ? seen : await entry.wait(token, ends.signal);
-    if (!session.held()) throw lostError(session.signal);
-    ends.check();
-    return { key, token, modRevision: own.modRevision, revision: own.revision, unsettled: entry.unsettled, use };
-  } catch (error) {
-    if (entry.asked) parts.leavings.leaveSoon({ key, token: undefined, unsettled: entry.unsettled, use });
-    // Not awaited: a cancelled caller returns at once, even if no member answers.
-    else void use.giveBack();
-    if (!(error instanceof LeaseError) || error.code !== 'lease_not_found') throw ends.reasonOf(error);
-    use.discard();
-    throw ends.reasonOf(new LeaseError('lease_lost', 'the cluster does not know the lease', { cause: error }));
-  }
-}
-
-class Entry {
+/** One key's passage through a queue. Used once. */
+export class Candidate {
   readonly #parts: QueueParts;
-  readonly #at: { readonly queue: WireRange; readonly key: Uint8Array };
-  #attempts = 0;
-  #answered = false;
+  readonly #wait: Wait;
+  readonly #use: SessionUse;
+  readonly #value: Uint8Array;
+  readonly #at: QueueKey;
+  /** Requests to create the key that got no response, and may still be applied. */
+  #unanswered = 0;
+  #queued = false;
 
-  constructor(parts: QueueParts, at: { readonly queue: WireRange; readonly key: Uint8Array }) {
+  constructor(parts: QueueParts, { queue, mode, value, use }: Candidacy, wait: Wait) {
     this.#parts = parts;
-    this.#at = at;
+    this.#wait = wait;
+    this.#use = use;
+    this.#value = value;
+    this.#at = { queue, mode, key: candidateKey(queue, mode, use.session.id, use.session.nextSerial()) };
   }
 
-  /** True if the key may exist. */
-  get asked(): boolean {
-    return this.#attempts > 0;
+  /** Enters the queue and waits until it is admitted. */
+  async acquire(): Promise<Place> {
+    const admitted = await this.#underSession(async (signal) => {
+      const entry = await this.#enter(false, signal);
+      if (entry === undefined) throw new LeaseError('internal', 'the queue was not entered');
+      return entry.admitted ? entry : await this.#untilAdmitted(entry.token, signal);
+    });
+    return this.#take(admitted);
   }
 
-  /** True if an unanswered attempt may still arrive. */
-  get unsettled(): boolean {
-    return this.#attempts > (this.#answered ? 1 : 0);
+  /** Like `acquire`, but resolves to undefined instead of waiting for other keys. */
+  async tryAcquire(): Promise<Place | undefined> {
+    const admitted = await this.#underSession(async (signal) => {
+      const entry = await this.#enter(true, signal);
+      if (entry === undefined || entry.admitted) return entry;
+      const position = await this.#position(entry.token, signal);
+      return blockersOf(this.#at.mode, position) === undefined ? position : undefined;
+    });
+    if (admitted !== undefined) return this.#take(admitted);
+    // Awaited, so that the caller's next attempt does not queue behind this one.
+    await unlessAborted(this.#leave(), this.#wait.signal);
+    return undefined;
   }
 
-  async enter(lease: bigint, value: Uint8Array, onlyEmpty: boolean, signal: AbortSignal): Promise<Seen | undefined> {
-    const plan = { kind: 'repeatable', onAttempt: () => this.#attempts++ } as const;
-    const request = enterTxn(this.#at, lease, value, onlyEmpty);
-    const answer = await this.#parts.core.calls.call('txn', request, plan, { signal });
-    this.#answered = true;
-    return entered(answer);
-  }
-
-  /** Resolves when the candidate is first, with the revisions of that state. */
-  async wait(token: bigint, signal: AbortSignal): Promise<Pick<Seen, 'modRevision' | 'revision'>> {
-    const { clock } = this.#parts.core;
-    for (let failures = 0; ; ) {
-      try {
-        const { own, older, revision } = await this.#look(token, signal);
-        if (own === undefined)
-          throw new LeaseError('lease_lost', 'the key of the wait was deleted, as if its lease had ended');
-        if (older === undefined) return { modRevision: own.modRevision, revision };
-        await this.#changed([this.#at.key, older.key], revision, signal);
-        if (signal.aborted) throw signal.reason;
-        failures = 0;
-      } catch (error) {
-        if (signal.aborted || !(error instanceof LeaseError) || !error.retryable) throw error;
-        const pauseMs = Math.min(pauseMsMax, pauseMsMin * 2 ** failures++) * (0.5 + clock.random());
-        await sleep(clock, pauseMs, signal);
-        if (signal.aborted) throw error;
-      }
+  /** Runs `step` until the wait or the session ends. Leaves the queue if it fails. */
+  async #underSession<T>(step: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    try {
+      return await withAnySignal([this.#wait.signal, this.#use.session.signal], step);
+    } catch (error) {
+      const reported = this.#errorOf(error);
+      // Not awaited: a cancelled caller returns at once, even if no member responds.
+      void this.#leave();
+      throw reported;
     }
   }
 
-  async #look(token: bigint, signal: AbortSignal): Promise<Look> {
-    const request = lookTxn(this.#at, token);
-    return looked(await this.#parts.core.calls.call('txn', request, { kind: 'read' }, { signal }), token);
+  #errorOf(error: unknown): unknown {
+    if (!(error instanceof LeaseError)) return error;
+    const use = this.#use;
+    if (error.code === 'lease_not_found') {
+      use.discard();
+      return new LeaseError('lease_lost', 'the cluster does not know the lease', { cause: error });
+    }
+    // The client replaces a session of its own that an outage has ended.
+    const { lost } = use.session.lease;
+    const replaceable = use.implicit && (lost === 'unreachable' || lost === 'expired');
+    return replaceable ? withFlags(error, { retryable: true }) : error;
   }
 
-  /** Resolves when one of the keys is deleted after `revision`, or may have been; rejects if watching them fails for good. */
-  async #changed(keys: readonly Uint8Array[], revision: bigint, signal: AbortSignal): Promise<void> {
+  #take({ token, modRevision, revision }: Revisions): Place {
+    const use = this.#use;
+    const { key } = this.#at;
+    const ended = [this.#wait.signal, use.session.signal].find(({ aborted }) => aborted);
+    if (ended !== undefined) {
+      void this.#leave();
+      throw lostError(ended);
+    }
+    this.#parts.cleanup.untrack(key);
+    return { key, token, modRevision, revision, unsettled: this.#unanswered > 0, use };
+  }
+
+  /** Never rejects. */
+  async #leave(): Promise<void> {
+    const { cleanup } = this.#parts;
+    const removal = { key: this.#at.key, token: undefined, unsettled: this.#unanswered > 0, use: this.#use };
+    if (this.#queued || removal.unsettled) await cleanup.remove(removal).catch(() => {});
+    else {
+      cleanup.untrack(removal.key);
+      await this.#use.giveBack();
+    }
+  }
+
+  async #enter(onlyIfFree: boolean, signal: AbortSignal): Promise<Entry | undefined> {
+    const { core, cleanup } = this.#parts;
+    const onAttempt = (): void => {
+      this.#unanswered++;
+      cleanup.track(this.#at.key);
+    };
+    const request = enterTxn(this.#at, this.#use.session.id, this.#value, onlyIfFree);
+    const response = await this.#wait.retry(
+      () => core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, { signal }),
+      signal,
+    );
+    this.#unanswered--;
+    const entry = entered(this.#at, response);
+    this.#queued = entry !== undefined;
+    return entry;
+  }
+
+  async #untilAdmitted(token: bigint, signal: AbortSignal): Promise<Revisions> {
+    for (;;) {
+      const position = await this.#position(token, signal);
+      const blockers = blockersOf(this.#at.mode, position);
+      if (blockers === undefined) return position;
+      this.#wait.obstacle = 'earlier requests were still in its queue';
+      await this.#untilDeleted(blockers, position.revision, signal);
+    }
+  }
+
+  async #position(token: bigint, signal: AbortSignal): Promise<Position> {
+    const { calls } = this.#parts.core;
+    const request = positionTxn(this.#at, token);
+    const response = await this.#wait.retry(() => calls.call('txn', request, { kind: 'read' }, { signal }), signal);
+    const position = positionOf(this.#at, response, token);
+    if (position !== undefined) return position;
+    throw new LeaseError('lease_lost', "the waiter's key was deleted, or its lease was revoked");
+  }
+
+  /** Resolves when enough blockers or the candidate's own key may have been deleted after `revision`, or when `signal` aborts. */
+  async #untilDeleted({ keys, count }: Blockers, revision: bigint, signal: AbortSignal): Promise<void> {
     const { core, lanes } = this.#parts;
-    const options = { from: revision + 1n, only: 'delete', signal } as const;
-    const watches = keys.map((key) => new Watch(lanes, withoutNamespace(key, core.namespace), options));
+    const local = (key: Uint8Array): Uint8Array => withoutNamespace(key, core.namespace);
+    const own = local(this.#at.key);
+    const ownId = keyId(own);
+    const blockers = new Set(keys.map(local).map(keyId));
+    const ranges: readonly KeyRange[] =
+      keys.length < keyWatchesMax ? [own, ...keys.map(local)] : [{ prefix: local(this.#at.queue.key) }];
+    const watches = ranges.map((range) => new Watch(lanes, range, { from: revision + 1n, only: 'delete', signal }));
+    const follow = async (watch: Watch): Promise<void> => {
+      for await (const event of watch) {
+        // Any other event is a resync, after which deletions may have been missed.
+        if (event.type !== 'delete') return;
+        const id = keyId(event.key);
+        blockers.delete(id);
+        if (id === ownId || keys.length - blockers.size >= count) return;
+      }
+    };
     try {
-      await Promise.race(watches.map((watch) => changed(watch)));
+      await Promise.race(watches.map(follow));
     } finally {
       for (const watch of watches) watch.close();
     }
   }
-}
-
-/** Resolves with the first event that is not mere progress, or when the watch ends. */
-async function changed(watch: Watch): Promise<void> {
-  for await (const { type } of watch) if (type !== 'progress') return;
 }

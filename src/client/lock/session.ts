@@ -7,7 +7,7 @@ import { LeaseError } from '../errors.ts';
 import type { Lease } from '../lease/lease.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs } from '../values.ts';
-import { lostError } from './ends.ts';
+import { lostError } from './wait.ts';
 
 /** Grants a lease and keeps it alive. */
 export type KeepLease = (ttl: Duration, settings: CallSettings) => Promise<Lease>;
@@ -83,6 +83,8 @@ export class Session implements AsyncDisposable {
 /** One use of a session, and how to end it. */
 export interface SessionUse {
   readonly session: Session;
+  /** The client created the session, and can replace it. */
+  readonly implicit: boolean;
   /** Ends this use; the last use of a client's own session closes it. Never rejects; only the first call counts. */
   giveBack(settings?: CallSettings): Promise<void>;
   /** Reports that the cluster does not know the lease, so that the session is not used again. */
@@ -162,6 +164,7 @@ export class Sessions {
     let over = false;
     return {
       session,
+      implicit: true,
       giveBack: async (settings) => {
         if (over) return;
         over = true;
@@ -179,5 +182,5 @@ export class Sessions {
 }
 
 function givenUse(session: Session): SessionUse {
-  return { session, giveBack: async () => {}, discard: () => {} };
+  return { session, implicit: false, giveBack: async () => {}, discard: () => {} };
 }

@@ -5,7 +5,7 @@ import type { CallSettings } from '../transport/calls.ts';
 import { bytesOf, type ValueLike } from '../values.ts';
 import { headerOf } from '../wire/codec.ts';
 import { Held } from './held.ts';
-import type { FirstPlace, QueueParts } from './queue.ts';
+import type { Place, QueueParts } from './queue.ts';
 import { heldCompares, kvOf, proclaimTxn } from './queue-wire.ts';
 
 /** Maximum attempts to proclaim, as an operator may write to the key meanwhile. */
@@ -18,7 +18,7 @@ export class Term extends Held {
   #proclaimed: Promise<void> = Promise.resolve();
 
   /** Internal. `signal` also fires with `stop`, the end of the campaign. */
-  constructor(parts: QueueParts, place: FirstPlace, stop: AbortSignal) {
+  constructor(parts: QueueParts, place: Place, stop: AbortSignal) {
     super(parts, place);
     this.#modRevision = place.modRevision;
     const undo = onAbort(stop, () => this.#signal.abort(stop.reason));

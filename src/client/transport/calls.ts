@@ -2,8 +2,17 @@
  * Unary calls: choice of member, retries and timeouts. Reads, and writes that are safe to repeat, are retried until their timeout; other
  * writes only if they were certainly not applied.
  */
+import { withAnySignal } from '../abort.ts';
 import { type Clock, sleep } from '../clock.ts';
-import { asksForToken, CallFailure, cancelledError, closedError, LeaseError, leaseError } from '../errors.ts';
+import {
+  asksForToken,
+  CallFailure,
+  cancelledError,
+  closedError,
+  LeaseError,
+  leaseError,
+  withFlags,
+} from '../errors.ts';
 import { type Duration, durationMs } from '../values.ts';
 import { type RequestOf, type ResponseOf, wireCall } from '../wire/codec.ts';
 import type { CallName } from '../wire/schema.ts';
@@ -59,10 +68,19 @@ export class Calls {
   readonly #clock: Clock;
   readonly #tokens: Tokens | undefined;
   readonly #timeoutMs: number;
+  readonly #closed: AbortSignal;
   /** Unanswered waiting time per channel since its last answer. */
   readonly #silences = new WeakMap<Channel, Silence>();
 
-  constructor(members: Members, clock: Clock, tokens: Tokens | undefined, timeoutMs: number) {
+  /** No request is sent after `closed` has aborted. */
+  constructor(
+    members: Members,
+    clock: Clock,
+    tokens: Tokens | undefined,
+    timeoutMs: number,
+    closed: AbortSignal = members.closed,
+  ) {
+    this.#closed = closed;
     this.#members = members;
     this.#clock = clock;
     this.#tokens = tokens;
@@ -90,7 +108,7 @@ export class Calls {
         const pauseMs = Math.min(pauseMsMax, pauseMsMin * 2 ** attempt) * (0.5 + this.#clock.random());
         const again = this.#mayBeRetried(error) && (plan.kind !== 'once' || !mayHaveApplied);
         if (!again || this.#clock.monotonicMs() + pauseMs + attemptMsMin >= endMs) throw error;
-        await sleep(this.#clock, pauseMs, signal);
+        await withAnySignal([signal, this.#closed], (either) => sleep(this.#clock, pauseMs, either));
         if (signal?.aborted === true) throw cancelledError(signal, mayHaveApplied);
       }
     }
@@ -116,6 +134,7 @@ export class Calls {
     const patience = (): Patience => ({ timeoutMs: Math.max(0, endMs - this.#clock.monotonicMs()), signal });
     const metadata = await this.metadata({ withoutLeader: plan.withoutLeader === true, ...patience() });
     const channel = await this.#members.choose(patience());
+    if (this.#closed.aborted) throw closedError('the client');
     const mayMove = plan.kind !== 'once' && this.#members.channels.length > 1;
     const wholeMs = patience().timeoutMs;
     const timeoutMs = Math.min(wholeMs, mayMove ? attemptMsMax : Number.POSITIVE_INFINITY);
@@ -160,10 +179,8 @@ export class Calls {
     const error = cause instanceof CallFailure ? leaseError(cause, kind === 'read' ? 'read' : 'write') : cause;
     if (!(error instanceof LeaseError)) throw error;
     const mayHaveApplied = applied || error.mayHaveApplied;
-    if (this.#members.closed.aborted) return closedError('the client', mayHaveApplied);
+    if (this.#closed.aborted) return closedError('the client', mayHaveApplied);
     if (signal?.aborted === true) return cancelledError(signal, mayHaveApplied);
-    if (mayHaveApplied === error.mayHaveApplied) return error;
-    const { code, message, retryable } = error;
-    return new LeaseError(code, message, { retryable, mayHaveApplied, cause });
+    return withFlags(error, { mayHaveApplied, retryable: error.retryable && this.#mayBeRetried(error) });
   }
 }

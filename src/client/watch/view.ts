@@ -8,7 +8,7 @@ import { listAll, type Page } from '../kv/pages.ts';
 import type { KeyValue } from '../kv/views.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { bytesOf, type Codec, type KeyLike, type KeyRange } from '../values.ts';
+import { bytesOf, type Codec, type KeyLike, type KeyRange, keyId } from '../values.ts';
 import type { DeletionCause } from './causes.ts';
 import { type Change, Changes } from './changes.ts';
 import type { WatchEvent } from './events.ts';
@@ -31,7 +31,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
   #failure: LeaseError | undefined;
 
   private constructor(lanes: Lanes, range: KeyRange, codec: Codec<T> | undefined, listed: Page<T>) {
-    for (const kv of listed.items) this.#map.set(idOf(kv.key), kv);
+    for (const kv of listed.items) this.#map.set(keyId(kv.key), kv);
     this.#revision = listed.revision;
     this.#watch = new Watch<T>(lanes, range, { from: listed.revision + 1n, codec, progress: true });
     void this.#follow();
@@ -49,12 +49,12 @@ export class View<T = Uint8Array> implements AsyncDisposable {
 
   /** Reads a key from the map, without a request; undefined if it does not exist. */
   get(key: KeyLike): KeyValue<T> | undefined {
-    return this.#map.get(idOf(bytesOf(key)));
+    return this.#map.get(keyId(bytesOf(key)));
   }
 
   /** Whether the key exists in the map. */
   has(key: KeyLike): boolean {
-    return this.#map.has(idOf(bytesOf(key)));
+    return this.#map.has(keyId(bytesOf(key)));
   }
 
   /** Number of keys. */
@@ -129,10 +129,10 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     this.#revision = event.revision;
     switch (event.type) {
       case 'put':
-        this.#set(idOf(event.key), event.kv);
+        this.#set(keyId(event.key), event.kv);
         break;
       case 'delete':
-        this.#set(idOf(event.key), undefined, event.cause);
+        this.#set(keyId(event.key), undefined, event.cause);
         break;
       case 'resync':
         this.#replace(event.items);
@@ -145,7 +145,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
   #replace(items: readonly KeyValue<T>[]): void {
     const gone = new Set(this.#map.keys());
     for (const kv of items) {
-      const id = idOf(kv.key);
+      const id = keyId(kv.key);
       gone.delete(id);
       if (this.#map.get(id)?.modRevision !== kv.modRevision) this.#set(id, kv);
     }
@@ -164,11 +164,4 @@ export class View<T = Uint8Array> implements AsyncDisposable {
 
 async function* readingOf<T>(changes: Changes<T>): AsyncGenerator<Change<T>, void, undefined> {
   for (let change = await changes.next(); change !== undefined; change = await changes.next()) yield change;
-}
-
-/** A string that identifies the bytes and sorts like them. */
-function idOf(key: Uint8Array): string {
-  let id = '';
-  for (const byte of key) id += String.fromCharCode(byte);
-  return id;
 }

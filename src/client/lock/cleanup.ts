@@ -1,0 +1,141 @@
+/**
+ * Deletes queue keys that are no longer needed: those of cancelled waits, and of released locks and terms. A failed deletion is retried in
+ * the background. If the request that creates a key got no response, the key may still appear, so its deletion is repeated for a while.
+ */
+import { budgetOf } from '../budget.ts';
+import { sleep } from '../clock.ts';
+import type { Core } from '../core.ts';
+import { LeaseError } from '../errors.ts';
+import type { CallSettings, Calls } from '../transport/calls.ts';
+import { pauseAfter } from '../watch/lanes.ts';
+import { leaveTxn } from './queue-wire.ts';
+import type { SessionUse } from './session.ts';
+
+/** A key to delete. */
+export interface Removal {
+  readonly key: Uint8Array;
+  /** Create revision of the key; undefined if it may not exist. */
+  readonly token: bigint | undefined;
+  /** An unanswered request to create the key may still arrive. */
+  readonly unsettled: boolean;
+  /** Ended once the key is deleted, or left to expire. */
+  readonly use: SessionUse;
+}
+
+/** Delays between checks for a late key: 1 s, 2 s and so on, 17 minutes in all. */
+const recheckMs = 1_000;
+const rechecksMax = 10;
+/** The same for a key that nobody renews, half a minute in all. One that arrives later expires. */
+const strayRechecksMax = 5;
+/** Retries after the session is lost. The cluster may restart the lease's TTL after an outage, and the key would block others that long. */
+const retriesWithoutSessionMax = 16;
+/** Deletions per transaction; the default of `--max-txn-ops` is 128. */
+const batchMax = 64;
+
+export class Cleanup {
+  readonly #core: Core;
+  readonly #tracked = new Set<Uint8Array>();
+
+  constructor(core: Core) {
+    this.#core = core;
+  }
+
+  /** Keys that may exist but protect no work. The client deletes them when it is closed. */
+  get tracked(): readonly Uint8Array[] {
+    return [...this.#tracked];
+  }
+
+  /** Keys are compared by identity. */
+  track(key: Uint8Array): void {
+    this.#tracked.add(key);
+  }
+
+  untrack(key: Uint8Array): void {
+    this.#tracked.delete(key);
+  }
+
+  /** Resolves when the key is gone; to false if it was deleted before. If the request fails, rejects and continues in the background. */
+  async remove(removal: Removal, settings: CallSettings = {}): Promise<boolean> {
+    this.track(removal.key);
+    try {
+      const remaining = budgetOf(this.#core, settings);
+      const found = await this.delete(removal, settings);
+      await this.#finish(removal, remaining());
+      return found;
+    } catch (error) {
+      void this.#retry(removal, error);
+      throw error;
+    }
+  }
+
+  /** Deletes a key that an unanswered request may have created with a lease of its own, or may still create. Never rejects. */
+  async removeStray(key: Uint8Array): Promise<void> {
+    const { clock, closed } = this.#core;
+    this.track(key);
+    for (let check = 0; !closed.aborted; check++) {
+      await this.delete({ key, token: undefined }, {}).catch(() => {});
+      if (check === strayRechecksMax) break;
+      await sleep(clock, recheckMs * 2 ** check, closed, 'background');
+    }
+    this.untrack(key);
+  }
+
+  /** One call that deletes the key. Resolves to false if it was deleted before. */
+  async delete({ key, token }: Pick<Removal, 'key' | 'token'>, settings: CallSettings): Promise<boolean> {
+    let inDoubt = false;
+    const onAttempt = (isRepeated: boolean): void => {
+      inDoubt = isRepeated;
+    };
+    const plan = { kind: 'repeatable', onAttempt } as const;
+    const response = await this.#core.calls.call('txn', leaveTxn(key, token), plan, settings);
+    // A retry finds no key if an earlier, unanswered attempt has deleted it.
+    return inDoubt || (response.responses[0]?.responseDeleteRange?.deleted ?? 0n) > 0n;
+  }
+
+  /** After a permanent error, the key is left to end with its session. */
+  async #retry(removal: Removal, failure: unknown): Promise<void> {
+    const { clock, closed } = this.#core;
+    for (let failures = 1, left = retriesWithoutSessionMax; isTransient(failure) && left > 0; failures++) {
+      if (!removal.use.session.held()) left--;
+      await sleep(clock, pauseAfter(this.#core, failures), closed);
+      try {
+        await this.delete(removal, {});
+        break;
+      } catch (error) {
+        failure = error;
+      }
+    }
+    await this.#finish(removal, {});
+  }
+
+  async #finish(removal: Removal, settings: CallSettings): Promise<void> {
+    this.untrack(removal.key);
+    if (removal.unsettled) void this.#recheck(removal);
+    await removal.use.giveBack(settings);
+  }
+
+  async #recheck({ key, use: { session } }: Removal): Promise<void> {
+    for (let check = 0; check < rechecksMax; check++) {
+      await sleep(this.#core.clock, recheckMs * 2 ** check, session.signal);
+      if (!session.held()) return;
+      // A late key has another create revision.
+      await this.delete({ key, token: undefined }, { signal: session.signal }).catch(() => {});
+    }
+  }
+}
+
+/** Deletes keys in parallel batches. Never rejects: a key that remains expires with its lease. */
+export async function deleteKeys(calls: Calls, keys: readonly Uint8Array[]): Promise<void> {
+  const batches: Promise<unknown>[] = [];
+  for (let start = 0; start < keys.length; start += batchMax) {
+    const success = keys.slice(start, start + batchMax).map((key) => ({ requestDeleteRange: { key } }));
+    batches.push(calls.call('txn', { success }, { kind: 'repeatable' }));
+  }
+  await Promise.allSettled(batches);
+}
+
+/** Whether to retry. That includes calls with an unknown result, and those that the caller's signal cancelled. */
+function isTransient(failure: unknown): boolean {
+  if (!(failure instanceof LeaseError) || failure.code === 'closed') return false;
+  return failure.retryable || failure.mayHaveApplied || failure.code === 'cancelled';
+}

@@ -1,0 +1,57 @@
+/**
+ * Lock modes, and the rule that admits a key: all older keys have its mode, and there are fewer of them than the mode's capacity. The set
+ * of older keys can only shrink, so an admitted key stays admitted. Keeps F8 and F9.
+ */
+import { LeaseError } from '../errors.ts';
+
+export interface Mode {
+  /** Follows `<name>/` in the keys of this mode. Empty for exclusive locks, which treat all keys alike. */
+  readonly tag: string;
+  /** Maximum number of concurrent holders. */
+  readonly capacity: number;
+}
+
+export const exclusive: Mode = { tag: '', capacity: 1 };
+export const shared: Mode = { tag: 'shared:', capacity: Number.POSITIVE_INFINITY };
+/** The start of every semaphore's tag. */
+export const semaphoreTag = 'limit:';
+
+/** The mode of a semaphore. Throws `invalid_argument`. */
+export function limited(limit: unknown): Mode {
+  if (typeof limit === 'number' && Number.isSafeInteger(limit) && limit >= 1)
+    return { tag: `${semaphoreTag}${limit}:`, capacity: limit };
+  const given = typeof limit === 'string' ? JSON.stringify(limit) : String(limit);
+  throw new LeaseError(
+    'invalid_argument',
+    `limit is ${given}; a semaphore needs a positive integer, as in { limit: 3 }`,
+  );
+}
+
+/**
+ * How many of the nearest older keys of its mode a waiter reads. With capacity N, at least N of the nearest 2N - 1 must be deleted before
+ * its turn. Once N have been released, all remaining older keys fit into the next read, however long the queue was.
+ */
+export function lookahead({ capacity }: Mode): number {
+  return Number.isFinite(capacity) ? 2 * capacity - 1 : 0;
+}
+
+/** The keys ahead of a waiter. */
+export interface Ahead {
+  /** The nearest older keys of its mode, up to `lookahead`. */
+  readonly sameMode: readonly Uint8Array[];
+  /** The nearest older key of any other mode. */
+  readonly otherMode: Uint8Array | undefined;
+}
+
+/** A waiter cannot be admitted before `count` of these keys are deleted. */
+export interface Blockers {
+  readonly keys: readonly Uint8Array[];
+  readonly count: number;
+}
+
+/** Undefined if the waiter is admitted. Its own mode comes first, so that a writer's release does not wake a whole semaphore queue. */
+export function blockersOf({ capacity }: Mode, { sameMode, otherMode }: Ahead): Blockers | undefined {
+  if (sameMode.length >= capacity) return { keys: sameMode, count: sameMode.length - capacity + 1 };
+  if (otherMode !== undefined) return { keys: [otherMode], count: 1 };
+  return undefined;
+}
