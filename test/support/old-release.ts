@@ -19,11 +19,6 @@ if (historyMissing !== undefined) process.stderr.write(`no test of upgrades: ${h
 /** Set by `npm run upgrades`: every listed release, and more load and data. */
 export const thorough: boolean = process.env['UPGRADES'] === 'all';
 
-/** The newest of those that fit, or all of them if there is time. */
-export function chosenReleases(fits: (release: OldRelease) => boolean): readonly OldRelease[] {
-  return oldReleases.filter(fits).slice(thorough ? 0 : -1);
-}
-
 /** The path of its `leasehold.js`; compiles it if that was not done yet. */
 export function programOf(release: OldRelease): string {
   const home = join(cache, release.commit.slice(0, 12));

@@ -23,6 +23,7 @@ export const oldReleases: readonly OldRelease[] = [
     besideOurs: false,
   },
   { release: '0.1.0', commit: 'de38a68810e5dddf26defcd1470e72ad8e509548', image: 3, data: 1, besideOurs: true },
+  { release: '0.2.0', commit: '732fa3340d3f9cc5fc16b948e3da2dcf2bbc644d', image: 3, data: 5, besideOurs: true },
 ];
 
 /** Data formats that began between two releases, and a commit that writes each. `npm run upgrades` opens their data. */
