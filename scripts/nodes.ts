@@ -1,5 +1,5 @@
 /**
- * `npm run nodes -- 22 24`: pastes README's blocks, installs the package and tests sockets on other releases of Node. micromamba fetches
+ * `npm run nodes -- 22 24`: runs `npm test` on other releases of Node. micromamba fetches
  * them from conda-forge into `.cache/nodes`; a path names one that is there.
  */
 import { spawnSync } from 'node:child_process';
@@ -23,19 +23,15 @@ function nodeOf(release: string): string {
 
 const wanted = process.argv.slice(2);
 if (wanted.length === 0 || wanted.some((each) => each.startsWith('-'))) {
-  process.stdout.write(
-    "npm run nodes -- NODE…\n  README's blocks on each: a release such as 22, or a path to a program\n",
-  );
+  process.stdout.write('npm run nodes -- NODE…\n  npm test on each: a release such as 22, or a path to a program\n');
 } else {
   for (const each of wanted) {
     const node = /^[\d.]+$/.test(each) ? nodeOf(each) : resolve(each);
-    // Members, npm and what is pasted find it on the PATH.
+    // Child processes find it on the PATH.
     const PATH = `${dirname(node)}${delimiter}${process.env['PATH'] ?? ''}`;
-    // Newer releases of npm warn of settings that older ones know.
-    const env = { ...process.env, PATH, UPGRADES: 'all', npm_config_loglevel: 'error' };
+    const env = { ...process.env, PATH };
     const version = spawnSync(node, ['--version'], { encoding: 'utf8' }).stdout?.trim();
     process.stdout.write(`Node ${version}\n`);
-    const args = [join(root, 'node_modules/vitest/vitest.mjs'), 'run', 'test/scripts/install', 'test/socket'];
-    if (spawnSync(node, args, { cwd: root, env, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
+    if (spawnSync('npm', ['test'], { cwd: root, env, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
   }
 }

@@ -7,6 +7,20 @@ permissions:
   contents: read
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, macos-latest, windows-latest]
+        node: ['20.19', '22', '24', '26']
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: ${{ matrix.node }}
+      - run: npm test
+  full:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     steps:
@@ -15,7 +29,7 @@ jobs:
           fetch-depth: 0 # the tests of upgrades build older releases
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - uses: actions/setup-go@v5
         with:
           go-version: stable

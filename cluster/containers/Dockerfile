@@ -1,10 +1,10 @@
 # A member and its tool, from a clone: docker build -f cluster/containers/Dockerfile -t leasehold:0.2.0 .
-FROM node:22-slim AS package
+FROM node:26-slim AS package
 WORKDIR /clone
 COPY . .
 RUN npm pack && npm install --global --prefix=/opt/leasehold ./leasehold-*.tgz
 
-FROM node:22-slim
+FROM node:26-slim
 COPY --from=package /opt/leasehold /opt/leasehold
 ENV PATH=/opt/leasehold/bin:$PATH
 # Volumes that are mounted here belong to the member's user.
