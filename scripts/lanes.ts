@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { root } from './steps.ts';
+import { hasTestsOf, type Suite } from './test-tags.ts';
 
 /**
  * `computing`: no real clock or socket is in play, so a delay changes no result. `shared`: with real clocks, in processes that run one file
@@ -10,7 +11,8 @@ import { root } from './steps.ts';
 export type Lane = 'computing' | 'shared' | 'apart';
 
 const computing = /^test\/(base|lock|model|node|primary|raft|sim|state|store|testing|watch)\/|^test\/mutants\/names\./;
-const shared = /^test\/(cli|client|conformance|disk|gateway|grpc|h2|peer|services)\//;
+const shared =
+  /^test\/(budget|cli|client|conformance|disk|etcd-file|gateway|grpc|h2|ops|peer|restore|server|services|tls)\//;
 /** What changes modules, Node or the process, or measures the process. */
 const touchingProcess = [
   /vi\.(mock|doMock|spyOn|stub|useFakeTimers)/,
@@ -23,10 +25,13 @@ export function laneOf(path: string, text: string): Lane {
   return shared.test(path) && !touchingProcess.some((sign) => sign.test(text)) ? 'shared' : 'apart';
 }
 
-/** Paths from the root. */
-export function filesOf(lane: Lane): string[] {
+/** The suite's files in one lane, as paths from the root. */
+export function filesOf(suite: Suite, lane: Lane): string[] {
   return readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.test.ts'))
     .map((name) => `test/${name.replaceAll(sep, '/')}`)
-    .filter((path) => laneOf(path, readFileSync(join(root, path), 'utf8')) === lane);
+    .filter((path) => {
+      const text = readFileSync(join(root, path), 'utf8');
+      return laneOf(path, text) === lane && hasTestsOf(suite, text);
+    });
 }

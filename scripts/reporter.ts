@@ -6,7 +6,8 @@ import { writeFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import type { Reporter, SerializedError, TestCase, TestModule } from 'vitest/node';
 import { root } from './steps.ts';
-import { countsVariable } from './vitest-run.ts';
+import { suiteOf, testTags } from './test-tags.ts';
+import { countsVariable, suiteVariable } from './vitest-run.ts';
 
 // biome-ignore lint/style/noDefaultExport: vitest loads a reporter by its default export.
 export default class LineReporter implements Reporter {
@@ -24,6 +25,7 @@ export default class LineReporter implements Reporter {
       for (const error of suite.errors()) failures.push(`${path} > ${suite.fullName}\n${errorText(error)}`);
     }
     for (const test of module.children.allTests()) {
+      if (!isInRunningSuite(test)) continue;
       const result = test.result();
       if (result.state === 'passed') passed++;
       else if (result.state === 'failed')
@@ -49,10 +51,20 @@ export default class LineReporter implements Reporter {
   }
 }
 
+function isInRunningSuite({ tags }: TestCase): boolean {
+  const running = process.env[suiteVariable];
+  return running === undefined || running === suiteOf(tags);
+}
+
 function skipReason(test: TestCase): string {
   const result = test.result();
   const note = result.state === 'skipped' ? result.note : undefined;
-  return note ?? (test.options.mode === 'todo' ? 'not written yet' : 'no reason given (say it with ctx.skip("why"))');
+  const unmet = testTags.find(({ name, skip }) => skip === true && test.tags.includes(name));
+  return (
+    note ??
+    unmet?.description ??
+    (test.options.mode === 'todo' ? 'not written yet' : 'no reason given (say it with ctx.skip("why"))')
+  );
 }
 
 function errorText(error: SerializedError): string {

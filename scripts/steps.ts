@@ -57,12 +57,11 @@ export function runStep(step: Step, show = false, env: NodeJS.ProcessEnv = proce
   });
 }
 
-/** Runs the static steps side by side, prints a line for each in order, and the output of failed ones, and returns their names. */
-export async function runStaticSteps(yields = false): Promise<readonly string[]> {
+/** Runs the static steps one after another, prints the result of each, and returns the names of those that failed. */
+export async function runStaticSteps(): Promise<readonly string[]> {
   const failed: string[] = [];
-  const running = staticSteps.map((step) => ({ step, done: runStep({ ...step, yields }) }));
-  for (const { step, done } of running) {
-    const result = await done;
+  for (const step of staticSteps) {
+    const result = await runStep(step);
     process.stdout.write(`${stepLine(result.ok, step.name, result.seconds)}\n`);
     if (result.ok) continue;
     failed.push(step.name);

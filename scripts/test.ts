@@ -1,27 +1,28 @@
-/**
- * `npm test`: the static steps and every test; the last line is `N passed, N failed`, where each static step counts as a
- * test. With filters, only the tests in matching files and no static steps.
- */
-import { runStaticSteps, staticSteps } from './steps.ts';
-import { runTests, summaryLine } from './vitest-run.ts';
+/** `npm test` and `npm run test:full`. Each static check counts as one test in the last line, `N passed, N failed`. */
+import { parseArgs } from 'node:util';
+import { type Counts, runFiles, runQuickSuite, runSlowSuite, sum, summaryLine } from './vitest-run.ts';
 
-const help = `npm test [-- filter…]
-  static checks and all tests; the last line is "N passed, N failed", exit 1 if any failed
-  filter…   only tests in files whose path contains one of these, without the static checks`;
+const help = `npm test                  static checks and the quick suite; needs only Node
+npm test -- --slow        the slow suite, which also uses Go, etcd, Python, Chromium, root and old releases
+npm run test:full         both
+npm test -- FILTER…       all tests in the files whose path contains a FILTER
+`;
 
-const filters = process.argv.slice(2);
-if (filters.includes('--help')) {
-  process.stdout.write(`${help}\n`);
+const { values, positionals: filters } = parseArgs({ strict: false });
+const unknown = Object.keys(values).find((flag) => !['help', 'slow', 'full'].includes(flag));
+if (unknown !== undefined) {
+  process.stderr.write(`test: unknown flag --${unknown}\n${help}`);
+  process.exitCode = 2;
+} else if (values['help']) {
+  process.stdout.write(help);
 } else {
-  const failedSteps: string[] = [];
-  const steps = filters.length === 0 ? staticSteps.length : 0;
-  const counts = await runTests(filters, async () => void failedSteps.push(...(await runStaticSteps(true))));
-  const all = {
-    passed: counts.passed + steps - failedSteps.length,
-    failed: counts.failed + failedSteps.length,
-    skipped: counts.skipped,
-  };
-  for (const name of failedSteps) process.stdout.write(`FAIL ${name} (see above)\n`);
-  process.stdout.write(`${summaryLine(all)}\n`);
-  process.exitCode = all.failed === 0 ? 0 : 1;
+  const counts = await run();
+  process.stdout.write(`${summaryLine(counts)}\n`);
+  process.exitCode = counts.failed === 0 ? 0 : 1;
+}
+
+async function run(): Promise<Counts> {
+  if (filters.length > 0) return runFiles(filters);
+  if (values['full']) return sum([await runQuickSuite(), await runSlowSuite()]);
+  return values['slow'] ? runSlowSuite() : runQuickSuite();
 }

@@ -2,7 +2,7 @@
  * `npm run upgrades`: the tests of upgrades and installs at full length. Builds every release of `test/support/old-releases.ts` from the
  * repository's history and tries each.
  */
-import { runTests, summaryLine } from './vitest-run.ts';
+import { runFiles, summaryLine } from './vitest-run.ts';
 
 if (process.argv.length > 2) {
   process.stdout.write(
@@ -10,7 +10,7 @@ if (process.argv.length > 2) {
   );
 } else {
   process.env['UPGRADES'] = 'all';
-  const counts = await runTests(['test/cluster/upgrade', 'test/scripts/install']);
+  const counts = await runFiles(['test/cluster/upgrade', 'test/scripts/install']);
   process.stdout.write(`${summaryLine(counts)}\n`);
   process.exitCode = counts.failed === 0 ? 0 : 1;
 }

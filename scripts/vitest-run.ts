@@ -5,9 +5,9 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { markBuild, markVariable } from './etcd/awaited.ts';
-import { filesOf } from './lanes.ts';
-import { root, runStep } from './steps.ts';
+import { filesOf, type Lane } from './lanes.ts';
+import { root, runStaticSteps, runStep, staticSteps } from './steps.ts';
+import { type Suite, tagsFilterOf } from './test-tags.ts';
 
 /** Number of tests by result. */
 export interface Counts {
@@ -19,34 +19,53 @@ export interface Counts {
 /** The environment variable with the path for the reporter's counts. */
 export const countsVariable = 'VITEST_COUNTS_FILE';
 
+/** The environment variable that names the running suite for the reporter. */
+export const suiteVariable = 'VITEST_SUITE';
+
 /** A test that only computes may get no processor for minutes. */
-const patient = ['test', 'hook'].map((what) => `--${what}Timeout=${10 * 60_000}`);
+const longTimeouts = ['test', 'hook'].map((what) => `--${what}Timeout=${10 * 60_000}`);
 
 const noRunner = '--experimental.viteModuleRunner=false';
 /** Two processes run all files, and keep what V8 has compiled. Node imports them: in vitest's runner each use of an import is a call. */
 const sharing = ['--no-isolate', noRunner, '--experimental.nodeLoader=false', '--execArgv=--import=tsx'];
 
-const judge = { name: 'etcd', args: ['--import=tsx', join(root, 'scripts/judge.ts')], yields: true };
+const laneFlags: Readonly<Record<Lane, readonly string[]>> = {
+  apart: [],
+  shared: sharing,
+  computing: [...sharing, ...longTimeouts],
+};
 
-/**
- * Runs all tests, or those in files whose path contains one of `filters`; prints their output at once. Tests with real clocks take longest,
- * so they begin at once. All else yields to them: first the build of the etcd that some wait for, then `chores`, then computing tests.
- */
-export async function runTests(filters: readonly string[], chores?: () => Promise<void>): Promise<Counts> {
-  if (filters.length > 0) return runVitest(filters, false);
-  const build = markBuild();
-  const built = runStep(judge, true).finally(build.end);
-  const withClocks = async (): Promise<Counts> => {
-    const apart = await runVitest(filesOf('apart'), false, { [markVariable]: build.mark });
-    await built;
-    return sum([apart, await runVitest([...sharing, ...filesOf('shared')], false)]);
+/** Runs all tests in the files whose path contains one of `filters`. */
+export function runFiles(filters: readonly string[]): Promise<Counts> {
+  return runVitest(filters, false);
+}
+
+/** Tests with real clocks spend much of their time waiting, so the static checks and the computing tests run beside them. */
+export async function runQuickSuite(): Promise<Counts> {
+  const computing = async (): Promise<Counts> => {
+    const failed = (await runStaticSteps()).length;
+    return sum([{ passed: staticSteps.length - failed, failed, skipped: 0 }, await runLane('quick', 'computing')]);
   };
-  const yielding = async (): Promise<Counts> => {
-    const { ok } = await built;
-    await chores?.();
-    return settle(await runVitest([...patient, ...sharing, ...filesOf('computing')], true), ok);
+  return sum(await Promise.all([runClockLanes('quick'), computing()]));
+}
+
+/** Builds etcd first, if it is not cached. Only the tests with real clocks need it. */
+export async function runSlowSuite(): Promise<Counts> {
+  const withEtcd = async (): Promise<Counts> => {
+    const { ok } = await runStep({ name: 'etcd', args: ['--import=tsx', join(root, 'scripts/judge.ts')] }, true);
+    return settle(await runClockLanes('slow'), ok);
   };
-  return sum(await Promise.all([withClocks(), yielding()]));
+  return sum(await Promise.all([withEtcd(), runLane('slow', 'computing')]));
+}
+
+async function runClockLanes(suite: Suite): Promise<Counts> {
+  return sum([await runLane(suite, 'apart'), await runLane(suite, 'shared')]);
+}
+
+/** The slow suite's long simulations get the lowest priority. In the quick suite that would starve them on a busy machine. */
+function runLane(suite: Suite, lane: Lane): Promise<Counts> {
+  const args = [...laneFlags[lane], `--tagsFilter=${tagsFilterOf(suite)}`, ...filesOf(suite, lane)];
+  return runVitest(args, suite === 'slow' && lane === 'computing', { [suiteVariable]: suite });
 }
 
 /** The counts of several runs together. */
@@ -64,7 +83,7 @@ async function runVitest(choice: readonly string[], yields: boolean, env?: NodeJ
       ...(choice.includes(noRunner) ? ['--import=tsx'] : []),
       join(root, 'node_modules/vitest/vitest.mjs'),
       'run',
-      `--reporter=${join(root, 'scripts/reporter.ts')}`,
+      `--reporter=${new URL('reporter.ts', import.meta.url).href}`,
       ...choice,
     ];
     const result = await runStep({ name: 'tests', args, yields }, true, {

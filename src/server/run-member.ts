@@ -14,7 +14,6 @@ import type { Log } from '../ops/log.ts';
 import { RecentLines } from '../ops/recent-lines.ts';
 import { setCompilerFlags, setMemoryFlags } from '../ops/v8-flags.ts';
 import { emptyLog, initialLog } from '../raft/membership.ts';
-import { keepSocketShapes } from '../socket/shapes.ts';
 import { encodeMembership } from '../store/membership.ts';
 import { TlsMistake } from '../tls/settings.ts';
 import { type Doors, openDoors } from './doors.ts';
@@ -68,7 +67,6 @@ type Given = Pick<RunningMemberParts, 'config' | 'log' | 'recent' | 'ready'>;
 
 async function run(given: Given, stop: AbortSignal): Promise<number> {
   const doors = await openDoors(given.config, given.log.part('tls'));
-  keepSocketShapes(doors.clients !== undefined || doors.members !== undefined);
   try {
     return await runBehind(doors, given, stop);
   } finally {

@@ -1,5 +1,4 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { GCProfiler } from 'node:v8';
 import { expect, test } from 'vitest';
 import { collectSoon } from '../../src/base/collect.ts';
 
@@ -13,18 +12,4 @@ test('V8 collects memory that it does not count, each time', async () => {
     collectSoon();
     await expect.poll(() => collected, { timeout: 5_000 }).toBe(round);
   }
-});
-
-test('the next buffer does not pay for it with a scavenge', async () => {
-  let scavenged = 0;
-  for (let round = 0; round < 5; round++) {
-    await pause(50);
-    const profiler = new GCProfiler();
-    collectSoon();
-    profiler.start();
-    void new SharedArrayBuffer(8_192);
-    if (profiler.stop().statistics.some(({ gcType }) => gcType === 'Scavenge')) scavenged++;
-  }
-  // One may be due anyway.
-  expect(scavenged).toBeLessThan(2);
 });

@@ -21,9 +21,6 @@ export interface Counters {
   answerBytes: number;
   /** Handed to a transport: several answers of a stream may go in one. */
   writes: number;
-  /** JavaScript objects that were made, by members, their services and the little that pumps them; and buffers. */
-  heapBytes: number;
-  bufferBytes: number;
 }
 
 export type Counter = keyof Counters;
@@ -42,7 +39,5 @@ export function noWork(): Counters {
     answers: 0,
     answerBytes: 0,
     writes: 0,
-    heapBytes: 0,
-    bufferBytes: 0,
   };
 }

@@ -1,4 +1,7 @@
-/** `leasectl bench`: what it says of its figures, and that neither its end nor an interrupt leaves anything in the cluster. */
+/**
+ * `leasectl bench`: what it says of its figures, and that neither its end nor an interrupt leaves anything in the cluster.
+ * @module-tag slow
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { figures, line, type Measured, verdict } from '../../src/cli/bench/figures.ts';
 import { leasectl } from '../../src/cli/leasectl.ts';

@@ -1,6 +1,7 @@
 /**
  * leasectl beside etcdctl 3.7, against etcd 3.7 and against a member of ours: the same command lines, the same bytes and exit codes. What
  * is left different on purpose stands in `src/cli/output/answer.ts` and is not in these tables.
+ * @module-tag slow
  */
 import { execFile, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';

@@ -1,5 +1,3 @@
-/** `leasectl log`: what is in the log of a stopped member, read by msgpackr and not by the codec that wrote it. */
-import { existsSync } from 'node:fs';
 import { open, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -212,21 +210,18 @@ describe('the log', () => {
     expect(err).toMatch(/^Error: \S+wal: written in log format 2 by a newer leasehold, this is [^\n]+\n$/);
   });
 
-  test.skipIf(!existsSync('/proc/locks'))(
-    'of a member that runs is refused, and the member keeps its lock',
-    async () => {
-      const paths = await freshMember();
-      const lock = await lockDataDir(paths);
-      const { code, err } = await log(paths);
-      expect([code, err]).toEqual([
-        1,
-        expect.stringMatching(`in use by process ${process.pid} on .*; stop it first, as`),
-      ]);
-      expect((await log(paths)).code).toBe(1);
-      await lock.release();
-      expect((await log(paths)).code).toBe(0);
-    },
-  );
+  test('of a member that runs is refused, and the member keeps its lock', async () => {
+    const paths = await freshMember();
+    const lock = await lockDataDir(paths);
+    const { code, err } = await log(paths);
+    expect([code, err]).toEqual([
+      1,
+      expect.stringMatching(`in use by process ${process.pid} on .*; stop it first, as`),
+    ]);
+    expect((await log(paths)).code).toBe(1);
+    await lock.release();
+    expect((await log(paths)).code).toBe(0);
+  });
 
   test('needs a data directory', async () => {
     const root = await scratchDirectory();

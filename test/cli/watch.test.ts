@@ -4,7 +4,7 @@ import { TcpProxy } from '../../cluster/links.ts';
 import { leasectl } from '../../src/cli/leasectl.ts';
 import { Client } from '../../src/client/client.ts';
 import { until } from '../services/wire-client.ts';
-import { etcdInstalled, RealEtcd } from '../support/real-etcd.ts';
+import { RealEtcd } from '../support/real-etcd.ts';
 import { tool } from './run-tool.ts';
 import { type Scripted, ScriptedServer, silence } from './scripted-server.ts';
 
@@ -61,36 +61,35 @@ it('W5: goes on at another member, one revision after the last that it printed',
 });
 
 /** While it catches up, etcd says its newest revision with every batch of a thousand: what was seen is known by the events alone. */
-it.runIf(etcdInstalled)(
-  'misses nothing on etcd when the connection breaks between two batches',
-  { timeout: 120_000 },
-  async () => {
-    const etcd = await RealEtcd.start();
-    const proxy = new TcpProxy({ host: '127.0.0.1', port: etcd.port });
-    const client = new Client({ endpoints: [etcd.address], timeout: '60s' });
-    const puts = 2_500;
-    try {
-      await Promise.all(Array.from({ length: puts }, (_, i) => client.put('many', String(i))));
-      const interrupt = new AbortController();
-      const seen: string[] = [];
-      const out = (text: string | Uint8Array): void => {
-        const { Events } = JSON.parse(String(Buffer.from(text as string))) as { Events: { kv: { version: number } }[] };
-        if (seen.length === 0) proxy.reset();
-        for (const { kv } of Events) seen.push(String(kv.version));
-        if (seen.length >= puts) interrupt.abort();
-      };
-      const argv = [`--endpoints=127.0.0.1:${await proxy.listen()}`, 'watch', 'many', '--rev=1', '-w', 'json'];
-      const world = { env: {}, interrupted: interrupt.signal, input: async () => Buffer.alloc(0) };
-      expect(await leasectl(argv, { ...world, sink: { out, err: () => {} } })).toBe(5);
-      expect(seen).toEqual(Array.from({ length: puts }, (_, i) => String(i + 1)));
-      expect(proxy.accepted).toBeGreaterThan(1);
-    } finally {
-      await client.close();
-      await proxy.close();
-      etcd.stop();
-    }
-  },
-);
+it('misses nothing on etcd when the connection breaks between two batches', {
+  tags: ['etcd'],
+  timeout: 120_000,
+}, async () => {
+  const etcd = await RealEtcd.start();
+  const proxy = new TcpProxy({ host: '127.0.0.1', port: etcd.port });
+  const client = new Client({ endpoints: [etcd.address], timeout: '60s' });
+  const puts = 2_500;
+  try {
+    await Promise.all(Array.from({ length: puts }, (_, i) => client.put('many', String(i))));
+    const interrupt = new AbortController();
+    const seen: string[] = [];
+    const out = (text: string | Uint8Array): void => {
+      const { Events } = JSON.parse(String(Buffer.from(text as string))) as { Events: { kv: { version: number } }[] };
+      if (seen.length === 0) proxy.reset();
+      for (const { kv } of Events) seen.push(String(kv.version));
+      if (seen.length >= puts) interrupt.abort();
+    };
+    const argv = [`--endpoints=127.0.0.1:${await proxy.listen()}`, 'watch', 'many', '--rev=1', '-w', 'json'];
+    const world = { env: {}, interrupted: interrupt.signal, input: async () => Buffer.alloc(0) };
+    expect(await leasectl(argv, { ...world, sink: { out, err: () => {} } })).toBe(5);
+    expect(seen).toEqual(Array.from({ length: puts }, (_, i) => String(i + 1)));
+    expect(proxy.accepted).toBeGreaterThan(1);
+  } finally {
+    await client.close();
+    await proxy.close();
+    etcd.stop();
+  }
+});
 
 it('runs a command for each event, and ends with it if it fails', async () => {
   const server = await serving(() => ({ header: { revision: 7 }, events: [put, put] }));

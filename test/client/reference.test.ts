@@ -1,4 +1,7 @@
-/** The reference that is made of docstrings: whatever a public method names is in it, and no link of it leads nowhere. */
+/**
+ * The reference that is made of docstrings: whatever a public method names is in it, and no link of it leads nowhere.
+ * @module-tag slow
+ */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** docs/TOKENS.md refuses late holders: its SQL on SQLite, and its files. Both are run as the page has them. */
+/**
+ * docs/TOKENS.md refuses late holders: its SQL on SQLite, and its files. Both are run as the page has them.
+ * @module-tag slow
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,7 @@
 /**
  * What the program is told wrongly: every mistake ends it at once with one line that names flag or file and the fix, and nothing is
  * created. And a member that runs out of its quota. Real processes.
+ * @module-tag slow
  */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';

@@ -1,4 +1,7 @@
-/** The small form of `npm run chaos`: a kill of the leader, a cut of its peer links, and a few seconds of a mix, under leases and puts. */
+/**
+ * The small form of `npm run chaos`: a kill of the leader, a cut of its peer links, and a few seconds of a mix, under leases and puts.
+ * @module-tag slow
+ */
 import { execFile } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';

@@ -1,6 +1,7 @@
 /**
  * D6 with real processes: one member of three applies a put as no other does. It is found, serves nobody, takes its state from another
  * and serves again, through a restart too; keys and leases of the cluster rest until an operator ends the alarm.
+ * @module-tag slow
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -2,6 +2,7 @@
  * Disks that fill up, or go bad, below running members: growth is refused before the disk refuses, what makes room goes on, and a
  * write that fails, or an image that cannot be read, ends the member with nothing lost. Real processes; on a real small file system
  * where the test may mount one. S1, S4, S5, V4.
+ * @module-tag slow
  */
 import { execFileSync } from 'node:child_process';
 import {

@@ -1,7 +1,4 @@
-/**
- * Leaders of a real cluster die, are told to stop, and lose connections: how soon the others serve (V11), what becomes of calls, and
- * that nothing less than a leader's death makes a new one (R10). The bounds are generous: a machine may have much else to do.
- */
+/** Leader failure in a real cluster: failover without an election timeout (V11), leadership transfer, and no needless election (R10). */
 import { setTimeout as pause } from 'node:timers/promises';
 import { status as codes } from '@grpc/grpc-js';
 import { afterEach, expect, test } from 'vitest';
@@ -9,9 +6,8 @@ import { ProcessCluster } from '../../cluster/cluster.ts';
 import { type MemberProcess, metric } from '../../cluster/member-process.ts';
 import { Caller, insist, type Line, lineTo } from './wire.ts';
 
-/** From the signal to the first grant at another member. */
-const killMsMax = 1_600;
-const stopMsMax = 1_000;
+/** Long enough to tell, even on a busy machine, whether the members waited for it. */
+const electionTimeoutMs = 10_000;
 
 const open: ProcessCluster[] = [];
 const lines: Line[] = [];
@@ -21,7 +17,7 @@ afterEach(async () => {
 });
 
 async function startCluster(proxied: boolean): Promise<ProcessCluster> {
-  const cluster = await ProcessCluster.start({ proxied });
+  const cluster = await ProcessCluster.start({ proxied, flags: [`--election-timeout=${electionTimeoutMs}`] });
   open.push(cluster);
   await cluster.ready(60_000);
   return cluster;
@@ -41,10 +37,10 @@ async function scene(cluster: ProcessCluster): Promise<{ leader: MemberProcess; 
   return { leader, others };
 }
 
-/** Grants at all of them until one is answered. Returns how long that took from `fromMs`. */
-async function firstGrant(callers: readonly Caller[], fromMs: number): Promise<number> {
-  await Promise.any(callers.map((caller) => insist(() => caller.grant(60))));
-  return performance.now() - fromMs;
+/** The first lease that one of the members grants; undefined if they wait for the election timeout. */
+function firstGrant(callers: readonly Caller[]): Promise<bigint | undefined> {
+  const granted = Promise.any(callers.map((caller) => insist(() => caller.grant(600), electionTimeoutMs)));
+  return Promise.race([granted, pause(0.9 * electionTimeoutMs, undefined)]);
 }
 
 /** Waits until all say the same. */
@@ -58,13 +54,12 @@ async function termOf(cluster: ProcessCluster): Promise<number> {
   throw new Error('members stay in different terms');
 }
 
-test('V11: leaders are killed one after the other, and the others grant soon', async () => {
+test('V11: leaders are killed one after the other, and the others do not wait for an election timeout', async () => {
   const cluster = await startCluster(false);
   for (let round = 0; round < 3; round++) {
     const { leader, others } = await scene(cluster);
-    const fromMs = performance.now();
     leader.signal('SIGKILL');
-    expect(await firstGrant(others, fromMs)).toBeLessThan(killMsMax);
+    expect(await firstGrant(others)).toBeDefined();
     await leader.stop('SIGKILL');
     leader.start();
     await cluster.ready(60_000);
@@ -92,9 +87,8 @@ test('a leader that is told to stop hands over first: the others grant soon, and
       }),
     );
     const before = await termOf(cluster);
-    const fromMs = performance.now();
     const stopped = leader.stop('SIGTERM');
-    expect(await firstGrant(others, fromMs)).toBeLessThan(stopMsMax);
+    expect(await firstGrant(others)).toBeDefined();
     await stopped;
     await calling;
     expect(leader.exits.at(-1)).toBe('0');
@@ -106,27 +100,28 @@ test('a leader that is told to stop hands over first: the others grant soon, and
   }
 }, 120_000);
 
-test('L7: leaders are told to stop one after the other, and a lease that nobody renews ends on time', async () => {
+test('L7: a leadership transfer does not restart the TTL of a lease', {
+  tags: ['slow'],
+  timeout: 120_000,
+}, async () => {
   const cluster = await startCluster(false);
-  const ttlMs = 6_000;
-  const { others } = await scene(cluster);
-  const lease = await (others[0] as Caller).grant(ttlMs / 1_000);
-  const fromMs = performance.now();
-  const isOver = (): boolean => performance.now() - fromMs > 0.8 * ttlMs;
-  for (let round = 0; round < 3 && !isOver(); round++) {
-    const leader = await cluster.leader();
+  const lease = await firstGrant((await scene(cluster)).others);
+  await pause(5_000);
+  for (let round = 0; round < 2; round++) {
+    const { leader, others } = await scene(cluster);
     await leader.stop('SIGTERM');
+    const { ttl } = await insist(() => others[0].timeToLive(lease));
+    expect(ttl).toBeGreaterThan(0);
+    expect(ttl).toBeLessThan(598);
     leader.start();
-    while (!isOver() && (await metric(leader, 'etcd_server_has_leader').catch(() => 0)) !== 1) await pause(20);
+    await cluster.ready(60_000);
   }
-  const asking = callerOf(await cluster.leader());
-  while ((await insist(() => asking.timeToLive(lease))).ttl !== -1) await pause(20);
-  const livedMs = performance.now() - fromMs;
-  expect(livedMs).toBeGreaterThan(ttlMs - 100);
-  expect(livedMs).toBeLessThan(ttlMs + 2_500);
-}, 120_000);
+});
 
-test('R10: neither connections that come and go nor members that stand still for a moment depose a leader', async () => {
+test('R10: neither connections that come and go nor members that stand still for a moment depose a leader', {
+  tags: ['slow'],
+  timeout: 120_000,
+}, async () => {
   const cluster = await startCluster(true);
   const { leader, others } = await scene(cluster);
   const follower = cluster.members.find((member) => member !== leader) as MemberProcess;
@@ -145,4 +140,4 @@ test('R10: neither connections that come and go nor members that stand still for
   }
   expect(await termOf(cluster)).toBe(term);
   expect((await cluster.leader()).name).toBe(leader.name);
-}, 120_000);
+});

@@ -6,6 +6,8 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 
+const { onShutdownRequest } = await import(new URL('../../dist/platform/shutdown.js', import.meta.url));
+
 const flags = Object.fromEntries(process.argv.slice(2).map((word) => word.replace(/^--/, '').split(/=(.*)/s)));
 const number = Number(flags.name.slice(1));
 const mode = process.env.FAKE_MEMBER ?? '';
@@ -17,8 +19,7 @@ if (mode === 'die' && number === 2) {
   console.error('something is wrong');
   process.exit(3);
 }
-if (mode !== 'stubborn') for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => process.exit(0));
-else process.on('SIGTERM', () => console.error('no'));
+onShutdownRequest(() => (mode === 'stubborn' ? console.error('no') : process.exit(0)));
 
 createServer((request, answer) => {
   answer.end(request.url === '/metrics' ? `etcd_server_is_leader ${number === 1 ? 1 : 0}\n` : 'ok\n');

@@ -1,4 +1,7 @@
-/** What a backup or a read holds that is taken in the first moments of a member, which serves while it still applies its log. Real processes. */
+/**
+ * What a backup or a read holds that is taken in the first moments of a member, which serves while it still applies its log. Real processes.
+ * @module-tag slow
+ */
 import { rmSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';

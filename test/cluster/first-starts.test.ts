@@ -1,6 +1,7 @@
 /**
  * How new members come to serve where no list of them is at hand, or something of an older cluster is still in the way; and one that has
  * all it needs in etcd's configuration file. Real processes.
+ * @module-tag slow
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';

@@ -3,6 +3,7 @@
  * by strangers and by one that passes for a member, and a node in this process is fed what their decoders let through. Nothing crashes,
  * the members still answer. By environment: FUZZ (messages in process; a fifth of it, at most 100,000, over the wire), SEED.
  * S2, R1, R3, D1: an assert is about our own state, whatever a peer can send is refused as a value.
+ * @module-tag slow
  */
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';

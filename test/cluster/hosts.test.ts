@@ -1,5 +1,6 @@
 /**
  * A member and the machine it is started on: threads, open files, `localhost`, systemd. What it says to who is turned away. Real processes.
+ * @module-tag slow
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';

@@ -1,6 +1,7 @@
 /**
  * The files for containers and Kubernetes: members start with the variables that they give, as the image's user, and find each other by the
  * names there. Machines of empty-hosts.ts stand in for containers. The chart makes the manifests.
+ * @module-tag slow
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
  * JSON Web Tokens on three real members with one pair of keys: one member's token is good on all. With the etcd that we announce ourselves
  * as, if it is built: its etcdctl logs in, and either side takes the other's tokens.
+ * @module-tag slow
  */
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -75,14 +76,14 @@ test('a token of one member is good on all', async () => {
   }
 });
 
-test.skipIf(judge === undefined)('etcdctl logs in, and shows a token that it is given', async () => {
+test('etcdctl logs in, and shows a token that it is given', { tags: ['etcd'] }, async () => {
   expect(await told(ours, ['--user=root:pw', 'put', 'a', 'v'])).toBe('OK\nexit 0');
   const token = await login(ours.endpoints[0] as string);
   expect(await told(ours, [`--auth-jwt-token=${token}`, 'get', 'a'])).toBe('a\nv\nexit 0');
   expect(await told(ours, [`--auth-jwt-token=${token}x`, 'get', 'a'])).toMatch('invalid auth token');
 });
 
-test.skipIf(judge === undefined)('etcd takes the token of a member, and a member that of etcd', async () => {
+test('etcd takes the token of a member, and a member that of etcd', { tags: ['etcd'] }, async () => {
   const [here = '', there = ''] = [ours, etcd].map((target) => target?.endpoints[0]);
   expect(await put(there, await login(here))).toBe('OK');
   expect(await put(here, await login(there))).toBe('OK');

@@ -1,4 +1,7 @@
-/** Keep-alives in batches through real members: what etcd's stream says beside them, in every state of the cluster. */
+/**
+ * Keep-alives in batches through real members: what etcd's stream says beside them, in every state of the cluster.
+ * @module-tag slow
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';

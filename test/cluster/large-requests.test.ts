@@ -1,6 +1,7 @@
 /**
  * Requests far above a frame between members: through a follower and the leader, over gRPC and JSON, to a watcher, to a member that was
  * away, and into a backup. A lease of 5 s is kept beside them. Real processes.
+ * @module-tag slow
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
  * After its first start a member takes from its data directory who it is and who the others are: the --initial-* flags may be missing,
  * stale or wrong, and its address and name may change. Real processes. S6, R10.
+ * @module-tag slow
  */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,7 @@
 /**
  * `npm start` a second time: on other ports it finds its data, also those of release 0.1.0, which left no list of members; with another
  * count of members it says what the data are of. Real processes.
+ * @module-tag slow
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';

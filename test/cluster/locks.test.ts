@@ -1,6 +1,7 @@
 /**
  * Locks and elections over three real members: queues whose callers are everywhere, sessions that die, callers that go, members
  * that are killed and cut off (C56, C58, C70, C71; F1–F5).
+ * @module-tag slow
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';

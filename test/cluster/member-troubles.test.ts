@@ -1,4 +1,7 @@
-/** The member list changes while something goes wrong: a cut, a crash, a lost disk, two operators, mistyped addresses. */
+/**
+ * The member list changes while something goes wrong: a cut, a crash, a lost disk, two operators, mistyped addresses.
+ * @module-tag slow
+ */
 import { rmSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';

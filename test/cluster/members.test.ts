@@ -1,4 +1,7 @@
-/** Members of a cluster of real processes are removed and replaced: the removed stop for good, the others go on. */
+/**
+ * Members of a cluster of real processes are removed and replaced: the removed stop for good, the others go on.
+ * @module-tag slow
+ */
 import { readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';

@@ -1,6 +1,7 @@
 /**
  * Three members with much more state than heap: they refuse growth at the quota, and say why; all start again, and compacting brings them
  * back. Real processes.
+ * @module-tag slow
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';

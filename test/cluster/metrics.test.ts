@@ -1,6 +1,7 @@
 /**
  * What etcd's alerts, its Grafana dashboards and its tools read from /metrics, on real members that were given something to do: there,
  * of the type and with the labels of a real etcd (compared where one is installed), and moved by what happened.
+ * @module-tag slow
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -9,7 +10,7 @@ import { ProcessCluster } from '../../cluster/cluster.ts';
 import { int64Of } from '../../src/wire/int64.ts';
 import { wire } from '../../src/wire/messages.ts';
 import { bytes } from '../services/wire-client.ts';
-import { etcdInstalled, RealEtcd } from '../support/real-etcd.ts';
+import { RealEtcd } from '../support/real-etcd.ts';
 import { Caller, insist, type Line, lineTo } from './wire.ts';
 
 type Type = 'counter' | 'gauge' | 'histogram';
@@ -206,7 +207,7 @@ test('alerts and dashboard of cluster/monitoring read what members have', async 
   expect([...names].filter((name) => name !== 'up' && !families.has(name.replace(/_bucket$/, '')))).toEqual([]);
 });
 
-test.skipIf(!etcdInstalled)('types and labels are those of a real etcd', async () => {
+test('types and labels are those of a real etcd', { tags: ['etcd'] }, async () => {
   const etcd = await RealEtcd.start();
   try {
     const theirs = await scrape(etcd.address);

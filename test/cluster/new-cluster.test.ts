@@ -1,4 +1,7 @@
-/** `--force-new-cluster` with real members: two of three are lost, and the last one goes on by itself, with everything. */
+/**
+ * `--force-new-cluster` with real members: two of three are lost, and the last one goes on by itself, with everything.
+ * @module-tag slow
+ */
 import { afterEach, expect, test } from 'vitest';
 import { ChangingCluster, insist, listMembers } from '../../cluster/changing-cluster.ts';
 import { freePorts, placeOf } from '../../cluster/layout.ts';

@@ -2,6 +2,7 @@
  * Members that lost something come back: an image, a stretch of the log, their power; and one that lost everything does not come
  * back as itself. Real processes, real files; the others take writes meanwhile, and at the end all have one state.
  * S1, S2, S3, S6, R11, R13, D1, D3. By environment: MISSED (entries a member misses), POWER_ROUNDS, SEED.
+ * @module-tag slow
  */
 import {
   closeSync,

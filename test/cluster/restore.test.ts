@@ -1,4 +1,7 @@
-/** `leasehold restore` with real processes: from a snapshot, and from the last survivor of a cluster. */
+/**
+ * `leasehold restore` with real processes: from a snapshot, and from the last survivor of a cluster.
+ * @module-tag slow
+ */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';

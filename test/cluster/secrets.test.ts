@@ -1,6 +1,7 @@
 /**
  * Passwords, tokens and private keys that went through three members, a crash and a backup are in no log, page, error text or data file.
  * etcd kept passwords, and logged them (CVE-2021-28235).
+ * @module-tag slow
  */
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';

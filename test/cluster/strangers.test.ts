@@ -1,6 +1,7 @@
 /**
  * Who comes from elsewhere ends nobody: another cluster's member at a dead member's address, and a stranger that speaks in the name of a
  * living one. Real processes. S6, and decision "who is here stays".
+ * @module-tag slow
  */
 import { existsSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';

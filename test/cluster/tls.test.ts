@@ -20,7 +20,7 @@ afterAll(() => rmSync(home, { recursive: true, force: true }));
 
 type Schemes = 'http' | 'both' | 'https';
 
-test('a cluster moves to TLS and to users under load', { timeout: 300_000 }, async () => {
+test('a cluster moves to TLS and to users under load', { tags: ['slow'], timeout: 300_000 }, async () => {
   const places = await freeLayout(3, home);
   expect(await tool(['cert', `--out=${home}/certs`, ...places.map(({ name }) => `${name}=127.0.0.1`)])).toMatchObject({
     code: 0,

@@ -1,6 +1,7 @@
 /**
  * Clients that ask for much and take nothing (their HTTP/2 windows are closed), on a real member: its memory stays bounded, and others are
  * served meanwhile. Who takes it after all gets all of it.
+ * @module-tag slow
  */
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { afterEach, expect, test, vi } from 'vitest';

@@ -2,6 +2,7 @@
  * What is stored opens again: in later releases whole, in earlier ones whole or not at all, and then it is left as it is. Old releases
  * are the commits of `test/support/old-releases.ts`, compiled from this repository's history; `npm run upgrades` tries every one that is
  * listed, with three members.
+ * @module-tag slow
  */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,7 +11,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
 import { ourProgram } from '../../cluster/member-process.ts';
 import { tool } from '../cli/run-tool.ts';
-import { chosenReleases, historyMissing, programOf, thorough } from '../support/old-release.ts';
+import { historyMissing, programOf, thorough } from '../support/old-release.ts';
 import { formatCommits, oldReleases } from '../support/old-releases.ts';
 import { bytesOf, contentsOf, fill, refusal } from './kept-data.ts';
 import { newerFormat, newerFormats, raiseMembers, writeNewerSnapshot } from './newer-formats.ts';
@@ -44,7 +45,7 @@ async function restart(cluster: ProcessCluster, program: string): Promise<void> 
 
 describe.skipIf(historyMissing !== undefined)('old releases', () => {
   const known = thorough ? [...oldReleases, ...formatCommits] : oldReleases;
-  const theirs = thorough ? known : chosenReleases(({ besideOurs }) => !besideOurs);
+  const theirs = thorough ? known : oldReleases.filter(({ besideOurs }) => !besideOurs);
   test.each(theirs)(
     'data of $release, format $data, with a cut log: whole in ours, again at the next start',
     { timeout },
@@ -60,7 +61,7 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
       const folder = mkdtempSync(join(tmpdir(), 'leasehold-kept-'));
       folders.push(folder);
       for (const { name, dataDir } of cluster.members) cpSync(dataDir, join(folder, name), { recursive: true });
-      for (const between of oldReleases.filter(({ image }) => image > old.image)) {
+      for (const between of oldReleases.filter(({ image, data }) => image > old.image && data === 1)) {
         await Promise.all(cluster.members.map((member) => refusal(member, programOf(between), 15_000)));
         await restart(cluster, ourProgram);
         expect(await contentsOf(cluster.endpoints), `${between.release} was tried first`).toEqual(before);
@@ -92,7 +93,7 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
   );
 
   // A member by itself: nobody is there from whom it could get again what one of the programs does not find in its log.
-  const beside = chosenReleases(({ besideOurs }) => besideOurs);
+  const beside = oldReleases.filter(({ besideOurs }) => besideOurs);
   test.each(beside)(
     "$release and ours read each other's log to its end, after a kill too",
     { timeout },

@@ -1,6 +1,7 @@
 /**
  * The library's calls that etcd has no word for, against real processes: ours, the release before, and etcd 3.7. They wait for leases to
  * run out, so only `npm run upgrades` has them; `test/client` tries the same in memory.
+ * @module-tag slow
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
@@ -8,10 +9,11 @@ import { type MemberProcess, ourProgram } from '../../cluster/member-process.ts'
 import { Client } from '../../src/client/client.ts';
 import { EtcdCluster } from '../support/etcd-cluster.ts';
 import { judge } from '../support/etcd-programs.ts';
-import { chosenReleases, historyMissing, programOf, thorough } from '../support/old-release.ts';
+import { historyMissing, programOf, thorough } from '../support/old-release.ts';
+import { oldReleases } from '../support/old-releases.ts';
 import { changeProgram } from './upgrade.ts';
 
-const olds = historyMissing === undefined ? chosenReleases(({ besideOurs }) => besideOurs) : [];
+const olds = historyMissing === undefined ? oldReleases.filter(({ besideOurs }) => besideOurs) : [];
 const soon = { timeout: 10_000 };
 
 async function started(program: string): Promise<ProcessCluster> {

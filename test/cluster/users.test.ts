@@ -1,4 +1,7 @@
-/** Users on three real members: a token that one has made is good on all, and after a restart; followers pass on who calls. */
+/**
+ * Users on three real members: a token that one has made is good on all, and after a restart; followers pass on who calls.
+ * @module-tag slow
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Sparse, WireType } from '../../src/wire/codec.ts';
 import { wire } from '../../src/wire/messages.ts';

@@ -1,4 +1,7 @@
-/** `leasectl why` after locks were lost: one command tells a client that stood still from a cut line and from a dead leader. */
+/**
+ * `leasectl why` after locks were lost: one command tells a client that stood still from a cut line and from a dead leader.
+ * @module-tag slow
+ */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';

@@ -1,6 +1,7 @@
 /**
  * The part of `npm run compat` that needs nothing but what a whole `npm test` builds: every command of etcd 3.7's own etcdctl, typed at
  * three members of ours and at three of etcd 3.7, through the death of a leader. It prints the same.
+ * @module-tag slow
  */
 import { dirname } from 'node:path';
 import { expect, test } from 'vitest';

@@ -1,6 +1,7 @@
 /**
  * Conformance under faults and over time, in the simulator: the real node in virtual time, with every check of `test/sim/checks` on
  * (L1: nothing that was acknowledged ends early). Titles begin with the number of the case; `cases.test.ts` counts them.
+ * @module-tag slow
  */
 import { expect, test } from 'vitest';
 import type { Answer } from '../../src/node/answer.ts';

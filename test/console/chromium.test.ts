@@ -1,6 +1,7 @@
 /**
  * The console in a real Chromium, on a cluster of three: what a person sees when a lease ends, the leader dies and users come. Pictures are
  * kept in `.cache/console`, in both themes and widths.
+ * @module-tag slow
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -307,7 +307,7 @@ describe('a log on files', () => {
     expect(early).toEqual([]);
   });
 
-  it('writes only to files on which a write is a sync as well (S1)', async () => {
+  it('writes only to files on which a write is a sync as well (S1)', { tags: ['linux'] }, async () => {
     const flagsOf = new Map<number, number>();
     const written: number[] = [];
     const calls: WalCalls = {

@@ -1,4 +1,7 @@
-/** Threads help to read a large image: the state is the same with any number of them, and whatever becomes of them. */
+/**
+ * Threads help to read a large image: the state is the same with any number of them, and whatever becomes of them.
+ * @module-tag slow
+ */
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';

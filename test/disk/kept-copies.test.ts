@@ -1,4 +1,7 @@
-/** S7: no start removes or overwrites a copy of the state before another that holds as much was written and synced. */
+/**
+ * S7: no start removes or overwrites a copy of the state before another that holds as much was written and synced.
+ * @module-tag slow
+ */
 import { cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';

@@ -1,4 +1,7 @@
-/** A load gets the pages of its blocks at once where it can, and goes on where it cannot. */
+/**
+ * A load gets the pages of its blocks at once where it can, and goes on where it cannot.
+ * @module-tag slow
+ */
 import { createRequire } from 'node:module';
 import { release } from 'node:os';
 import { expect, onTestFinished, test, vi } from 'vitest';

@@ -1,4 +1,7 @@
-/** Files between leasehold and etcd 3.7: its tools and its server take ours, and `leasehold restore` takes theirs. */
+/**
+ * Files between leasehold and etcd 3.7: its tools and its server take ours, and `leasehold restore` takes theirs.
+ * @module-tag slow
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -2,6 +2,7 @@
  * The same HTTP requests to etcd 3.7 and to us: status, headers and body are equal but for ids, terms, running clocks, dates, and what
  * errors say besides for clients of older etcds. Left out is what differs knowingly (docs/WIRE.md). SEED and DIFF_COUNT by
  * environment.
+ * @module-tag slow
  */
 import { Agent } from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -172,11 +173,11 @@ const chosen: readonly [string, string | Buffer, Asked?][] = [
   ['/v3/kv/put', `{${a},"value":"${'A'.repeat(4_000_000)}"}`],
 ];
 
-test.skipIf(judge === undefined)(`${chosen.length} chosen requests`, { timeout: 120_000 }, async () => {
+test(`${chosen.length} chosen requests`, { tags: ['etcd'], timeout: 120_000 }, async () => {
   for (const [path, body, asked] of chosen) await compare(path, body, asked);
 });
 
-test.skipIf(judge === undefined)(`${count} random requests, a third of them bent`, { timeout: 240_000 }, async () => {
+test(`${count} random requests, a third of them bent`, { tags: ['etcd'], timeout: 240_000 }, async () => {
   const random = new Prng(seed, 'gateway');
   for (let at = 0; at < count; at++) {
     const bent = random.chance(0.33);
@@ -185,7 +186,7 @@ test.skipIf(judge === undefined)(`${count} random requests, a third of them bent
   }
 });
 
-test.skipIf(judge === undefined)('watches: the same lines for the same writes', async () => {
+test('watches: the same lines for the same writes', { tags: ['etcd'] }, async () => {
   const requests = [
     '{"create_request":{"key":"dw==","range_end":"eA==","watch_id":7}}{"create_request":{"key":"dw==","watch_id":"7"}}',
     '{"create_request":{"key":"dw==","prev_kv":true,"filters":["NOPUT"]}}',

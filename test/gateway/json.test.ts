@@ -207,12 +207,19 @@ describe('messages', () => {
   });
 
   test('a large body that nests deeply is walked once', () => {
-    const inner = `{"x":[${'1,'.repeat(1_000_000)}1]}`;
+    const inner = `{"x":[${'1,'.repeat(20_000)}1]}`;
     const deep = `${'{"success":[{"request_txn":'.repeat(40)}${inner}${'}]}'.repeat(40)}`;
-    const began = performance.now();
-    expect(() => read('TxnRequest', deep)).not.toThrow();
-    // Once takes some 50 ms, once for every level a second and more.
-    expect(performance.now() - began).toBeLessThan(700);
+    let reads = 0;
+    const countingText = new Proxy(Object(deep), {
+      get(_, key) {
+        reads++;
+        return typeof deep[key] === 'function' ? deep[key].bind(deep) : deep[key];
+      },
+    });
+    messageBytes(types.named('etcdserverpb.TxnRequest'), { toString: () => countingText });
+    // One pass for each of the 120 levels would read far more.
+    expect(reads / deep.length).toBeGreaterThan(0.9);
+    expect(reads / deep.length).toBeLessThan(5);
   });
 });
 

@@ -180,13 +180,12 @@ test('a member that stops ends idle connections at once, and others with their a
     () => idle.count('HTTP/1.1 200 ') === 1 && member.held.get(7n)?.length === 1,
     'both are where they should be',
   );
-  const graceMs = 30_000;
+  // The test times out if closing waits for the grace period.
+  const graceMs = 3_600_000;
   const closing = fixture.listener.close(graceMs);
-  const startedMs = performance.now();
   await until(() => idle.closed, 'the idle one is closed');
   expect(busy.closed).toBe(false);
   member.held.get(7n)?.[0]?.();
   await closing;
   expect(busy.received).toContain('"TTL":"60"');
-  expect(performance.now() - startedMs).toBeLessThan(graceMs / 2);
 });

@@ -486,11 +486,10 @@ test('on closing, calls under way end, calls on their way are served, and then t
     call(client, '/t/echo', at % 2 === 0 ? [framed([bytes('x')])] : [Buffer.from([0]), Buffer.from([0, 0, 0, 1, 7])]),
   );
   await until(() => seen.ran > 0, 'the first has come');
-  const closing = listener.close(2_000);
+  // The test times out if closing waits for the grace period.
+  const closing = listener.close(3_600_000);
   for (const answer of answers) expect((await answer).status).toBe('0');
-  const fromMs = performance.now();
   await closing;
-  expect(performance.now() - fromMs).toBeLessThan(1_000);
 });
 
 test('a client whose last bytes and end come in one read, as over TLS, gets what was ready for it', async () => {

@@ -1,4 +1,7 @@
-/** The lease model in small bounds: the rules hold, and the search finds what a missing guard breaks. `npm run model` has the rest. */
+/**
+ * The lease model in small bounds: the rules hold, and the search finds what a missing guard breaks. `npm run model` has the rest.
+ * @module-tag slow
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** The mutants still fit the source, and the five that are caught soonest are caught. `npm run mutants` hunts all of them. */
+/**
+ * The mutants still fit the source, and the five that are caught soonest are caught. `npm run mutants` hunts all of them.
+ * @module-tag slow
+ */
 import { afterAll, expect, test } from 'vitest';
 import { fastest, mutants } from './all.ts';
 import { Hunter } from './hunter.ts';

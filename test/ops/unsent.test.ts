@@ -32,7 +32,7 @@ test('one reading a second serves all who ask, each with the row of its connecti
   expect(readings).toBe(2);
 });
 
-test.skipIf(process.platform !== 'linux')('what is sent to a process that reads nothing arrives', async () => {
+test('what is sent to a process that reads nothing arrives', { tags: ['linux'] }, async () => {
   const server = createServer();
   const accepted = new Promise<Socket>((resolve) => server.once('connection', resolve));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

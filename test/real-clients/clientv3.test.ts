@@ -2,6 +2,7 @@
  * A Go program on etcd's own client library (clientv3 3.4 as Debian packages it, unmodified) against three members of ours and three
  * real etcds: sessions, mutexes, elections, watches that resume over the death of a member, 2,000 KeepAliveOnce, transactions.
  * What it prints must be the same. Skipped, with the reason, where Go or the packages are missing.
+ * @module-tag slow
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';

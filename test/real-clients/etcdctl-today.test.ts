@@ -1,6 +1,7 @@
 /**
  * etcdctl of the etcd that we announce ourselves as, against a new member of ours and of that etcd: what it prints first, before any key is
  * there, and what only newer ones ask. Skipped where that etcd is not built.
+ * @module-tag slow
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,34 +23,29 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-test
-  .skipIf(judge === undefined)
-  .each([
-    'endpoint status',
-    'endpoint health',
-    'alarm list -w json',
-    'downgrade validate 3.6',
-    'downgrade validate 3.5',
-    'downgrade cancel',
-    'member remove abc',
-    'member promote abc',
-    'auth status',
-    'put a 1',
-    'put a 2',
-    'compact 3',
-    'endpoint hashkv --rev 3',
-    'get a --keys-only',
-    'get a -w json',
-  ])('etcdctl %s', async (line) => {
+test.each([
+  'endpoint status',
+  'endpoint health',
+  'alarm list -w json',
+  'downgrade validate 3.6',
+  'downgrade validate 3.5',
+  'downgrade cancel',
+  'member remove abc',
+  'member promote abc',
+  'auth status',
+  'put a 1',
+  'put a 2',
+  'compact 3',
+  'endpoint hashkv --rev 3',
+  'get a --keys-only',
+  'get a -w json',
+])('etcdctl %s', { tags: ['etcd'] }, async (line) => {
   const [ours, etcd] = await Promise.all(targets.map((target) => told(target, line.split(' '), folder)));
   expect(ours).toBe(etcd);
 });
 
-test.skipIf(judge === undefined)(
-  'etcdctl endpoint status: our version is not old, and a snapshot names it',
-  async () => {
-    const [ours] = targets as [Target];
-    expect(await told(ours, ['endpoint', 'status', '-w', 'fields'], folder)).toMatch(/exit 0$/);
-    expect(await told(ours, ['snapshot', 'save', 'snapshot.db'], folder)).toMatch(/Server version #.*exit 0$/s);
-  },
-);
+test('etcdctl endpoint status: our version is not old, and a snapshot names it', { tags: ['etcd'] }, async () => {
+  const [ours] = targets as [Target];
+  expect(await told(ours, ['endpoint', 'status', '-w', 'fields'], folder)).toMatch(/exit 0$/);
+  expect(await told(ours, ['snapshot', 'save', 'snapshot.db'], folder)).toMatch(/Server version #.*exit 0$/s);
+});

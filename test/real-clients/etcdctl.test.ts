@@ -4,6 +4,7 @@
  *
  * Not compared: `check perf` and `check datascale` (a minute of load, and a verdict on the machine), and `snapshot restore`, which calls no
  * member.
+ * @module-tag slow
  */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';

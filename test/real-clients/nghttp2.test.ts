@@ -1,6 +1,7 @@
 /**
  * nghttp2's own programs against a member: `nghttp` says a call frame by frame, in shapes that no gRPC client sends (padding, tiny tables
  * and windows), `h2load` makes thousands. Skipped, with the reason, where the package is missing.
+ * @module-tag slow
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

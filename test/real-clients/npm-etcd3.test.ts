@@ -1,6 +1,7 @@
 /**
  * npm's etcd3 1.1.2, unmodified, against three members of ours: leases, locks, elections, watches, software transactions, namespaces.
  * Each scenario says what it saw in words; the same scenarios run against three real etcds where there is one.
+ * @module-tag slow
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Election, Etcd3, EtcdLockFailedError, type IKeyValue } from 'etcd3';

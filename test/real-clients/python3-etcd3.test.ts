@@ -1,6 +1,7 @@
 /**
  * A Python program on python3-etcd3 0.12 (as Debian packages it, unmodified) against three members of ours, a scenario through
  * each, and three real etcds. What it prints must be the same. Skipped, with the reason, where the packages are missing.
+ * @module-tag slow
  */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';

@@ -1,6 +1,7 @@
 /**
  * Users and roles beside the etcd that we announce ourselves as: what its etcdctl prints, and random changes and reads in random names, with
  * codes, texts and revisions. Skipped where that etcd is not built.
+ * @module-tag slow
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { userLines } from '../../scripts/compat/clients/etcdctl-user-lines.ts';
@@ -26,7 +27,7 @@ afterAll(async () => {
   await Promise.all(targets.map((target) => target.stop()));
 });
 
-test.skipIf(judge === undefined).each(typed)('etcdctl %s', async (line) => {
+test.each(typed)('etcdctl %s', { tags: ['etcd'] }, async (line) => {
   const words = line.split(' ').map((word) => (word === "''" ? '' : word));
   const [ours, etcd] = await Promise.all(targets.map((target) => told(target, words)));
   expect(ours).toBe(etcd);
@@ -78,7 +79,7 @@ class Side {
   }
 }
 
-describe.skipIf(judge === undefined)('random calls', () => {
+describe('random calls', { tags: ['etcd'] }, () => {
   test('have the same codes, texts and answers', async () => {
     const sides = targets.map((target) => new Side(target));
     const both = async (step: (side: Side) => Promise<Reply>, what: string): Promise<Reply> => {

@@ -1,4 +1,7 @@
-/** The roads that something is wanted of whatever etcd does, in small. What they measure is no test's business. */
+/**
+ * The roads that something is wanted of whatever etcd does, in small. What they measure is no test's business.
+ * @module-tag slow
+ */
 import { describe, expect, it } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
 import { metric } from '../../cluster/member-process.ts';

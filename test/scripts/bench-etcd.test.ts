@@ -1,4 +1,7 @@
-/** Which etcd the benchmark measures, and what it says where there is none. Go is played by a script: a real build takes minutes. */
+/**
+ * Which etcd the benchmark measures, and what it says where there is none. Go is played by a script: a real build takes minutes.
+ * @module-tag slow
+ */
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** How late leases end: the road's words, its arithmetic and its picture, and every trouble in small on members of ours. */
+/**
+ * How late leases end: the road's words, its arithmetic and its picture, and every trouble in small on members of ours.
+ * @module-tag slow
+ */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,7 @@
-/** `npm run bench -- lists`: its words, its table and its judgement; and clients that list from one member, in small. */
+/**
+ * `npm run bench -- lists`: its words, its table and its judgement; and clients that list from one member, in small.
+ * @module-tag slow
+ */
 import { describe, expect, it } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
 import { TcpProxy } from '../../cluster/links.ts';

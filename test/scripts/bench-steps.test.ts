@@ -1,4 +1,7 @@
-/** `npm run bench -- steps`: its words, its table, and what it makes of a member's notes; and all of it once, in small. */
+/**
+ * `npm run bench -- steps`: its words, its table, and what it makes of a member's notes; and all of it once, in small.
+ * @module-tag slow
+ */
 import { spawn } from 'node:child_process';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,7 @@
-/** The benchmark in small, so that it still runs when its figures are wanted. The figures themselves are no test's business. */
+/**
+ * The benchmark in small, so that it still runs when its figures are wanted. The figures themselves are no test's business.
+ * @module-tag slow
+ */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';

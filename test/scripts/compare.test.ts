@@ -1,4 +1,7 @@
-/** The side-by-side benchmark: its words, its arithmetic, and every kind of load in small. What it measures is no test's business. */
+/**
+ * The side-by-side benchmark: its words, its arithmetic, and every kind of load in small. What it measures is no test's business.
+ * @module-tag slow
+ */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';

@@ -1,6 +1,7 @@
 /**
  * The first screen of README.md holds: its blocks, pasted into a shell in a clone beside a running cluster, do what they say. And the
  * package, made by `npm pack` or from git, gives both programs and the library with its types.
+ * @module-tag slow
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +12,6 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
 import { freePorts } from '../../cluster/layout.ts';
 import { etcdVersion } from '../../src/ops/version.ts';
-import { thorough } from '../support/old-release.ts';
 import { cloneTo, gitMissing } from '../support/own-copy.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -56,6 +56,7 @@ function paste(text: string, cwd: string, until?: RegExp): Promise<Pasted> {
   return new Promise((resolve) => {
     const shell: ChildProcess = spawn('bash', ['-e', '-c', `shopt -s expand_aliases\n${text}`], {
       cwd,
+      env: { ...process.env, npm_config_loglevel: 'error' },
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -188,8 +189,6 @@ describe.skipIf(gitMissing !== undefined)('the first screen', () => {
 
   // A minute of work for npm: it installs what we need to compile, and compiles.
   test('npm install from git: the same', { timeout }, async (context) => {
-    if (process.env['CI'] === undefined && !thorough)
-      context.skip('a minute of work for npm: `npm run upgrades` does it');
     const { code, output } = await paste(block('CLONE='), clone);
     if (code !== 0 && /E(?:NOTFOUND|AI_AGAIN|CONNREFUSED|TIMEDOUT)/.test(output)) context.skip('no registry answers');
     expect(code, output).toBe(0);

@@ -1,4 +1,7 @@
-/** The benchmark's own gRPC client against Node's HTTP/2 server, which knows nothing of it; and its bytes against the codecs. */
+/**
+ * The benchmark's own gRPC client against Node's HTTP/2 server, which knows nothing of it; and its bytes against the codecs.
+ * @module-tag slow
+ */
 import { constants, createServer, type Http2Server, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';

@@ -1,4 +1,7 @@
-/** The meter of a member's turns, in a process that only collects garbage. */
+/**
+ * The meter of a member's turns, in a process that only collects garbage.
+ * @module-tag slow
+ */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

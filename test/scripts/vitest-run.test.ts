@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { filesOf, laneOf } from '../../scripts/lanes.ts';
 import { runStep, stepLine } from '../../scripts/steps.ts';
+import { hasTestsOf } from '../../scripts/test-tags.ts';
 import { settle, sum, summaryLine } from '../../scripts/vitest-run.ts';
 
 it('a run without counts is one failure', () => {
@@ -37,6 +38,15 @@ it('ends with the line CI reads', () => {
   expect(stepLine(true, 'types', 1.25)).toMatch(/^ok {3}types +1\.[23] s$/);
 });
 
+it.each([
+  ["test('a', () => {})", ['quick']],
+  ["test('a', { tags: ['linux'] }, () => {})", ['quick']],
+  ["test('a', { timeout: 1, tags: ['linux', 'slow'] }, () => {})", ['quick', 'slow']],
+  [`/** @${'module-tag'} etcd */`, ['slow']],
+])('a file with %s is loaded by the suites %j', (text, suites) => {
+  expect(['quick', 'slow'].filter((suite) => hasTestsOf(suite, text))).toEqual(suites);
+});
+
 describe('lanes', () => {
   it('keeps a file apart that mocks or measures its process, or starts clusters', () => {
     expect(laneOf('test/disk/a.test.ts', 'await vi.waitFor(done);')).toBe('shared');
@@ -49,7 +59,9 @@ describe('lanes', () => {
   it('has every file that vitest knows in one lane, also as a filter', async () => {
     const args = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly'];
     const known = (await runStep({ name: 'list', args })).output.trim().split('\n');
-    const filters = (['apart', 'shared', 'computing'] as const).flatMap(filesOf);
+    const filters = ['apart', 'shared', 'computing'].flatMap((lane) => [
+      ...new Set([...filesOf('quick', lane), ...filesOf('slow', lane)]),
+    ]);
     expect(known.length).toBeGreaterThan(400);
     expect(known.filter((file) => filters.filter((filter) => file.includes(filter)).length !== 1)).toEqual([]);
   });

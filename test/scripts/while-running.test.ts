@@ -1,4 +1,7 @@
-/** A benchmark leaves no cluster running. */
+/**
+ * A benchmark leaves no cluster running.
+ * @module-tag slow
+ */
 import { afterEach, expect, test, vi } from 'vitest';
 import { whileRunning } from '../../scripts/bench/while-running.ts';
 

@@ -2,6 +2,7 @@
  * Compaction beside a real etcd: the same random writes, compactions and looks back to both, and every answer must be equal. After each
  * compaction watches from around it are compared too; there is one difference, on purpose (decision 0013): a deletion at exactly the
  * compacted revision, which etcd 3.4 forgets. Runs where `etcd` is installed. SEED and DIFF_COUNT by environment.
+ * @module-tag slow
  */
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -35,38 +36,34 @@ afterAll(async () => {
 const keys = ['a', 'b', 'c', 'd'];
 const all = { key: bytes('\0'), rangeEnd: bytes('\0') };
 
-test.skipIf(judge === undefined)(
-  `${count} random requests and compactions: etcd's answers`,
-  { timeout: 120_000 },
-  async () => {
-    const [ours, theirs] = [fixture.client(), new WireClient(channel as grpc.Client)];
-    const random = new Prng(seed, 'compaction');
-    let [revision, compacted, compactions, refusals] = [1, -1, 0, 0];
-    for (let at = 0; at < count; at++) {
-      const [name, request] = randomCall(random, revision, compacted);
-      const where = `seed ${seed}, request ${at}: ${name} ${Buffer.from(request).toString('hex')}`;
-      const [mine, etcds] = [await answerOf(ours, name, request), await answerOf(theirs, name, request)];
-      const isKnown = name === 'Maintenance/HashKV' && mayHashDiffer(etcds, mine);
-      if (!isKnown) expect(mine, where).toEqual(etcds);
-      if ('code' in mine) refusals++;
-      else revision = Number(mine['revision']);
-      if (name !== 'KV/Compact' || 'code' in mine) continue;
-      compactions++;
-      compacted = numberOf(wire.CompactionRequest.decode(request).revision);
-      // Both watchers are told of this last, whatever they are told before.
-      const last = wire.PutRequest.encode({ key: bytes('~last') });
-      revision = Number((await answerOf(ours, 'KV/Put', last))['revision']);
-      await answerOf(theirs, 'KV/Put', last);
-      for (const start of [compacted - 1, compacted, compacted + 1].filter((from) => from > 0)) {
-        const seen = await Promise.all([ours, theirs].map((client) => watched(client, start, revision)));
-        const [told, wanted] = seen as [string[], string[]];
-        expect(told, `${where}, watch from ${start}`).toEqual(wanted);
-      }
+test(`${count} random requests and compactions: etcd's answers`, { tags: ['etcd'], timeout: 120_000 }, async () => {
+  const [ours, theirs] = [fixture.client(), new WireClient(channel as grpc.Client)];
+  const random = new Prng(seed, 'compaction');
+  let [revision, compacted, compactions, refusals] = [1, -1, 0, 0];
+  for (let at = 0; at < count; at++) {
+    const [name, request] = randomCall(random, revision, compacted);
+    const where = `seed ${seed}, request ${at}: ${name} ${Buffer.from(request).toString('hex')}`;
+    const [mine, etcds] = [await answerOf(ours, name, request), await answerOf(theirs, name, request)];
+    const isKnown = name === 'Maintenance/HashKV' && mayHashDiffer(etcds, mine);
+    if (!isKnown) expect(mine, where).toEqual(etcds);
+    if ('code' in mine) refusals++;
+    else revision = Number(mine['revision']);
+    if (name !== 'KV/Compact' || 'code' in mine) continue;
+    compactions++;
+    compacted = numberOf(wire.CompactionRequest.decode(request).revision);
+    // Both watchers are told of this last, whatever they are told before.
+    const last = wire.PutRequest.encode({ key: bytes('~last') });
+    revision = Number((await answerOf(ours, 'KV/Put', last))['revision']);
+    await answerOf(theirs, 'KV/Put', last);
+    for (const start of [compacted - 1, compacted, compacted + 1].filter((from) => from > 0)) {
+      const seen = await Promise.all([ours, theirs].map((client) => watched(client, start, revision)));
+      const [told, wanted] = seen as [string[], string[]];
+      expect(told, `${where}, watch from ${start}`).toEqual(wanted);
     }
-    expect(compactions).toBeGreaterThan(count / 60);
-    expect(refusals).toBeGreaterThan(count / 10);
-  },
-);
+  }
+  expect(compactions).toBeGreaterThan(count / 60);
+  expect(refusals).toBeGreaterThan(count / 10);
+});
 
 function randomCall(random: Prng, revision: number, compacted: number): [string, Uint8Array] {
   const key = () => bytes(random.pick(keys));

@@ -2,10 +2,10 @@
  * The same random requests, valid and invalid, to etcd 3.7 and to a member of ours: equal answers, but for the differences that
  * docs/WIRE.md lists. `scripts/compat/requests.ts` has more of them. By environment: REQUESTS, SEED, and MEMBERS for a cluster whose
  * members are asked in turn.
+ * @module-tag slow
  */
 import { expect, test } from 'vitest';
 import { compareRequests } from '../../scripts/compat/requests.ts';
-import { judge } from '../support/etcd-programs.ts';
 
 const seed = Number(process.env['SEED'] ?? 20_261_125);
 const count = Number(process.env['REQUESTS'] ?? 2_000);
@@ -13,7 +13,7 @@ const members = Number(process.env['MEMBERS'] ?? 1);
 const tell = (line: string): void => void process.stdout.write(`${line}\n`);
 
 const title = `${count} random requests: answers equal those of etcd`;
-test.skipIf(judge === undefined)(title, { timeout: 60_000 + count * 60 }, async () => {
+test(title, { tags: ['etcd'], timeout: 60_000 + count * 60 }, async () => {
   const { asked, refused, kinds, differences } = await compareRequests({
     count,
     seed,

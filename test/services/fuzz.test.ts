@@ -1,6 +1,7 @@
 /**
  * Random and bent requests to every method: nothing leaves but answers that decode and rows of the error table, nothing is
  * held for a bug of ours, and the member serves on. SEED and COUNT by environment.
+ * @module-tag slow
  */
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';

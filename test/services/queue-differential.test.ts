@@ -1,6 +1,7 @@
 /**
  * The same scripted calls of locks and elections to a real etcd and to us: codes, texts, keys, revisions, leases must be equal
  * (C70, C71). Ids that a server chose are masked. Runs where `etcd` is installed.
+ * @module-tag slow
  */
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -102,41 +103,37 @@ async function waitAndLeave(client: WireClient, method: string, fields: Fields):
   await expect.poll(count, { timeout: 10_000, message: `${method} ${queue} has left` }).toBe(before);
 }
 
-test.skipIf(judge === undefined)(
-  'C70, C71: every call of a script is answered as by etcd',
-  { timeout: 60_000 },
-  async () => {
-    const ours = fixture.client();
-    const both = async (method: string, fields: Fields, timeoutMs?: number): Promise<void> => {
-      const theirs = await plainCall(etcd.client, method, fields, timeoutMs);
-      const mine = await plainCall(ours, method, fields, timeoutMs);
-      expect(masked(mine), `${method} ${JSON.stringify(fields).slice(0, 200)}`).toEqual(masked(theirs));
-    };
-    for (const [method, fields, leaves] of calls) {
-      if (leaves === undefined) await both(method, fields);
-      else for (const client of [etcd.client, ours]) await waitAndLeave(client, method, fields);
-    }
+test('C70, C71: every call of a script is answered as by etcd', { tags: ['etcd'], timeout: 60_000 }, async () => {
+  const ours = fixture.client();
+  const both = async (method: string, fields: Fields, timeoutMs?: number): Promise<void> => {
+    const theirs = await plainCall(etcd.client, method, fields, timeoutMs);
+    const mine = await plainCall(ours, method, fields, timeoutMs);
+    expect(masked(mine), `${method} ${JSON.stringify(fields).slice(0, 200)}`).toEqual(masked(theirs));
+  };
+  for (const [method, fields, leaves] of calls) {
+    if (leaves === undefined) await both(method, fields);
+    else for (const client of [etcd.client, ours]) await waitAndLeave(client, method, fields);
+  }
 
-    // A leader's own key, by what Campaign said of it.
-    const keys: Fields[] = [];
-    for (const client of [etcd.client, ours]) {
-      await plainCall(client, 'Lease/LeaseGrant', { ID: 0x30, TTL: 60 });
-      const won = await plainCall(client, 'Election/Campaign', { name: 'g', lease: 0x30, value: 'a' });
-      keys.push((won as { leader: Fields }).leader);
-    }
-    const [leader = {}] = keys;
-    expect(keys[1]).toEqual(leader);
-    await both('Election/Proclaim', { leader, value: 'b' });
-    await both('Election/Proclaim', { leader: { ...leader, lease: 99 }, value: 'c' });
-    await both('Election/Proclaim', { leader: { ...leader, lease: 0 }, value: 'd' });
-    await both('Election/Leader', { name: 'g' });
-    await both('Election/Resign', { leader });
-    await both('Election/Resign', { leader });
-    await both('Election/Proclaim', { leader, value: 'e' });
-  },
-);
+  // A leader's own key, by what Campaign said of it.
+  const keys: Fields[] = [];
+  for (const client of [etcd.client, ours]) {
+    await plainCall(client, 'Lease/LeaseGrant', { ID: 0x30, TTL: 60 });
+    const won = await plainCall(client, 'Election/Campaign', { name: 'g', lease: 0x30, value: 'a' });
+    keys.push((won as { leader: Fields }).leader);
+  }
+  const [leader = {}] = keys;
+  expect(keys[1]).toEqual(leader);
+  await both('Election/Proclaim', { leader, value: 'b' });
+  await both('Election/Proclaim', { leader: { ...leader, lease: 99 }, value: 'c' });
+  await both('Election/Proclaim', { leader: { ...leader, lease: 0 }, value: 'd' });
+  await both('Election/Leader', { name: 'g' });
+  await both('Election/Resign', { leader });
+  await both('Election/Resign', { leader });
+  await both('Election/Proclaim', { leader, value: 'e' });
+});
 
-test.skipIf(judge === undefined)('C71: an observer is told the same', { timeout: 60_000 }, async () => {
+test('C71: an observer is told the same', { tags: ['etcd'], timeout: 60_000 }, async () => {
   const streams = [etcd.client, fixture.client()].map((client) => ({ client, observer: observe(client, 'o') }));
   // Each change waits until it was seen: etcd leaves out what happens while it looks for the next leader.
   const changes: readonly (readonly [string, Fields, boolean])[] = [

@@ -2,6 +2,7 @@
  * The same script of watch requests and writes to a real etcd and to us: after every step the responses of each watcher must be
  * equal but for ids and terms. What stays different on purpose (WIRE.md) is left out of the script or masked: starts below
  * 0, and the header of a creation in the past. Runs where `etcd` is installed. SEED and DIFF_STEPS by environment.
+ * @module-tag slow
  */
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -153,40 +154,39 @@ type Step =
   | { readonly type: 'cancel'; readonly watchId: number }
   | { readonly type: 'write'; readonly name: string; readonly request: Uint8Array };
 
-test.skipIf(judge === undefined)(
-  `${stepsMax} random steps: every watcher is told what etcd tells it`,
-  { timeout: 240_000 },
-  async () => {
-    const random = new Prng(seed, 'watch-differential');
-    const [ours, theirs] = await bothSides();
-    let revision = fixture.member.state.revision;
-    let events = 0;
-    let compacted = 0;
-    for (let at = 0; at < stepsMax; at++) {
-      const step = randomStep(random, revision);
-      const where = `seed ${seed}, step ${at}: ${JSON.stringify(step)}`;
-      const past = step.type === 'create' && step.create.startRevision > 0 && step.create.startRevision <= revision;
-      if (step.type === 'write') {
-        const [mine, judge] = [await ours.call(step.name, step.request), await theirs.call(step.name, step.request)];
-        expect(mine, where).toEqual(judge);
-      } else {
-        const request =
-          step.type === 'create' ? { createRequest: step.create } : { cancelRequest: { watchId: step.watchId } };
-        await Promise.all([ours.send(request), theirs.send(request)]);
-        if (past) await pastIsRead();
-      }
-      await Promise.all([ours.fence(), theirs.fence()]);
-      const mine = ours.take(past);
-      expect(mine, where).toEqual(theirs.take(past));
-      if (JSON.stringify(mine).includes('"kv"')) events++;
-      if (/"compactRevision":("[1-9]|\{"low":[1-9])/.test(JSON.stringify(mine))) compacted++;
-      revision = fixture.member.state.revision;
+test(`${stepsMax} random steps: every watcher is told what etcd tells it`, {
+  tags: ['etcd'],
+  timeout: 240_000,
+}, async () => {
+  const random = new Prng(seed, 'watch-differential');
+  const [ours, theirs] = await bothSides();
+  let revision = fixture.member.state.revision;
+  let events = 0;
+  let compacted = 0;
+  for (let at = 0; at < stepsMax; at++) {
+    const step = randomStep(random, revision);
+    const where = `seed ${seed}, step ${at}: ${JSON.stringify(step)}`;
+    const past = step.type === 'create' && step.create.startRevision > 0 && step.create.startRevision <= revision;
+    if (step.type === 'write') {
+      const [mine, judge] = [await ours.call(step.name, step.request), await theirs.call(step.name, step.request)];
+      expect(mine, where).toEqual(judge);
+    } else {
+      const request =
+        step.type === 'create' ? { createRequest: step.create } : { cancelRequest: { watchId: step.watchId } };
+      await Promise.all([ours.send(request), theirs.send(request)]);
+      if (past) await pastIsRead();
     }
-    for (const side of [ours, theirs]) side.cancel();
-    expect(events, 'the script shows events').toBeGreaterThan(stepsMax / 10);
-    expect(compacted, 'the script shows starts that are compacted').toBeGreaterThan(stepsMax / 100);
-  },
-);
+    await Promise.all([ours.fence(), theirs.fence()]);
+    const mine = ours.take(past);
+    expect(mine, where).toEqual(theirs.take(past));
+    if (JSON.stringify(mine).includes('"kv"')) events++;
+    if (/"compactRevision":("[1-9]|\{"low":[1-9])/.test(JSON.stringify(mine))) compacted++;
+    revision = fixture.member.state.revision;
+  }
+  for (const side of [ours, theirs]) side.cancel();
+  expect(events, 'the script shows events').toBeGreaterThan(stepsMax / 10);
+  expect(compacted, 'the script shows starts that are compacted').toBeGreaterThan(stepsMax / 100);
+});
 
 const keys = ['a', 'b', 'b\0', 'c', 'k/1', 'k/2', 'k/3', '\0'];
 const ends = ['', '', '', '\0', 'b', 'c', 'l', 'a'];
@@ -231,70 +231,68 @@ function randomCreate(random: Prng, revision: number): Sparse<WatchCreateRequest
   };
 }
 
-test.skipIf(judge === undefined)(
-  'C77: 20,000 keys of 200 bytes on a lease: its end is cut as etcd cuts it',
-  { timeout: 240_000 },
-  async () => {
-    const [ours, theirs] = await bothSides();
-    const prefix = { key: bytes('C77/'), rangeEnd: bytes('C770') };
-    const leased = wire.LeaseGrantRequest.encode({ ID: 77, TTL: 100_000 });
-    const keyOf = (at: number) => bytes(`C77/${String(at).padStart(196, '0')}`);
-    for (const side of [ours, theirs]) {
-      await side.call('Lease/LeaseGrant', leased);
-      for (let from = 0; from < 20_000; from += 125) {
-        const success = Array.from({ length: 125 }, (_, at) => ({ requestPut: { key: keyOf(from + at), lease: 77 } }));
-        await side.call('KV/Txn', wire.TxnRequest.encode({ success }));
-      }
-      await side.send({ createRequest: { ...prefix, watchId: 1 } });
-      await side.send({ createRequest: { ...prefix, watchId: 2, fragment: true } });
-      await side.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest.encode({ ID: 77 }));
-      const came = () => side.eventResponses.reduce((sum, { events }) => sum + events.length, 0);
-      // etcd weighs a part anew with every event it adds: that takes it many seconds.
-      await until(() => came() >= 40_000, 'all came', 150_000);
+test('C77: 20,000 keys of 200 bytes on a lease: its end is cut as etcd cuts it', {
+  tags: ['etcd'],
+  timeout: 240_000,
+}, async () => {
+  const [ours, theirs] = await bothSides();
+  const prefix = { key: bytes('C77/'), rangeEnd: bytes('C770') };
+  const leased = wire.LeaseGrantRequest.encode({ ID: 77, TTL: 100_000 });
+  const keyOf = (at: number) => bytes(`C77/${String(at).padStart(196, '0')}`);
+  for (const side of [ours, theirs]) {
+    await side.call('Lease/LeaseGrant', leased);
+    for (let from = 0; from < 20_000; from += 125) {
+      const success = Array.from({ length: 125 }, (_, at) => ({ requestPut: { key: keyOf(from + at), lease: 77 } }));
+      await side.call('KV/Txn', wire.TxnRequest.encode({ success }));
     }
-    const sides = [ours, theirs].map((side) => {
-      const parts = (id: number) => side.eventResponses.filter(({ watchId }) => numberOf(watchId) === id);
-      for (const id of [1, 2]) {
-        const mine = parts(id);
-        expect(mine.map(({ fragment }) => fragment)).toEqual(mine.map((_, at) => at < mine.length - 1));
-        expect(new Set(mine.map(({ header }) => numberOf(header?.revision ?? 0))).size).toBe(1);
-        const seen = mine.flatMap(({ events }) => events.map(({ kv }) => text(kv?.key ?? bytes(''))));
-        expect(seen).toEqual(Array.from({ length: 20_000 }, (_, at) => text(keyOf(at))));
-      }
-      return [1, 2].map((id) => parts(id).map(({ events }) => events.length));
-    });
-    expect(sides[0]?.map(({ length }) => length)).toEqual([1, 3]);
-    expect(sides[0]?.map(({ length }) => length)).toEqual(sides[1]?.map(({ length }) => length));
-    // Ids in the header may be a byte longer or shorter, so a cut may lie an event off.
-    for (const [at, counts] of (sides[0] ?? []).entries()) {
-      for (const [part, count] of counts.entries()) {
-        expect(Math.abs(count - (sides[1]?.[at]?.[part] ?? 0)), `watcher ${at + 1}, part ${part}`).toBeLessThan(2);
-      }
+    await side.send({ createRequest: { ...prefix, watchId: 1 } });
+    await side.send({ createRequest: { ...prefix, watchId: 2, fragment: true } });
+    await side.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest.encode({ ID: 77 }));
+    const came = () => side.eventResponses.reduce((sum, { events }) => sum + events.length, 0);
+    // etcd weighs a part anew with every event it adds: that takes it many seconds.
+    await until(() => came() >= 40_000, 'all came', 150_000);
+  }
+  const sides = [ours, theirs].map((side) => {
+    const parts = (id: number) => side.eventResponses.filter(({ watchId }) => numberOf(watchId) === id);
+    for (const id of [1, 2]) {
+      const mine = parts(id);
+      expect(mine.map(({ fragment }) => fragment)).toEqual(mine.map((_, at) => at < mine.length - 1));
+      expect(new Set(mine.map(({ header }) => numberOf(header?.revision ?? 0))).size).toBe(1);
+      const seen = mine.flatMap(({ events }) => events.map(({ kv }) => text(kv?.key ?? bytes(''))));
+      expect(seen).toEqual(Array.from({ length: 20_000 }, (_, at) => text(keyOf(at))));
     }
-    for (const side of [ours, theirs]) side.cancel();
-  },
-);
+    return [1, 2].map((id) => parts(id).map(({ events }) => events.length));
+  });
+  expect(sides[0]?.map(({ length }) => length)).toEqual([1, 3]);
+  expect(sides[0]?.map(({ length }) => length)).toEqual(sides[1]?.map(({ length }) => length));
+  // Ids in the header may be a byte longer or shorter, so a cut may lie an event off.
+  for (const [at, counts] of (sides[0] ?? []).entries()) {
+    for (const [part, count] of counts.entries()) {
+      expect(Math.abs(count - (sides[1]?.[at]?.[part] ?? 0)), `watcher ${at + 1}, part ${part}`).toBeLessThan(2);
+    }
+  }
+  for (const side of [ours, theirs]) side.cancel();
+});
 
-test.skipIf(judge === undefined)(
-  'progress unasked: to idle watchers that want it, at the revision they have seen',
-  async () => {
-    const [ours, theirs] = await bothSides();
-    const told = [];
-    for (const side of [ours, theirs]) {
-      await side.send({ createRequest: { key: bytes('p'), watchId: 1 } });
-      await side.send({ createRequest: { key: bytes('p'), watchId: 2, progressNotify: true } });
-      await side.send({ createRequest: { key: bytes('p'), watchId: 3, progressNotify: true, filters: [0, 1] } });
-      await side.call('KV/Put', wire.PutRequest.encode({ key: bytes('p') }));
-      const notes = () =>
-        side.responses.filter(
-          ({ watchId, created, events }) =>
-            numberOf(watchId) > 0 && numberOf(watchId) < fenceId && !created && events.length === 0,
-        );
-      const ofBoth = () => [2, 3].every((id) => notes().filter(({ watchId }) => numberOf(watchId) === id).length >= 3);
-      await until(ofBoth, 'three notes each');
-      told.push(new Set(notes().map(({ watchId }) => numberOf(watchId))));
-    }
-    expect(told).toEqual([new Set([2, 3]), new Set([2, 3])]);
-    for (const side of [ours, theirs]) side.cancel();
-  },
-);
+test('progress unasked: to idle watchers that want it, at the revision they have seen', {
+  tags: ['etcd'],
+}, async () => {
+  const [ours, theirs] = await bothSides();
+  const told = [];
+  for (const side of [ours, theirs]) {
+    await side.send({ createRequest: { key: bytes('p'), watchId: 1 } });
+    await side.send({ createRequest: { key: bytes('p'), watchId: 2, progressNotify: true } });
+    await side.send({ createRequest: { key: bytes('p'), watchId: 3, progressNotify: true, filters: [0, 1] } });
+    await side.call('KV/Put', wire.PutRequest.encode({ key: bytes('p') }));
+    const notes = () =>
+      side.responses.filter(
+        ({ watchId, created, events }) =>
+          numberOf(watchId) > 0 && numberOf(watchId) < fenceId && !created && events.length === 0,
+      );
+    const ofBoth = () => [2, 3].every((id) => notes().filter(({ watchId }) => numberOf(watchId) === id).length >= 3);
+    await until(ofBoth, 'three notes each');
+    told.push(new Set(notes().map(({ watchId }) => numberOf(watchId))));
+  }
+  expect(told).toEqual([new Set([2, 3]), new Set([2, 3])]);
+  for (const side of [ours, theirs]) side.cancel();
+});

@@ -1,4 +1,7 @@
-/** Faults of every kind as they meet the end of the safety phase. */
+/**
+ * Faults of every kind as they meet the end of the safety phase.
+ * @module-tag slow
+ */
 import { expect, test } from 'vitest';
 import { calmWorld } from './calm.ts';
 import { faultKinds } from './fault-kinds.ts';

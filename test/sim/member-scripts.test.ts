@@ -1,4 +1,7 @@
-/** Scripted runs of members without their directory: clean here, each fails with its mutant (`test/mutants`). */
+/**
+ * Scripted runs of members without their directory: clean here, each fails with its mutant (`test/mutants`).
+ * @module-tag slow
+ */
 import { test } from 'vitest';
 import { emptyLearner, emptyVoter, hastyRemoval, wordOfOne } from './member-scripts.ts';
 

@@ -12,7 +12,7 @@ const first = BigInt(process.env['SEED'] ?? 1);
 const count = Number(process.env['SEEDS'] ?? 6);
 const profile = process.env['PROFILE'] ?? 'usual';
 
-test(`${count} seeds of ${profile} from 0x${first.toString(16)}`, { timeout: 50 * 60_000 }, () => {
+test(`${count} seeds of ${profile} from 0x${first.toString(16)}`, { tags: ['slow'], timeout: 50 * 60_000 }, () => {
   let faults = 0;
   let simulatedMs = 0;
   let calls = 0;
@@ -42,11 +42,15 @@ test(`${count} seeds of ${profile} from 0x${first.toString(16)}`, { timeout: 50 
   }
 });
 
-test.each(Object.keys(profiles))('profile %s runs', { timeout: 10 * 60_000 }, (name) => {
+test.each(Object.keys(profiles))('profile %s runs', { tags: ['slow'], timeout: 10 * 60_000 }, (name) => {
   const report = runSchedule(drawSchedule(5n, name));
   expect(report.callCount).toBeGreaterThan(1_000);
   expect(report.faultCount > 0).toBe(name !== 'quiet');
   expect(report.denied > 0).toBe(name === 'users');
+});
+
+test.each(['usual', 'leases', 'users'])('a short run of profile %s violates no invariant', (name) => {
+  expect(runSchedule({ ...drawSchedule(9n, name), faultsMs: 15_000 }).faultCount).toBeGreaterThan(0);
 });
 
 test('one schedule is one run, after a way through text too', () => {

@@ -2,6 +2,7 @@
  * The scenario in which etcd breaks the lease promise: a long lease is checkpointed, then only the leader's
  * peer links are cut and a client renews through its open client port. What that leader acknowledges, the majority must honour;
  * etcd acknowledges after 7 s, and the majority ends the lease nearly five minutes early. Mutants M22, M23, M35 fail it.
+ * @module-tag slow
  */
 import { expect, test } from 'vitest';
 import { checkpointInFlight, cutAtEveryStage, peersCut } from './scripts.ts';

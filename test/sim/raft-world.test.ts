@@ -13,13 +13,16 @@ function optionsOf(seed: number, changes: boolean) {
   return { seed, members: [3, 3, 5, 3, 5, 1][seed % 6] as number, faultsMs: 6_000, changes };
 }
 
-test(`R1-R9, R11, R12, S1, V1 hold over ${seeds} seeds`, { timeout: 3_600_000 }, () => {
+test(`R1-R9, R11, R12, S1, V1 hold over ${seeds} seeds`, { tags: ['slow'], timeout: 3_600_000 }, () => {
   const sum = runAll(false);
   expect(sum.refused, 'members that keep the rules refuse nothing of each other').toBe(0);
   expect(sum.committed).toBeGreaterThan(20 * seeds);
 });
 
-test(`with members that come and go, R15 and V12 too, over ${seeds} seeds`, { timeout: 3_600_000 }, () => {
+test(`with members that come and go, R15 and V12 too, over ${seeds} seeds`, {
+  tags: ['slow'],
+  timeout: 3_600_000,
+}, () => {
   const sum = runAll(true);
   expect(sum.refused, 'members that keep the rules refuse nothing of each other').toBe(0);
   expect(sum.changes).toBeGreaterThan(2 * seeds);

@@ -1,4 +1,7 @@
-/** Scripted runs of what is rare: clean here, each fails with its mutant (`test/mutants`). */
+/**
+ * Scripted runs of what is rare: clean here, each fails with its mutant (`test/mutants`).
+ * @module-tag slow
+ */
 import { test } from 'vitest';
 import {
   comesBackWhileItWaits,

@@ -1,4 +1,7 @@
-/** Every schedule that once failed stays here and must pass: `test/sim/regress/*.json`. The README beside them names the bugs. */
+/**
+ * Every schedule that once failed stays here and must pass: `test/sim/regress/*.json`. The README beside them names the bugs.
+ * @module-tag slow
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,7 @@
-/** Scripted scenarios of the whole cluster: clean here, each fails with its mutant (`test/mutants`). */
+/**
+ * Scripted scenarios of the whole cluster: clean here, each fails with its mutant (`test/mutants`).
+ * @module-tag slow
+ */
 import { test } from 'vitest';
 import { leaderDies, linkFlaps } from './failover-scripts.ts';
 import {

@@ -1,4 +1,7 @@
-/** Shrinking, over a schedule whose failure is known by construction. */
+/**
+ * Shrinking, over a schedule whose failure is known by construction.
+ * @module-tag slow
+ */
 import { expect, test } from 'vitest';
 import { calmNoise } from './calm.ts';
 import { drawSchedule } from './draw.ts';

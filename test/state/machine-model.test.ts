@@ -15,9 +15,12 @@ import { ImageDouble } from './image-double.ts';
 import { Model } from './model.ts';
 import { answerOf } from './shapes.ts';
 
-const seeds = Array.from({ length: 40 }, (_, i) => i + 1);
+const allSeeds = Array.from({ length: 40 }, (_, i) => i + 1);
 
-describe('the machine', () => {
+describe('first seeds', () => compareWithModel(allSeeds.slice(0, 2)));
+describe('more seeds', { tags: ['slow'] }, () => compareWithModel(allSeeds.slice(2)));
+
+function compareWithModel(seeds: readonly number[]) {
   it.each(seeds)('answers as the model does, seed %i', (seed) => {
     const prng = new Prng(seed, 'model');
     const machine = new Machine();
@@ -96,4 +99,4 @@ describe('the machine', () => {
     b.write({ ops: image.records(), appliedIndex: machine.appliedIndex });
     expect(a.records()).toEqual(b.records());
   });
-});
+}

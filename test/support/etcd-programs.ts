@@ -1,15 +1,9 @@
-/**
- * Which etcds there are to start. The judge of what our wire says is the one we announce ourselves as, which a whole `npm test` builds;
- * Debian's older one does where any etcd is as good. Says once, when loaded, what there is not.
- */
+/** The etcd programs that tests can start: etcd 3.7, which the slow suite builds, or else an installed one. */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { buildEnded } from '../../scripts/etcd/awaited.ts';
 import { builtEtcd, cacheHere } from '../../scripts/etcd/program.ts';
-import { buildMark } from './etcd-build.ts';
 
-await buildEnded(buildMark);
 const built = builtEtcd(cacheHere);
 
 /** The program of the judge; undefined: there is none. */
@@ -24,7 +18,3 @@ function toolOf(program: string | undefined): string | undefined {
   const tool = join(dirname(program ?? ''), 'etcdutl');
   return program !== undefined && existsSync(tool) ? tool : undefined;
 }
-
-if (judge === undefined)
-  process.stderr.write('no comparison with etcd 3.7: a whole `npm test` builds it where there is Go 1.26 or newer\n');
-if (anyEtcd === undefined) process.stderr.write('no etcd at all: there is none on the PATH either\n');

@@ -1,4 +1,7 @@
-/** Leases while members die and stand still: three members, one client, and what its holder sees. */
+/**
+ * Leases while members die and stand still: three members, one client, and what its holder sees.
+ * @module-tag slow
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import type { Lease } from '../../../src/client/lease/lease.ts';

@@ -1,4 +1,7 @@
-/** One queue with other clients in it: etcdctl, and the server's own Lock and Election services. */
+/**
+ * One queue with other clients in it: etcdctl, and the server's own Lock and Election services.
+ * @module-tag slow
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { Running } from '../../real-clients/etcdctl-run.ts';
 import { debian, missing } from '../../real-clients/targets.ts';

@@ -1,6 +1,7 @@
 /**
  * Registered here, found by etcd's own gRPC naming for Go (as Debian packages it, unmodified), and the other way round. Skipped, with the
  * reason, where Go or the packages are missing.
+ * @module-tag slow
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -1,4 +1,7 @@
-/** User and password, against a real etcd whose tokens are short-lived. */
+/**
+ * User and password, against a real etcd whose tokens are short-lived.
+ * @module-tag etcd
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
@@ -12,10 +15,9 @@ import { Streams } from '../../../src/client/transport/streams.ts';
 import { Tokens } from '../../../src/client/transport/tokens.ts';
 import { decode, encode } from '../../../src/client/wire/codec.ts';
 import { until } from '../../services/wire-client.ts';
-import { etcdInstalled, RealEtcd } from '../../support/real-etcd.ts';
+import { RealEtcd } from '../../support/real-etcd.ts';
 
 const auth = { user: 'root', password: 'secret' };
-const suite = describe.skipIf(!etcdInstalled);
 
 /** After this a token of one second has run out. Asking whether it has would make it live on. */
 const tokenMsMax = 2_600;
@@ -71,7 +73,7 @@ function counting(): { connect: Connect; asked: string[]; tokens: Set<string | u
 
 const count = (asked: readonly string[], name: string): number => asked.filter((each) => each === name).length;
 
-suite('with authentication on, tokens of one second', () => {
+describe('with authentication on, tokens of one second', () => {
   let etcd: RealEtcd;
   beforeAll(async () => {
     etcd = await RealEtcd.start({ 'auth-token-ttl': '1', 'bcrypt-cost': '4' });
@@ -177,7 +179,7 @@ suite('with authentication on, tokens of one second', () => {
   }
 });
 
-suite('with authentication off', () => {
+describe('with authentication off', () => {
   test('a name is no harm, and asked for no more; once it is switched on, a token is fetched', async () => {
     const etcd = await RealEtcd.start({ 'bcrypt-cost': '4' });
     const { connect, asked } = counting();

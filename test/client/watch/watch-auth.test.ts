@@ -1,5 +1,6 @@
 /**
  * A watch that is not allowed, and one whose token the member no longer knows after a restart: on a member of ours and on a real etcd.
+ * @module-tag etcd
  */
 import { spawnSync } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -7,7 +8,6 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { startOurs } from '../../real-clients/targets.ts';
 import { EtcdCluster, type Target } from '../../support/etcd-cluster.ts';
-import { etcdInstalled } from '../../support/real-etcd.ts';
 
 const cheap = ['--bcrypt-cost=4'];
 const targets = {
@@ -16,7 +16,6 @@ const targets = {
 };
 
 describe.each(Object.keys(targets) as (keyof typeof targets)[])('%s with users', (name) => {
-  const absent = name === 'etcd' && !etcdInstalled;
   let target: Target;
   let root: Client;
   let user: Client;
@@ -28,7 +27,6 @@ describe.each(Object.keys(targets) as (keyof typeof targets)[])('%s with users',
   };
 
   beforeAll(async () => {
-    if (absent) return;
     target = await targets[name]();
     leasectl('user', 'add', 'root:r');
     leasectl('user', 'grant-role', 'root', 'root');
@@ -46,29 +44,26 @@ describe.each(Object.keys(targets) as (keyof typeof targets)[])('%s with users',
     await target?.stop();
   });
 
-  test.skipIf(absent)(
-    'a watch that is not allowed throws; others resume when the member has lost their token',
-    async () => {
-      const watch = user.watch({ prefix: 'mine/' });
-      await watch.started();
-      const mine = watch[Symbol.asyncIterator]();
-      const { revision: first } = await root.put('mine/a', '1');
-      await expect(user.watch('others/a')[Symbol.asyncIterator]().next()).rejects.toMatchObject({
-        code: 'permission_denied',
-      });
-      const told = await mine.next();
-      expect(told.value).toMatchObject({ type: 'put', revision: first });
-      // A killed etcd still knows its newest tokens: those of the last 100 ms, which it applies again from its log.
-      await pause(400);
-      await target.kill(0);
-      await target.restart(0);
-      const { revision } = await root.put('mine/b', '2');
-      expect((await mine.next()).value).toMatchObject({ type: 'put', keyText: 'mine/b', revision });
-      await mine.return();
-    },
-  );
+  test('a watch that is not allowed throws; others resume when the member has lost their token', async () => {
+    const watch = user.watch({ prefix: 'mine/' });
+    await watch.started();
+    const mine = watch[Symbol.asyncIterator]();
+    const { revision: first } = await root.put('mine/a', '1');
+    await expect(user.watch('others/a')[Symbol.asyncIterator]().next()).rejects.toMatchObject({
+      code: 'permission_denied',
+    });
+    const told = await mine.next();
+    expect(told.value).toMatchObject({ type: 'put', revision: first });
+    // A killed etcd still knows its newest tokens: those of the last 100 ms, which it applies again from its log.
+    await pause(400);
+    await target.kill(0);
+    await target.restart(0);
+    const { revision } = await root.put('mine/b', '2');
+    expect((await mine.next()).value).toMatchObject({ type: 'put', keyText: 'mine/b', revision });
+    await mine.return();
+  });
 
-  test.skipIf(absent)('a password that is wrong throws', async () => {
+  test('a password that is wrong throws', async () => {
     await using wrong = new Client({ endpoints: target.endpoints, auth: { user: 'some', password: 'x' } });
     await expect(wrong.watch('mine/')[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'auth_failed' });
   });

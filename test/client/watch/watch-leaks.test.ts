@@ -1,4 +1,7 @@
-/** Watches that come and go leave nothing: no watcher on the member, no listener on a signal that lives on, no memory. */
+/**
+ * Watches that come and go leave nothing: no watcher on the member, no listener on a signal that lives on, no memory.
+ * @module-tag slow
+ */
 import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';

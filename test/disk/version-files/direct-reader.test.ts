@@ -1,4 +1,7 @@
-/** Files that the page cache lacks are read past it. A start would hide a fault here, as it then reads the image another way. */
+/**
+ * Files that the page cache lacks are read past it. A start would hide a fault here, as it then reads the image another way.
+ * @module-tag slow
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';

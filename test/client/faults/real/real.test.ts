@@ -1,4 +1,7 @@
-/** A few rounds of what `npm run holders -- --real` runs for long, and the judge of them on records that are right or wrong. */
+/**
+ * A few rounds of what `npm run holders -- --real` runs for long, and the judge of them on records that are right or wrong.
+ * @module-tag slow
+ */
 import { expect, test } from 'vitest';
 import { judge } from './judge.ts';
 import type { Admission, HolderSaid } from './records.ts';
