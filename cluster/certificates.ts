@@ -15,7 +15,8 @@ export function clientCertificateIn(path: string, names: readonly string[]): Cli
   for (const name of names) if (!folder.has(name)) folder.addMember(name, [], join(path, name));
   if (!folder.has('client')) folder.addClient('client');
   // A folder of an older program lacks it.
-  if (!folder.has(join('client', browserFile))) folder.addBrowserFile('client');
+  else if (!folder.has(join('client', browserFile))) folder.addBrowserFile('client');
+  folder.write();
   const file = (name: string): string => join(path, 'client', name);
   const paths = { ca: file('ca.crt'), cert: file('client.crt'), key: file('client.key'), browser: file(browserFile) };
   const text = (name: string): string => readFileSync(name, 'utf8');

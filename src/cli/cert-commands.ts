@@ -1,44 +1,42 @@
-/** `leasectl cert`: makes certificates for members and clients, in folders to copy. Calls no member. */
+/** `leasectl cert`: creates and renews certificates for members and clients. It does not contact the cluster. */
+import { isIP } from 'node:net';
 import { join } from 'node:path';
+import { PemError } from '../client/transport/pem.ts';
 import { browserFile, browserPassword, CertificateFolder, renewBelowDays } from '../tls/folder.ts';
+import { TlsMistake } from '../tls/settings.ts';
 import type { Command, Context } from './context.ts';
-import { badArgs } from './exit.ts';
+import { badArgs, Exit, exitCodes } from './exit.ts';
 import { switchFlag, valueFlag } from './flags.ts';
 
 const cert: Command = {
   name: 'cert',
   usage: '[name=host,…]…',
   summary: 'Make certificates for members and clients',
-  about: `Makes a folder for each member and one for a client, signed by two CAs that stay in the folder authority. Who has the keys there
-can let anybody in. Run it again for more members and clients. Certificates last a year; members take new files without a restart.`,
+  about: `Creates a folder for each member and client. Two CAs in the folder authority sign the certificates; keep their keys secret.
+Run it again to add members and clients. Certificates are valid for a year, and members reload changed files without a restart.`,
   examples: [
     'cert n1=10.0.0.1 n2=10.0.0.2,db2.example n3=10.0.0.3',
     'cert --client=backup  # one more client',
-    'cert --renew          # all that end within 60 days',
+    'cert --renew          # all that expire within 60 days',
   ],
   flags: [
-    valueFlag('out', 'certs', 'The folder for all of it'),
+    valueFlag('out', 'certs', 'Output folder'),
     valueFlag('client', '', 'Names of clients, with commas (default: client, with the first members)', 'list'),
     valueFlag('at', '/etc/leasehold/tls', "Where each member's folder is copied to, for its tls.env"),
-    switchFlag('renew', `Renew certificates that end within ${renewBelowDays} days`),
+    switchFlag('renew', `Renew certificates that expire within ${renewBelowDays} days`),
   ],
   typedWhole: true,
   async run(context) {
-    const { args, values } = context;
-    const members = args.map(memberOf);
-    const folder = new CertificateFolder(values.text('out'));
-    const named = values
-      .text('client')
-      .split(',')
-      .filter((name) => name !== '');
-    const clients = named.length === 0 && folder.isEmpty && members.length > 0 ? ['client'] : named;
-    if (members.length + clients.length === 0 && !values.isOn('renew'))
-      throw badArgs('name members, as in n1=10.0.0.1, or a client with --client=NAME');
-    for (const name of [...members.map((member) => member.name), ...clients]) checkName(folder, name);
-    if (values.isOn('renew')) for (const line of folder.renew()) context.sink.out(`${line}\n`);
-    for (const { name, hosts } of members) folder.addMember(name, hosts, values.text('at'));
-    for (const name of clients) folder.addClient(name);
-    context.sink.out(nextSteps(context, folder, members, clients));
+    const folder = new CertificateFolder(context.values.text('out'));
+    try {
+      const report = prepare(context, folder);
+      await folder.verify();
+      folder.write();
+      for (const warning of folder.warnings) context.sink.err(`Warning: ${warning}\n`);
+      context.sink.out(report);
+    } catch (error) {
+      throw error instanceof TlsMistake || error instanceof PemError ? new Exit(exitCodes.error, error.message) : error;
+    }
   },
 };
 
@@ -49,21 +47,61 @@ interface Named {
   readonly hosts: readonly string[];
 }
 
+/** Issues the certificates in memory. Returns the text to print once they are written. */
+function prepare(context: Context, folder: CertificateFolder): string {
+  const { args, values } = context;
+  const members = args.map(memberOf);
+  const named = [...new Set(values.text('client').split(','))].filter((name) => name !== '');
+  const isFirstRun = members.length > 0 && folder.isEmpty && !folder.has('authority');
+  const clients = named.length === 0 && isFirstRun ? ['client'] : named;
+  if (members.length + clients.length === 0) {
+    if (!values.isOn('renew')) throw badArgs('name members, as in n1=10.0.0.1, or a client with --client=NAME');
+    if (folder.isEmpty) throw badArgs(`${folder.path} has no certificates to renew; name their folder with --out`);
+  }
+  checkNames(
+    folder,
+    members.map(({ name }) => name),
+  );
+  checkNames(folder, clients);
+  const renewed = values.isOn('renew') ? renew(folder) : '';
+  for (const { name, hosts } of members) folder.addMember(name, hosts, values.text('at'));
+  for (const name of clients) folder.addClient(name);
+  return `${renewed}${nextSteps(context, folder, members, clients)}`;
+}
+
+function renew(folder: CertificateFolder): string {
+  const lines = folder.renew().map((path) => `renewed ${path}\n`);
+  return lines.join('') || `nothing in ${folder.path} expires within ${renewBelowDays} days\n`;
+}
+
 function memberOf(text: string): Named {
   const [, name, list = ''] = /^([\w.-]*\w)=(.+)$/.exec(text) ?? [];
   if (name === undefined || name === 'authority')
     throw badArgs(`${JSON.stringify(text)} is not name=host, as in n1=10.0.0.1`);
-  const hosts = list.split(',').map((host) => host.trim().replace(/^\[|\]$/g, ''));
-  const bad = hosts.find((host) => !/^[\w.:*-]+$/.test(host));
-  if (bad !== undefined) throw badArgs(`${JSON.stringify(bad)} is no host name or IP address`);
-  return { name, hosts };
+  return { name, hosts: list.split(',').map((host) => parseHost(host.trim())) };
 }
 
-function checkName(folder: CertificateFolder, name: string): void {
-  if (!/^[\w.-]*\w$/.test(name) || name === 'authority') throw badArgs(`${JSON.stringify(name)} cannot name a folder`);
-  if (!folder.has(name)) return;
-  const path = join(folder.path, name);
-  throw badArgs(`${path} is there already; --renew makes new certificates, or remove it`);
+function parseHost(text: string): string {
+  const host = text.replace(/^\[(.*)\]$/, '$1').replace(/\.$/, '');
+  const isHostName = /^(\*\.)?([\w-]{1,63}\.)*[\w-]{1,63}$/.test(host) && !/\.\d+$|^\d{1,5}$/.test(host);
+  if (isHostName || isIP(host) !== 0) return host;
+  const bare = /^(?:\w+:\/\/)?(\[.+\]|[\w.-]+)(?::\d+)?\/?$/.exec(text)?.[1];
+  if (bare !== undefined && bare !== text)
+    throw badArgs(`${JSON.stringify(text)} has a port or scheme, but a certificate names only the host; write ${bare}`);
+  throw badArgs(`${JSON.stringify(text)} is not a host name or IP address, such as db.example or 10.0.0.1`);
+}
+
+/** Ignores case, as some file systems do. */
+function checkNames(folder: CertificateFolder, names: readonly string[]): void {
+  const seen = new Set<string>();
+  for (const name of names) {
+    const key = name.toLowerCase();
+    if (!/^[\w.-]*\w$/.test(name) || key === 'authority') throw badArgs(`${JSON.stringify(name)} cannot name a folder`);
+    if (seen.has(key)) throw badArgs(`${name} is given twice; name it once, with commas between a member's hosts`);
+    if (folder.has(name))
+      throw badArgs(`${join(folder.path, name)} already exists; use --renew, or remove it to issue new certificates`);
+    seen.add(key);
+  }
 }
 
 function nextSteps(
@@ -85,7 +123,7 @@ function nextSteps(
   const [host = '10.0.0.1'] = members[0]?.hosts ?? [];
   const files = `--cacert=${folder}/ca.crt --cert=${folder}/client.crt --key=${folder}/client.key`;
   lines.push(`A browser imports ${join(folder, browserFile)}, with the password ${browserPassword}.`);
-  lines.push('Then a client connects so:');
+  lines.push('To connect:');
   lines.push(`  leasectl --endpoints=https://${host.includes(':') ? `[${host}]` : host}:2379 ${files} member list`);
   return lines.map((line) => `${line}\n`).join('');
 }

@@ -1,6 +1,7 @@
 /** TLS of a command's connections: reads the files that etcdctl's flags name. */
 import { readFileSync } from 'node:fs';
-import type { TlsOptions } from '../client/transport/grpc-channel.ts';
+import type { NamedTlsOptions } from '../client/transport/tls.ts';
+import { describeReadError } from '../tls/files.ts';
 import { badArgs } from './exit.ts';
 import type { Values } from './global-flags.ts';
 
@@ -8,14 +9,15 @@ import type { Values } from './global-flags.ts';
  * Undefined if no flag asks for TLS; endpoints with `https://` use it all the same. `prefix`: of the flags, as `dest-`. Throws an `Exit`
  * for a file that cannot be read.
  */
-export function tlsOf(values: Values, prefix = ''): TlsOptions | undefined {
+export function tlsOf(values: Values, prefix = ''): NamedTlsOptions | undefined {
+  const label = (name: string): string => `--${prefix}${name} ${values.text(`${prefix}${name}`)}`.trim();
   const file = (name: string): Buffer | undefined => {
     const path = values.text(`${prefix}${name}`);
     if (path === '') return undefined;
     try {
       return readFileSync(path);
     } catch (error) {
-      throw badArgs(`--${prefix}${name}: ${(error as Error).message}`);
+      throw badArgs(`--${prefix}${name}: ${path}: ${describeReadError(error)}`);
     }
   };
   const [ca, cert, key] = [file('cacert'), file('cert'), file('key')];
@@ -23,8 +25,12 @@ export function tlsOf(values: Values, prefix = ''): TlsOptions | undefined {
     throw badArgs(`--${prefix}cert and --${prefix}key go together; give both, or neither`);
   const skips = prefix === '' && values.isOn('insecure-skip-tls-verify');
   const isAsked = ca !== undefined || cert !== undefined || skips || !values.isOn(`${prefix}insecure-transport`);
-  if (!isAsked) return undefined;
+  // SRV records can be forged, so the certificate must name the domain that the user gave.
+  const serverName = prefix === '' && !values.isOn('insecure-discovery') ? values.text('discovery-srv') : '';
+  if (!isAsked && serverName === '') return undefined;
   return {
+    names: { ca: label('cacert'), cert: label('cert'), key: label('key') },
+    ...(serverName === '' ? {} : { serverName }),
     ...(ca === undefined ? {} : { ca }),
     ...(cert === undefined || key === undefined ? {} : { cert, key }),
     ...(skips ? { verify: false } : {}),

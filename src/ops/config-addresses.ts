@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import type { TlsSettings } from '../tls/settings.ts';
 import { ConfigMistake } from './config-mistake.ts';
-import { clientTls, peerTls } from './config-tls.ts';
+import { clientTls, peerTls, tlsWarnings } from './config-tls.ts';
 import {
   isLocal,
   isWildcard,
@@ -62,7 +62,8 @@ export function readAddresses(
     warnings: [
       ...(openPeers ? [] : listenPeerUrls.filter(isOpenPeer).map(openPeerPort)),
       ...[...listenClientUrls, ...listenClientHttpUrls].filter(isOpen).map(openClientPort),
-      ...plainBesideCertificate(listenClientUrls, tls),
+      ...tlsWarnings(tls, [...listenClientUrls, ...listenClientHttpUrls]),
+      ...tlsWarnings(peer, listenPeerUrls),
       ...(lost === undefined ? [] : [`${values.sourceOf('advertise-client-urls')}: ${lost}`]),
     ],
   };
@@ -85,11 +86,6 @@ function openPeerPort({ text, secure }: ListenUrl): string {
 function openClientPort({ text, secure }: ListenUrl): string {
   const lack = secure ? 'not authenticated; without --trusted-ca-file' : 'neither encrypted nor authenticated;';
   return `clients on ${text} are ${lack} anybody who reaches it can do anything`;
-}
-
-function plainBesideCertificate(urls: readonly ListenUrl[], tls: TlsSettings | undefined): readonly string[] {
-  if (tls === undefined || urls.some(({ secure }) => secure)) return [];
-  return [`--cert-file is given, but no https:// stands in --listen-client-urls: clients come without TLS`];
 }
 
 function someUrls(values: Values, flag: string): readonly ListenUrl[] {

@@ -18,10 +18,9 @@ interface Side {
   readonly crlFile: string;
   readonly auth: string;
   readonly hosts: string;
-  readonly names: string | undefined;
-  readonly skip: string | undefined;
+  readonly names: string;
   readonly auto: string;
-  /** Of the certificates that are made, below the data directory. */
+  /** Folder of the self-signed certificate, below the data directory. */
   readonly folder: string;
 }
 
@@ -30,8 +29,7 @@ const clients: Side = {
   crlFile: 'client-crl-file',
   auth: 'client-cert-auth',
   hosts: 'client-cert-allowed-hostname',
-  names: undefined,
-  skip: undefined,
+  names: 'client-cert-allowed-cn',
   auto: 'auto-tls',
   folder: 'client',
 };
@@ -41,7 +39,6 @@ const members: Side = {
   auth: 'peer-client-cert-auth',
   hosts: 'peer-cert-allowed-hostname',
   names: 'peer-cert-allowed-cn',
-  skip: 'peer-skip-client-san-verification',
   auto: 'peer-auto-tls',
   folder: 'peer',
 };
@@ -56,48 +53,98 @@ export function peerTls(values: Values, listening: readonly ListenUrl[], dataDir
   return tlsOf(values, members, listening, dataDir);
 }
 
+/** Warnings about TLS flags that protect less than they appear to. etcd starts in these cases too. */
+export function tlsWarnings(tls: TlsSettings | undefined, listening: readonly ListenUrl[]): readonly string[] {
+  if (tls === undefined) return [];
+  const { prefix, asksForCertificate, caFile } = tls;
+  const warnings: string[] = [];
+  const plain = listening.filter(({ secure }) => !secure).map(({ text }) => text);
+  if (plain.length === listening.length || (asksForCertificate && plain.length > 0))
+    warnings.push(
+      `--${prefix}cert-file does not apply to ${plain.join(', ')}: connections there need neither TLS nor a certificate; use https://`,
+    );
+  if (asksForCertificate && caFile === undefined)
+    warnings.push(
+      `--${prefix}client-cert-auth accepts certificates of every public CA; set --${prefix}trusted-ca-file`,
+    );
+  return warnings;
+}
+
 function tlsOf(values: Values, side: Side, listening: readonly ListenUrl[], dataDir: string): TlsSettings | undefined {
   const { prefix } = side;
-  const [certFlag, keyFlag, caFlag] = [`${prefix}cert-file`, `${prefix}key-file`, `${prefix}trusted-ca-file`];
-  const file = (flag: string): string | undefined => (values.text(flag) === '' ? undefined : values.text(flag));
-  const isOn = (flag: string | undefined): boolean => flag !== undefined && parseSwitch(values.text(flag)) === true;
-  const [certFile, keyFile, caFile] = [file(certFlag), file(keyFlag), file(caFlag)];
-  if (certFile === undefined && keyFile === undefined && isOn(side.auto))
-    return madeTls(values, side, listening, dataDir);
-  if (certFile === undefined && keyFile === undefined) {
-    const secure = listening.find((url) => url.secure);
-    const idle =
-      [caFlag, side.crlFile].find((flag) => file(flag) !== undefined) ?? (isOn(side.auth) ? side.auth : undefined);
-    const flag = secure === undefined ? idle : certFlag;
-    if (flag === undefined) return undefined;
-    const why = secure === undefined ? 'does nothing without a certificate' : `is needed for ${secure.text}`;
-    throw new ConfigMistake(flag, `${why}; give --${certFlag} and --${keyFlag}`);
+  const isAuto = isOn(values, side.auto);
+  const files = keyPairFiles(values, prefix);
+  if (files === undefined) {
+    checkWithoutCertificate(values, side, listening);
+    return isAuto ? selfSignedTls(values, side, listening, dataDir) : undefined;
   }
-  if (certFile === undefined) throw new ConfigMistake(certFlag, `is missing beside ${values.sourceOf(keyFlag)}`);
-  if (keyFile === undefined) throw new ConfigMistake(keyFlag, `is missing beside ${values.sourceOf(certFlag)}`);
-  const hostsAllowed = listOf(values.text(side.hosts));
-  const namesAllowed = side.names === undefined ? [] : listOf(values.text(side.names));
-  if (side.names !== undefined && hostsAllowed.length > 0 && namesAllowed.length > 0)
-    throw new ConfigMistake(side.names, `is given beside --${side.hosts}; give one of them`);
+  const caller = side === members ? keyPairFiles(values, 'peer-client-') : undefined;
+  const access = accessOf(values, side);
+  const usesSrv = side === members && values.text('discovery-srv') !== '' && listening.some(({ secure }) => secure);
+  // etcd then requires the domain in every certificate, which members do not check.
+  if (usesSrv && access.caFile === undefined)
+    throw new ConfigMistake(
+      'discovery-srv',
+      'would trust any host with a public certificate; set --peer-trusted-ca-file',
+    );
   return {
     prefix,
-    certFile,
-    keyFile,
-    ...callerFiles(prefix, file),
-    caFile,
-    crlFile: file(side.crlFile),
-    // A CA alone asks for certificates too, as in etcd.
-    asksForCertificate: caFile !== undefined || isOn(side.auth),
-    hostsAllowed,
-    namesAllowed,
+    ...files,
+    callerCertFile: caller?.certFile,
+    callerKeyFile: caller?.keyFile,
+    ...access,
     selfSigned: undefined,
-    checksMembers: prefix === 'peer-' && !isOn(side.skip) && hostsAllowed.length + namesAllowed.length === 0,
+    checksMembers: side === members && !isOn(values, 'peer-skip-client-san-verification') && access.asksForCertificate,
     ...versionsOf(values),
   };
 }
 
-/** Like etcd's, these certificates encrypt, and everybody is let in. */
-function madeTls(
+type Access = Pick<TlsSettings, 'caFile' | 'crlFile' | 'asksForCertificate' | 'hostsAllowed' | 'namesAllowed'>;
+
+/** Which certificates are admitted. Throws for a restriction that would not be enforced. */
+function accessOf(values: Values, side: Side): Access {
+  const caFlag = `${side.prefix}trusted-ca-file`;
+  const caFile = values.text(caFlag) || undefined;
+  const [hostsAllowed, namesAllowed] = [allowList(values, side.hosts), allowList(values, side.names)];
+  if (hostsAllowed.length > 0 && namesAllowed.length > 0)
+    throw new ConfigMistake(side.names, `is given beside --${side.hosts}; give one of them`);
+  // As in etcd, a CA file alone also requires certificates.
+  const asksForCertificate = isOn(values, side.auth) || caFile !== undefined;
+  const restriction = firstRestriction(values, side);
+  if (!asksForCertificate && restriction !== undefined)
+    throw new ConfigMistake(restriction, `cannot be enforced, because no certificates are required; set --${caFlag}`);
+  return { caFile, crlFile: values.text(side.crlFile) || undefined, asksForCertificate, hostsAllowed, namesAllowed };
+}
+
+/** Throws if a flag or URL needs a certificate file. */
+function checkWithoutCertificate(values: Values, side: Side, listening: readonly ListenUrl[]): void {
+  const remedy = `give --${side.prefix}cert-file and --${side.prefix}key-file`;
+  const isAuto = isOn(values, side.auto);
+  const secure = listening.find((url) => url.secure);
+  if (secure !== undefined && !isAuto)
+    throw new ConfigMistake(`${side.prefix}cert-file`, `is needed for ${secure.text}; ${remedy}`);
+  const restriction = firstRestriction(values, side);
+  if (restriction === undefined) return;
+  const cause = isAuto
+    ? `cannot be enforced with --${side.auto}, which admits everyone`
+    : 'does nothing without a certificate';
+  throw new ConfigMistake(restriction, `${cause}; ${remedy}`);
+}
+
+/** The first flag that is set and restricts who may connect. */
+function firstRestriction(values: Values, { prefix, crlFile, hosts, names, auth }: Side): string | undefined {
+  const isSet = (flag: string): boolean => values.text(flag) !== '' || values.list(flag).length > 0;
+  return [`${prefix}trusted-ca-file`, crlFile, hosts, names].find(isSet) ?? (isOn(values, auth) ? auth : undefined);
+}
+
+function allowList(values: Values, flag: string): readonly string[] {
+  const names = values.list(flag);
+  if (names.length > 0 || values.text(flag) === '') return names;
+  throw new ConfigMistake(flag, 'has only empty names; list the allowed names, or leave the flag out');
+}
+
+/** As in etcd, these certificates only encrypt: everyone is admitted. */
+function selfSignedTls(
   values: Values,
   { prefix, folder }: Side,
   listening: readonly ListenUrl[],
@@ -127,16 +174,14 @@ function madeTls(
   };
 }
 
-/** What a member shows when it dials another: by default what it shows to those who dial it. */
-function callerFiles(
-  prefix: TlsSettings['prefix'],
-  file: (flag: string) => string | undefined,
-): Pick<TlsSettings, 'callerCertFile' | 'callerKeyFile'> {
-  const [certFlag, keyFlag] = [`${prefix}client-cert-file`, `${prefix}client-key-file`];
-  const [callerCertFile, callerKeyFile] = prefix === '' ? [] : [file(certFlag), file(keyFlag)];
-  if ((callerCertFile === undefined) === (callerKeyFile === undefined)) return { callerCertFile, callerKeyFile };
-  const missing = callerCertFile === undefined ? certFlag : keyFlag;
-  throw new ConfigMistake(missing, `is missing beside --${missing === certFlag ? keyFlag : certFlag}`);
+/** The values of --PREFIXcert-file and --PREFIXkey-file, which must be set together. */
+function keyPairFiles(values: Values, prefix: string): Pick<TlsSettings, 'certFile' | 'keyFile'> | undefined {
+  const [certFlag, keyFlag] = [`${prefix}cert-file`, `${prefix}key-file`];
+  const [certFile, keyFile] = [values.text(certFlag), values.text(keyFlag)];
+  if (certFile === '' && keyFile === '') return undefined;
+  if (certFile === '') throw new ConfigMistake(certFlag, `is missing beside ${values.sourceOf(keyFlag)}`);
+  if (keyFile === '') throw new ConfigMistake(keyFlag, `is missing beside ${values.sourceOf(certFlag)}`);
+  return { certFile, keyFile };
 }
 
 function versionsOf(values: Values): Pick<TlsSettings, 'minVersion' | 'maxVersion' | 'ciphers'> {
@@ -149,7 +194,7 @@ function versionsOf(values: Values): Pick<TlsSettings, 'minVersion' | 'maxVersio
   const minVersion = version('tls-min-version', 'TLSv1.2');
   const maxVersion = version('tls-max-version', 'TLSv1.3');
   if (minVersion > maxVersion) throw new ConfigMistake('tls-min-version', 'is above --tls-max-version');
-  const names = listOf(values.text('cipher-suites'));
+  const names = values.text('cipher-suites').match(/[^,\s]+/g) ?? [];
   if (names.length === 0) return { minVersion, maxVersion, ciphers: undefined };
   if (minVersion === 'TLSv1.3')
     throw new ConfigMistake('cipher-suites', 'has no effect on TLS 1.3; leave it out, or allow TLS1.2');
@@ -159,7 +204,8 @@ function versionsOf(values: Values): Pick<TlsSettings, 'minVersion' | 'maxVersio
   throw new ConfigMistake('cipher-suites', `${JSON.stringify(found.unknown)} is not known; write it as ${example}`);
 }
 
-function listOf(text: string): readonly string[] {
-  const parts = text.split(',').map((part) => part.trim());
-  return parts.filter((part) => part !== '');
+function isOn(values: Values, flag: string): boolean {
+  const value = parseSwitch(values.text(flag) || 'false');
+  if (value !== undefined) return value;
+  throw new ConfigMistake(flag, `${JSON.stringify(values.text(flag))} is neither true nor false`);
 }

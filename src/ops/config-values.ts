@@ -13,6 +13,8 @@ type Environment = Readonly<Record<string, string | undefined>>;
 interface Given {
   readonly text: string;
   readonly source: string;
+  /** The items, if the value is a list in a configuration file. */
+  readonly items?: readonly string[] | undefined;
 }
 
 export class Values {
@@ -34,6 +36,12 @@ export class Values {
 
   text(name: string): string {
     return this.given(name) ?? flagOf(name)?.fallback ?? '';
+  }
+
+  /** The items of a comma-separated value, or of a list in a configuration file, whose items may contain commas. */
+  list(name: string): readonly string[] {
+    const parts = this.text(name).split(',');
+    return this.#find(name)?.items ?? parts.map((part) => part.trim()).filter((part) => part !== '');
   }
 
   /** The flag as the user knows it: with the variable's name, or the line of the file, if the text came from there. */

@@ -20,11 +20,18 @@ import type { MemberFlag } from './config-flag.ts';
 import { flagNames, flagOf } from './config-flags.ts';
 import { ConfigMistake } from './config-mistake.ts';
 
+interface FileValue {
+  readonly text: string;
+  readonly source: string;
+  /** The items, if the value is a list. */
+  readonly items: readonly string[] | undefined;
+}
+
 /** A file's contents. */
 export interface ConfigFile {
   readonly path: string;
   /** By the newest name of the flag. */
-  readonly values: ReadonlyMap<string, { readonly text: string; readonly source: string }>;
+  readonly values: ReadonlyMap<string, FileValue>;
   readonly warnings: readonly string[];
 }
 
@@ -32,6 +39,9 @@ export interface ConfigFile {
 const sections: ReadonlyMap<string, string> = new Map([
   ['client-transport-security', ''],
   ['peer-transport-security', 'peer-'],
+  // etcd also reads these fields of its Go structure. They are its only way to name a CRL in a file.
+  ['clienttlsinfo', ''],
+  ['peertlsinfo', 'peer-'],
   ['socket-options', 'socket-'],
   ['discovery-config', 'discovery-'],
   ['discovery-config.client', 'discovery-'],
@@ -42,8 +52,10 @@ const sections: ReadonlyMap<string, string> = new Map([
 /** Keys in sections whose flag has another name. */
 const otherNames: ReadonlyMap<string, string> = new Map([
   ['client-transport-security.allowed-hostname', 'client-cert-allowed-hostname'],
-  // etcd has no flag for this key; it restricts access like the one above.
-  ['client-transport-security.allowed-cn', 'client-cert-allowed-hostname'],
+  ['client-transport-security.allowed-cn', 'client-cert-allowed-cn'],
+  ['client-transport-security.crl-file', 'client-crl-file'],
+  ['clienttlsinfo.crlfile', 'client-crl-file'],
+  ['peertlsinfo.crlfile', 'peer-crl-file'],
   ['peer-transport-security.allowed-cn', 'peer-cert-allowed-cn'],
   ['peer-transport-security.allowed-hostname', 'peer-cert-allowed-hostname'],
   ['discovery-config.client.auth.username', 'discovery-user'],
@@ -94,7 +106,9 @@ class FileReader {
   readonly #path: string;
   readonly #document: Document;
   readonly #lines: LineCounter;
-  readonly #values = new Map<string, { text: string; source: string; line: number; merged: boolean }>();
+  readonly #values = new Map<string, FileValue & { line: number; merged: boolean }>();
+  /** Unknown keys that have a value other than false. */
+  readonly #ignored: { readonly path: string; readonly line: number }[] = [];
   readonly #warnings: string[] = [];
 
   constructor(path: string, document: Document, lines: LineCounter) {
@@ -108,8 +122,21 @@ class FileReader {
     if (isMap(root)) this.#section('', root as Section, false);
     else if (root !== null && !(isScalar(root) && root.value === ''))
       throw new ConfigMistake('config-file', `${this.#path} is no list of flags; write name: value, a line each`);
+    for (const { path, line } of this.#ignored) this.#checkIgnored(path, line);
     if (this.#values.size === 0) this.#warnings.push(`${this.#path} says nothing: everything has its default`);
     return { path: this.#path, values: this.#values, warnings: this.#warnings };
+  }
+
+  /** A misspelled or misplaced key must not leave a port more open than the file intends. */
+  #checkIgnored(path: string, line: number): void {
+    const restricts = /al+ow(ed)?.?(cn|host|name)|crl|whitelist|cipher|tls.?min|servername/.test(path);
+    const requiresCertificates = /cert.?auth|trust(ed)?.?ca|transport.?security$/.test(path);
+    const hasCa = this.#values.has(path.includes('peer') ? 'peer-trusted-ca-file' : 'trusted-ca-file');
+    if (restricts || (requiresCertificates && !hasCa))
+      throw this.#mistake(
+        line,
+        `${path} is an unknown key, so its restriction would not be enforced; correct its spelling or indentation, or remove it`,
+      );
   }
 
   /** `<<` merges a mapping from elsewhere; keys beside it win. */
@@ -141,16 +168,20 @@ class FileReader {
       const near = nearestName(key, section === '' ? [...flagNames, ...sections.keys()] : flagNames);
       const hint = near === undefined ? '' : ` (did you mean ${near}?)`;
       this.#warnings.push(`line ${line} of ${this.#path}: ${path} is no flag and is passed over${hint}`);
+      if (isSet(value)) this.#ignored.push({ path, line });
       return;
     }
     const text = this.#text(path, line, value);
     const before = this.#values.get(flag.name);
     if (before !== undefined && !before.merged)
       this.#warnings.push(`${this.#path} has ${flag.name} in line ${before.line} and in line ${line}, which counts`);
-    if (text === '') this.#values.delete(flag.name);
+    const items = isSeq(value) ? value.items.map((item) => this.#text(path, line, item as Node)) : undefined;
+    // An allow list with one empty name is still a restriction.
+    const isAllowList = flag.name.includes('-allowed-') && items !== undefined && items.length > 0;
+    if (text === '' && !isAllowList) this.#values.delete(flag.name);
     else {
       const source = `--${flag.name} (from line ${line} of ${this.#path})`;
-      this.#values.set(flag.name, { text: flagText(flag, text), source, line, merged });
+      this.#values.set(flag.name, { text: flagText(flag, text), items, source, line, merged });
     }
   }
 
@@ -170,6 +201,13 @@ class FileReader {
   #mistake(line: number, sentence: string): ConfigMistake {
     return new ConfigMistake('config-file', `line ${line} of ${this.#path}: ${sentence}`);
   }
+}
+
+/** False for an empty or negative value, and for one that is only there to be referred to by an alias. */
+function isSet(node: Node | null | undefined): boolean {
+  if (node === null || node === undefined || node.anchor !== undefined) return false;
+  if (isSeq(node) || isMap(node)) return node.items.length > 0;
+  return isScalar(node) && !/^(|~|null|false|no?|off)$/i.test(String(node.value));
 }
 
 /** The value as it would stand on a command line. */

@@ -8,7 +8,6 @@ import type { TLSSocket } from 'node:tls';
 import { peerConnectionsMax, peerStrangersPerAddressMax } from '../base/limits.ts';
 import type { PeerMessage } from '../node/peer-message.ts';
 import type { MemberId } from '../store/entry.ts';
-import { proves } from '../tls/door.ts';
 import { hostOf, isPeerUrl } from './address.ts';
 import { type AskAnswer, writeAskAnswer } from './ask.ts';
 import { Channel } from './channel.ts';
@@ -200,10 +199,10 @@ export class Acceptor {
   /** A certificate of our CA is not enough: clients may have such ones too. It must name a host of the member's own peer URLs. */
   #checkCertificate(channel: Channel, { member, url }: Hello): Refusal | undefined {
     const secure = this.#secure.get(channel);
-    if (secure === undefined || this.#own.door?.checksMembers !== true) return undefined;
+    if (secure === undefined) return undefined;
     // A member list newer than ours may have members that we do not know yet.
     const hosts = this.#events.hostsOf(member) ?? (isPeerUrl(url) ? [hostOf(url) ?? ''] : []);
-    if (proves(secure, hosts)) return undefined;
+    if (this.#own.door?.identifiesMember(secure, hosts) === true) return undefined;
     const why = `the certificate of member ${hex(member)} names none of its hosts (${hosts.join(', ')})`;
     return refusal('certificate', `${why}; give it one that does, or --peer-skip-client-san-verification`);
   }

@@ -17,11 +17,18 @@ export interface Doors {
   close(): void;
 }
 
+/** A single member, or one that also accepts plain connections, can work without a usable peer certificate. */
+function needsPeerTls({ listenPeerUrls, initialCluster, initialClusterState, discovery }: MemberConfig): boolean {
+  const hasPeers = initialCluster.length > 1 || initialClusterState === 'existing' || discovery !== undefined;
+  return hasPeers && listenPeerUrls.every(({ secure }) => secure);
+}
+
 /** Throws a `TlsMistake` or a `StartFailure`. */
-export async function openDoors({ clientTls, peerTls, jwt }: MemberConfig, log: Log): Promise<Doors> {
+export async function openDoors(config: MemberConfig, log: Log): Promise<Doors> {
+  const { clientTls, peerTls, jwt } = config;
   const tokenKeys = jwt === undefined ? undefined : await tokenKeysOf(jwt);
   const open = async (settings: TlsSettings | undefined): Promise<TlsDoor | undefined> =>
-    settings === undefined ? undefined : await TlsDoor.open(settings, log);
+    settings === undefined ? undefined : await TlsDoor.open(settings, log, needsPeerTls(config));
   const clients = await open(clientTls);
   const members = await open(peerTls).catch((error: unknown) => {
     clients?.close();

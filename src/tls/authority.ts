@@ -1,7 +1,4 @@
-/**
- * Makes certificates: for a CA, for servers and members, and for clients. Keys are of P-256. Three fixed shapes need no library: what is in
- * them is below, and `node:crypto` signs.
- */
+/** Issues certificates with P-256 keys for CAs, members and clients. `@peculiar/asn1-x509` encodes them and `node:crypto` signs them. */
 import {
   createHash,
   createPrivateKey,
@@ -11,163 +8,168 @@ import {
   sign,
   X509Certificate,
 } from 'node:crypto';
-import { isIPv4, isIPv6 } from 'node:net';
-import { der, derTags, objectId, sequence } from './der.ts';
+import { isIP } from 'node:net';
+import type { AlgorithmIdentifier, Extension, GeneralName, Name } from '@peculiar/asn1-x509';
+import { asn1Packages } from './asn1.ts';
 
-/** PEM texts. */
+/** A certificate and its private key, in PEM. */
 export interface KeyPair {
   readonly cert: string;
   readonly key: string;
 }
 
-/** `host`: for both ends of a connection, as members call each other. */
+/** `host`: server and client authentication, because members connect to each other. */
 export type Purpose = 'host' | 'client';
 
 export interface CertificateOrder {
   readonly purpose: Purpose;
   /** Common name. */
   readonly name: string;
-  /** Host names and IP addresses, for purpose `host`. */
+  /** Host names and IP addresses. */
   readonly hosts: readonly string[];
   readonly days: number;
 }
 
+interface Issuer {
+  readonly name: Name;
+  readonly key: KeyObject;
+  /** The extensions that refer to this issuer in the certificates that it signs. */
+  readonly extensions: readonly Extension[];
+}
+
 const dayMs = 86_400_000;
-/** Clocks of other machines may be slow. */
-const validBeforeMs = 3_600_000;
+/** Allows for slow clocks on other machines. */
+const backdateMs = 3_600_000;
+const commonNameOid = '2.5.4.3';
 
-/** A new CA. */
+/** Signature algorithms by the type or curve of the CA's key. These are the keys that Go clients can verify. */
+const algorithms: ReadonlyMap<string, { readonly oid: string; readonly hash: string | null }> = new Map([
+  ['rsa', { oid: '1.2.840.113549.1.1.11', hash: 'sha256' }],
+  ['prime256v1', { oid: '1.2.840.10045.4.3.2', hash: 'sha256' }],
+  ['secp384r1', { oid: '1.2.840.10045.4.3.3', hash: 'sha384' }],
+  ['secp521r1', { oid: '1.2.840.10045.4.3.4', hash: 'sha512' }],
+  ['ed25519', { oid: '1.3.101.112', hash: null }],
+]);
+
+/** A new root CA. */
 export function newAuthority(name: string, days: number, nowMs: number): KeyPair {
-  const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  const subject = nameOf(name);
-  const extensions = [
-    extension('2.5.29.19', true, sequence(boolean(true))),
-    extension('2.5.29.15', true, bits(0x06, 1)),
-    extension('2.5.29.14', false, der(derTags.octetString, keyIdOf(publicKey))),
-  ];
-  const cert = signed({ subject, issuer: subject, publicKey, signer: privateKey, days, nowMs, extensions });
-  return { cert, key: pemOf(privateKey) };
+  const { keyCertSign, cRLSign } = asn1Packages().x509.KeyUsageFlags;
+  return issue(name, constraints(true, keyCertSign | cRLSign), days, nowMs);
 }
 
-/** A certificate signed by a CA. */
-export function newCertificate(ca: KeyPair, order: CertificateOrder, nowMs: number): KeyPair {
-  const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  const signer = createPrivateKey(ca.key);
-  const authority = new X509Certificate(ca.cert);
-  const uses = [objectId('1.3.6.1.5.5.7.3.2'), ...(order.purpose === 'host' ? [objectId('1.3.6.1.5.5.7.3.1')] : [])];
+/** A certificate signed by the first certificate of `ca`. Throws if the type of the CA's key is not supported. */
+export function newCertificate(ca: KeyPair, { purpose, name, hosts, days }: CertificateOrder, nowMs: number): KeyPair {
+  const { x509 } = asn1Packages();
+  const usages = [x509.id_kp_clientAuth, ...(purpose === 'host' ? [x509.id_kp_serverAuth] : [])];
   const extensions = [
-    extension('2.5.29.19', true, sequence()),
-    extension('2.5.29.15', true, bits(0x80, 7)),
-    extension('2.5.29.37', false, sequence(...uses)),
-    extension('2.5.29.14', false, der(derTags.octetString, keyIdOf(publicKey))),
-    extension('2.5.29.35', false, sequence(der(0x80, keyIdOf(authority.publicKey)))),
-    ...(order.hosts.length === 0 ? [] : [extension('2.5.29.17', false, sequence(...order.hosts.map(alternativeName)))]),
+    ...constraints(false, x509.KeyUsageFlags.digitalSignature),
+    extension(x509.id_ce_extKeyUsage, new x509.ExtendedKeyUsage(usages)),
+    ...alternativeNames(hosts),
   ];
-  const issuer = nameOf(/^CN=(.*)$/m.exec(authority.subject)?.[1] ?? '');
-  const subject = nameOf(order.name);
-  const cert = signed({ subject, issuer, publicKey, signer, days: order.days, nowMs, extensions });
-  return { cert, key: pemOf(privateKey) };
+  return issue(name, extensions, days, nowMs, issuerOf(ca));
 }
 
-/** A certificate that is its own CA, for connections that are only encrypted. */
+/** A self-signed certificate, for connections that are encrypted but not authenticated. */
 export function selfSigned(name: string, hosts: readonly string[], days: number, nowMs: number): KeyPair {
+  const { digitalSignature, keyCertSign, cRLSign } = asn1Packages().x509.KeyUsageFlags;
+  const extensions = [...constraints(true, digitalSignature | keyCertSign | cRLSign), ...alternativeNames(hosts)];
+  return issue(name, extensions, days, nowMs);
+}
+
+/** Without `ca`, the certificate is self-signed. */
+function issue(name: string, extensions: readonly Extension[], days: number, nowMs: number, ca?: Issuer): KeyPair {
+  const { schema, x509 } = asn1Packages();
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  const subject = nameOf(name);
-  const extensions = [
-    extension('2.5.29.19', true, sequence(boolean(true))),
-    extension('2.5.29.15', true, bits(0x86, 1)),
-    extension('2.5.29.14', false, der(derTags.octetString, keyIdOf(publicKey))),
-    extension('2.5.29.17', false, sequence(...hosts.map(alternativeName))),
-  ];
-  const cert = signed({ subject, issuer: subject, publicKey, signer: privateKey, days, nowMs, extensions });
-  return { cert, key: pemOf(privateKey) };
-}
-
-interface Unsigned {
-  readonly subject: Buffer;
-  readonly issuer: Buffer;
-  readonly publicKey: KeyObject;
-  readonly signer: KeyObject;
-  readonly days: number;
-  readonly nowMs: number;
-  readonly extensions: readonly Buffer[];
-}
-
-/** RFC 5280, section 4.1. */
-function signed({ subject, issuer, publicKey, signer, days, nowMs, extensions }: Unsigned): string {
-  const algorithm = sequence(objectId('1.2.840.10045.4.3.2'));
-  const serial = randomBytes(16);
-  // Positive, and without zeros in front.
-  serial[0] = ((serial[0] ?? 0) & 0x3f) | 0x40;
-  const body = sequence(
-    der(0xa0, der(derTags.integer, Buffer.of(2))),
-    der(derTags.integer, serial),
-    algorithm,
-    issuer,
-    sequence(time(nowMs - validBeforeMs), time(nowMs + days * dayMs)),
+  const publicKeyInfo = publicKey.export({ type: 'spki', format: 'der' });
+  const keyId = new x509.SubjectKeyIdentifier(createHash('sha1').update(publicKeyInfo).digest());
+  const subject = subjectOf(name);
+  const issuer = ca ?? { name: subject, key: privateKey, extensions: [] };
+  const { signatureAlgorithm, hash } = algorithmOf(issuer.key);
+  const tbsCertificate = new x509.TBSCertificate({
+    version: x509.Version.v3,
+    // The first byte keeps the number positive and its encoding minimal.
+    serialNumber: Uint8Array.of(0x40, ...randomBytes(16)).buffer,
+    signature: signatureAlgorithm,
+    issuer: issuer.name,
+    validity: new x509.Validity({ notBefore: new Date(nowMs - backdateMs), notAfter: new Date(nowMs + days * dayMs) }),
     subject,
-    publicKey.export({ type: 'spki', format: 'der' }),
-    der(0xa3, sequence(...extensions)),
-  );
-  const signature = der(derTags.bitString, Buffer.of(0), sign('sha256', body, signer));
-  const text = sequence(body, algorithm, signature)
-    .toString('base64')
-    .replace(/.{64}(?=.)/g, '$&\n');
-  return `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----\n`;
+    subjectPublicKeyInfo: schema.AsnConvert.parse(publicKeyInfo, x509.SubjectPublicKeyInfo),
+    extensions: new x509.Extensions([
+      ...extensions,
+      extension(x509.id_ce_subjectKeyIdentifier, keyId),
+      ...issuer.extensions,
+    ]),
+  });
+  const signatureValue = Uint8Array.from(sign(hash, encode(tbsCertificate), issuer.key)).buffer;
+  const der = encode(new x509.Certificate({ tbsCertificate, signatureAlgorithm, signatureValue }));
+  return {
+    cert: new X509Certificate(der).toString(),
+    key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+  };
 }
 
-function pemOf(key: KeyObject): string {
-  return key.export({ type: 'pkcs8', format: 'pem' }).toString();
+/** Verifiers find the CA by its exact subject and key identifier, so both are copied from its certificate. */
+function issuerOf({ cert, key }: KeyPair): Issuer {
+  const { schema, x509 } = asn1Packages();
+  const { tbsCertificate } = schema.AsnConvert.parse(new X509Certificate(cert).raw, x509.Certificate);
+  const issuer = { name: tbsCertificate.subject, key: createPrivateKey(key) };
+  const keyId = tbsCertificate.extensions?.find(({ extnID }) => extnID === x509.id_ce_subjectKeyIdentifier);
+  if (keyId === undefined) return { ...issuer, extensions: [] };
+  const keyIdentifier = schema.AsnConvert.parse(keyId.extnValue.buffer, x509.KeyIdentifier);
+  const reference = new x509.AuthorityKeyIdentifier({ keyIdentifier });
+  return { ...issuer, extensions: [extension(x509.id_ce_authorityKeyIdentifier, reference)] };
 }
 
-function boolean(value: boolean): Buffer {
-  return der(derTags.boolean, Buffer.of(value ? 0xff : 0));
+function algorithmOf(key: KeyObject): {
+  readonly signatureAlgorithm: AlgorithmIdentifier;
+  readonly hash: string | null;
+} {
+  const { x509 } = asn1Packages();
+  const type = key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? '';
+  const found = algorithms.get(type);
+  if (found === undefined)
+    throw new Error(`keys of type ${type} are not supported; use a CA with an RSA, P-256, P-384, P-521 or Ed25519 key`);
+  const parameters = type === 'rsa' ? { parameters: null } : {};
+  return {
+    signatureAlgorithm: new x509.AlgorithmIdentifier({ algorithm: found.oid, ...parameters }),
+    hash: found.hash,
+  };
 }
 
-/** Flags in one byte, of which the last `unused` do not count. */
-function bits(flags: number, unused: number): Buffer {
-  return der(derTags.bitString, Buffer.of(unused, flags));
+function subjectOf(commonName: string): Name {
+  const { x509 } = asn1Packages();
+  const value = new x509.AttributeValue({ utf8String: commonName });
+  const attribute = new x509.AttributeTypeAndValue({ type: commonNameOid, value });
+  return new x509.Name([new x509.RelativeDistinguishedName([attribute])]);
 }
 
-function extension(id: string, critical: boolean, value: Buffer): Buffer {
-  return sequence(objectId(id), ...(critical ? [boolean(true)] : []), der(derTags.octetString, value));
+function constraints(isCa: boolean, keyUsage: number): readonly Extension[] {
+  const { x509 } = asn1Packages();
+  return [
+    extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: isCa }), true),
+    extension(x509.id_ce_keyUsage, new x509.KeyUsage(keyUsage), true),
+  ];
 }
 
-function nameOf(common: string): Buffer {
-  return sequence(der(derTags.set, sequence(objectId('2.5.4.3'), der(derTags.utf8String, Buffer.from(common)))));
+function alternativeNames(hosts: readonly string[]): readonly Extension[] {
+  const { x509 } = asn1Packages();
+  if (hosts.length === 0) return [];
+  return [extension(x509.id_ce_subjectAltName, new x509.SubjectAlternativeName(hosts.map(generalName)))];
 }
 
-/** Years from 2050 on have four digits. */
-function time(ms: number): Buffer {
-  const text = new Date(ms).toISOString().replace(/[-:T]|\.\d+/g, '');
-  return text < '2050'
-    ? der(derTags.utcTime, Buffer.from(text.slice(2)))
-    : der(derTags.generalizedTime, Buffer.from(text));
+function generalName(host: string): GeneralName {
+  const { x509 } = asn1Packages();
+  if (isIP(host) === 0) return new x509.GeneralName({ dNSName: host });
+  if (isIP(host) === 4) return new x509.GeneralName({ iPAddress: host });
+  // The package misreads a zone and the dotted form (::ffff:1.2.3.4). The URL parser rewrites the latter in hexadecimal.
+  return new x509.GeneralName({ iPAddress: new URL(`http://[${host.replace(/%.*/, '')}]`).hostname.slice(1, -1) });
 }
 
-function keyIdOf(key: KeyObject): Buffer {
-  return createHash('sha1')
-    .update(key.export({ type: 'spki', format: 'der' }))
-    .digest();
+function extension(extnID: string, value: object, critical = false): Extension {
+  const { schema, x509 } = asn1Packages();
+  return new x509.Extension({ extnID, critical, extnValue: new schema.OctetString(encode(value)) });
 }
 
-function alternativeName(host: string): Buffer {
-  if (isIPv4(host)) return der(0x87, Buffer.from(host.split('.').map(Number)));
-  if (isIPv6(host)) return der(0x87, sixBytes(host));
-  return der(0x82, Buffer.from(host));
-}
-
-function sixBytes(host: string): Buffer {
-  const four = /^(.*:)(\d+)\.(\d+)\.(\d+)\.(\d+)$/.exec(host);
-  const text = four === null ? host : `${four[1]}${pairOf(four[2], four[3])}:${pairOf(four[4], four[5])}`;
-  const [before = '', after] = text.split('::');
-  const words = (part: string): readonly number[] =>
-    part === '' ? [] : part.split(':').map((word) => Number.parseInt(word, 16));
-  const [left, right] = [words(before), words(after ?? '')];
-  const zeros = Array.from({ length: 8 - left.length - right.length }, () => 0);
-  return Buffer.from([...left, ...zeros, ...right].flatMap((word) => [word >> 8, word & 0xff]));
-}
-
-function pairOf(high = '0', low = '0'): string {
-  return (Number(high) * 256 + Number(low)).toString(16);
+function encode(value: object): Buffer {
+  return Buffer.from(asn1Packages().schema.AsnConvert.serialize(value));
 }

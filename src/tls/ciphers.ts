@@ -23,6 +23,9 @@ const named: ReadonlyMap<string, string> = new Map([
   ['TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305', 'ECDHE-ECDSA-CHACHA20-POLY1305'],
 ]);
 
+/** Suites that Go knows and Node does not offer. A list may name them, but they are never negotiated. */
+const obsolete = /^TLS_((ECDHE_)?RSA_WITH_(3DES_EDE_CBC|RC4_128)|ECDHE_ECDSA_WITH_RC4_128)_SHA$/;
+
 /** Suites of TLS 1.3. All are always offered, as in Go. */
 const newest: readonly string[] = ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'];
 
@@ -34,7 +37,7 @@ export function usualCipherList(): string {
 
 /** OpenSSL's list for Go's names, or the first name that is unknown. */
 export function cipherList(names: readonly string[]): { readonly list: string } | { readonly unknown: string } {
-  const unknown = names.find((name) => !named.has(name) && !newest.includes(name));
+  const unknown = names.find((name) => !named.has(name) && !newest.includes(name) && !obsolete.test(name));
   if (unknown !== undefined) return { unknown };
   return { list: [...newest, ...names.flatMap((name) => named.get(name) ?? [])].join(':') };
 }

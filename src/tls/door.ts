@@ -1,224 +1,209 @@
-/**
- * Makes TLS connections of accepted sockets. Owns handshakes, the checks of client certificates, and the exchange of certificates while it
- * runs. Knows no protocol above TLS.
- */
-import type { X509Certificate } from 'node:crypto';
+/** Performs the TLS handshakes of the client ports or the peer ports, and reloads their files. Knows no protocol above TLS. */
 import { isIP, type Socket } from 'node:net';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
-import { readMaterial, type TlsMaterial } from './material.ts';
-import { normalSerial } from './revoked.ts';
+import { rejectionPrefix } from '../client/transport/tls-diagnosis.ts';
+import { Admission } from './admission.ts';
+import { setServerContext } from './context.ts';
+import { materialLoader, revocationLoader, type TlsMaterial } from './material.ts';
 import { TlsMistake, type TlsSettings } from './settings.ts';
 import { HandshakeTurns } from './turns.ts';
 
-const readAgainMs = 5_000;
-const tellRefusedEveryMs = 10_000;
+const reloadMs = 5_000;
+const logRefusedEveryMs = 10_000;
 const dayMs = 86_400_000;
-/** A certificate that ends sooner is reported, once for each of these. */
-const endsSoonDays: readonly number[] = [1, 7, 30];
+/** A warning is logged when a certificate has fewer days left than each of these. */
+const expiryWarningDays: readonly number[] = [0, 1, 7, 30];
 
-/** Where the door reports what happens. */
 export interface DoorLog {
   info(text: string, fields?: Readonly<Record<string, unknown>>): void;
   warn(text: string, fields?: Readonly<Record<string, unknown>>): void;
+}
+
+/** What was last loaded from a group of files. */
+interface Loaded<T> {
+  readonly load: () => Promise<T>;
+  value: T;
+  /** The error of the last reload, which is logged only once. */
+  error: string | undefined;
 }
 
 export class TlsDoor {
   readonly #settings: TlsSettings;
   readonly #log: DoorLog;
   readonly #server: Server;
+  readonly #admission: Admission;
   readonly #turns = new HandshakeTurns();
-  /** Handshakes in progress, by the addresses of both ends. */
-  readonly #open = new Map<string, (secure: TLSSocket) => void>();
-  /** Open connections with certificates that may be revoked: their serial numbers. */
-  readonly #shown = new Map<TLSSocket, readonly string[]>();
-  #material: TlsMaterial;
-  #lastMistake = '';
-  /** Since the last log line about them. */
+  /** Callbacks of the handshakes in progress, by `connectionKey`. */
+  readonly #handshakes = new Map<string, (secure: TLSSocket) => void>();
+  readonly #material: Loaded<TlsMaterial>;
+  readonly #revoked: Loaded<ReadonlySet<bigint>>;
+  /** Connections refused since the last log line about them. */
   #refused = 0;
-  #toldRefusedAtMs = Number.NEGATIVE_INFINITY;
-  /** By flag, for how many days its certificates were last said to be good. */
-  readonly #toldDays = new Map<string, number>();
+  #loggedRefusedAtMs = Number.NEGATIVE_INFINITY;
+  /** By flag, the last of `expiryWarningDays` that was logged. */
+  readonly #warnedDays = new Map<string, number>();
   readonly #timer: NodeJS.Timeout;
+  #reloading: Promise<void> = Promise.resolve();
 
-  /** Reads the files. Rejects with a `TlsMistake`. */
-  static async open(settings: TlsSettings, log: DoorLog): Promise<TlsDoor> {
-    return new TlsDoor(settings, await readMaterial(settings), log);
+  /** Reads the files. Rejects with a `TlsMistake`; if `strict`, also for a peer certificate that no member can accept. */
+  static async open(settings: TlsSettings, log: DoorLog, strict = false): Promise<TlsDoor> {
+    const material = await loadFirst(materialLoader(settings, strict));
+    return new TlsDoor(settings, log, material, await loadFirst(revocationLoader(settings)));
   }
 
-  private constructor(settings: TlsSettings, material: TlsMaterial, log: DoorLog) {
+  private constructor(
+    settings: TlsSettings,
+    log: DoorLog,
+    material: Loaded<TlsMaterial>,
+    revoked: Loaded<ReadonlySet<bigint>>,
+  ) {
     this.#settings = settings;
-    this.#material = material;
     this.#log = log;
+    this.#material = material;
+    this.#revoked = revoked;
+    this.#admission = new Admission(settings);
+    this.#admission.setRevoked(revoked.value);
     this.#server = createServer({
-      ...material.context,
       requestCert: settings.asksForCertificate,
-      // Checked in `#opened`, which can say why.
+      // `Admission` rejects instead, and gives the reason.
       rejectUnauthorized: false,
       // Clients of gRPC offer h2 alone. Browsers and curl offer http/1.1 too, and want pages, so that comes first.
       ALPNProtocols: ['http/1.1', 'h2', 'http/1.0'],
     });
-    this.#server.on('secureConnection', (secure: TLSSocket) => this.#opened(secure));
+    this.#server.on('secureConnection', (secure: TLSSocket) => this.#afterHandshake(secure));
     this.#server.on('tlsClientError', (error: Error, secure: TLSSocket) =>
       this.#refuse(secure, `the handshake failed: ${error.message}`),
     );
-    this.#timer = setInterval(() => void this.readAgain(), readAgainMs);
-    this.#timer.unref();
-    this.#warnOfEnd();
+    this.#useMaterial();
+    this.#warnOfExpiry();
+    this.#timer = setTimeout(() => void this.readAgain().then(() => this.#timer.refresh()), reloadMs).unref();
   }
 
-  /** When the certificates in use end, by the flag of their file. */
+  /** Expiry times of the certificates in use, by the flag that names the file. */
   get endsMs(): ReadonlyMap<string, number> {
-    return this.#material.endsMs;
+    return this.#material.value.endsMs;
   }
 
-  get checksMembers(): boolean {
-    return this.#settings.checksMembers;
-  }
-
-  /** Calls `opened` after the handshake. A socket that fails is destroyed. The caller limits the time. */
+  /** Calls `opened` after the handshake, or destroys the socket. The caller enforces a timeout. */
   open(socket: Socket, opened: (secure: TLSSocket) => void): void {
     this.#turns.add(socket, (over) => {
-      const key = endsOf(socket);
-      this.#open.set(key, (secure) => {
+      const key = connectionKey(socket);
+      this.#handshakes.set(key, (secure) => {
         over();
         opened(secure);
       });
-      socket.once('close', () => this.#open.delete(key));
+      socket.once('close', () => this.#handshakes.delete(key));
       this.#server.emit('connection', socket);
     });
   }
 
   /**
-   * Makes a TLS connection as the one who dialed, and shows the member's own certificate. `host`: what the other side's certificate must
-   * name. Calls back with the reason if there is none, and again with an error that comes later.
+   * Starts TLS on a connection to the member at `host`. Calls back with the socket or an error text, and again with any later error. After
+   * an error the caller destroys `socket`.
    */
   dial(socket: Socket, host: string, opened: (secure: TLSSocket | string) => void): void {
     const name = isIP(host) === 0 && host !== '' ? { servername: host } : {};
-    const secure = connect({ ...this.#material.calling, ...name, socket, host });
-    // Stays: an error that nobody hears would end the process, and one may come after the dialer gave up.
+    const rejectUnauthorized = this.#settings.selfSigned === undefined;
+    const secure = connect({ secureContext: this.#material.value.outgoing, rejectUnauthorized, ...name, socket, host });
+    // Never removed: an unhandled error would end the process, and one may come after the caller has given up.
     secure.on('error', (error) => opened(`TLS: ${error.message}`));
-    secure.once('secureConnect', () => opened(secure));
+    secure.once('secureConnect', () => {
+      const reason = this.#admission.admit(secure, 'server');
+      opened(reason === undefined ? secure : `TLS: certificate of ${host} rejected: ${reason}`);
+    });
   }
 
-  /** Uses new files, if there are any and they fit. */
-  async readAgain(): Promise<void> {
-    try {
-      const material = await readMaterial(this.#settings, this.#material);
-      this.#lastMistake = '';
-      if (material === this.#material) {
-        this.#warnOfEnd();
-        return;
-      }
-      this.#material = material;
-      this.#server.setSecureContext(material.context);
-      this.#toldDays.clear();
-      this.#log.info('new TLS files are used', { flags: `--${this.#settings.prefix}cert-file …` });
-      this.#warnOfEnd();
-      for (const [secure, serials] of this.#shown) if (this.#revokes(serials)) secure.destroy();
-    } catch (error) {
-      if (!(error instanceof TlsMistake)) throw error;
-      if (error.message === this.#lastMistake) return;
-      this.#lastMistake = error.message;
-      this.#log.warn('new TLS files are not used; those before stay', { error: error.message });
-    }
+  /** Whether an incoming connection may act as the member whose peer URLs have these hosts. */
+  identifiesMember(secure: TLSSocket, hosts: readonly string[]): boolean {
+    return this.#admission.identifiesMember(secure, hosts);
+  }
+
+  /** Reloads changed files, after any reload in progress. Invalid files are logged and change nothing. */
+  readAgain(): Promise<void> {
+    this.#reloading = this.#reloading.then(async () => {
+      if (await this.#reload(this.#revoked)) this.#admission.setRevoked(this.#revoked.value);
+      if (await this.#reload(this.#material)) this.#useMaterial();
+      this.#warnOfExpiry();
+    });
+    return this.#reloading;
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    clearTimeout(this.#timer);
   }
 
-  #opened(secure: TLSSocket): void {
-    const key = endsOf(secure);
-    const opened = this.#open.get(key);
-    this.#open.delete(key);
-    const { asksForCertificate, crlFile } = this.#settings;
-    const serials = asksForCertificate && crlFile !== undefined ? chainOf(secure) : [];
-    const why = this.#refusal(secure, serials);
-    if (why !== undefined || opened === undefined) {
-      this.#refuse(secure, why ?? 'its connection is closed');
+  /** Returns whether the value has changed. */
+  async #reload<T>(loaded: Loaded<T>): Promise<boolean> {
+    const previous = loaded.value;
+    try {
+      loaded.value = await loaded.load();
+      loaded.error = undefined;
+    } catch (error) {
+      if (!(error instanceof TlsMistake)) throw error;
+      if (error.message !== loaded.error)
+        this.#log.warn('new TLS files are not used; the previous ones stay in use', { error: error.message });
+      loaded.error = error.message;
+    }
+    if (loaded.value === previous) return false;
+    this.#log.info('new TLS files are used', { flags: `--${this.#settings.prefix}cert-file …` });
+    return true;
+  }
+
+  #useMaterial(): void {
+    const { incoming, warnings } = this.#material.value;
+    setServerContext(this.#server, incoming);
+    this.#warnedDays.clear();
+    for (const warning of warnings) this.#log.warn(warning);
+  }
+
+  #afterHandshake(secure: TLSSocket): void {
+    const key = connectionKey(secure);
+    const opened = this.#handshakes.get(key);
+    this.#handshakes.delete(key);
+    if (opened === undefined) {
+      this.#refuse(secure, 'the connection is closed');
       return;
     }
-    if (serials.length > 0) {
-      this.#shown.set(secure, serials);
-      secure.once('close', () => this.#shown.delete(secure));
+    const reason = this.#admission.admit(secure, 'client');
+    if (reason === undefined) {
+      opened(secure);
+      return;
     }
-    opened(secure);
+    // Node cannot send a TLS alert at this point. Text would be a protocol error to a member, or to a client that has negotiated HTTP.
+    const readsText = this.#settings.prefix === '' && !secure.alpnProtocol;
+    this.#refuse(secure, `certificate rejected: ${reason}`, readsText ? `${rejectionPrefix}${reason}\n` : undefined);
   }
 
-  /** Clients try again and again, so only some are logged. */
-  #refuse(secure: TLSSocket, why: string): void {
-    secure.on('error', () => undefined);
-    secure.destroy();
+  /** Closes the connection, after sending `response` if there is one. Clients retry, so the log is rate-limited. */
+  #refuse(secure: TLSSocket, why: string, response?: string): void {
+    const address = secure.remoteAddress;
+    secure.on('error', () => secure.destroy());
+    if (response === undefined) secure.destroy();
+    else secure.end(response, () => secure.destroy());
     this.#refused++;
-    if (performance.now() - this.#toldRefusedAtMs < tellRefusedEveryMs) return;
-    this.#toldRefusedAtMs = performance.now();
-    this.#log.warn('TLS connections are refused', { why, address: secure.remoteAddress, refused: this.#refused });
+    if (performance.now() - this.#loggedRefusedAtMs < logRefusedEveryMs) return;
+    this.#loggedRefusedAtMs = performance.now();
+    this.#log.warn('TLS connections are refused', { why, address, refused: this.#refused });
     this.#refused = 0;
   }
 
-  /** Why a client may not come in. */
-  #refusal(secure: TLSSocket, serials: readonly string[]): string | undefined {
-    const { asksForCertificate, hostsAllowed, namesAllowed } = this.#settings;
-    if (!asksForCertificate) return undefined;
-    // Of a resumed session `authorized` says nothing.
-    if (!secure.authorized || secure.isSessionReused())
-      return secure.getPeerX509Certificate() === undefined
-        ? 'it shows no certificate'
-        : `its certificate is not accepted: ${secure.authorizationError}`;
-    if (this.#revokes(serials)) return 'its certificate is revoked';
-    // To read the certificate costs as much as to check it.
-    if (hostsAllowed.length === 0 && namesAllowed.length === 0) return undefined;
-    const certificate = secure.getPeerX509Certificate() as X509Certificate;
-    const isNamed = hostsAllowed.length === 0 || hostsAllowed.some((host) => namesHost(certificate, host));
-    const isCalled = namesAllowed.length === 0 || namesAllowed.includes(commonName(certificate));
-    const wanted = [...hostsAllowed, ...namesAllowed].join(', ');
-    return isNamed && isCalled ? undefined : `its certificate has none of the names ${wanted}`;
-  }
-
-  #revokes(serials: readonly string[]): boolean {
-    return serials.some((serial) => this.#material.revoked.has(serial));
-  }
-
-  #warnOfEnd(): void {
+  #warnOfExpiry(): void {
     for (const [flag, endMs] of this.endsMs) {
       const days = Math.floor((endMs - Date.now()) / dayMs);
-      const step = endsSoonDays.find((each) => days < each);
-      if (step === undefined || step >= (this.#toldDays.get(flag) ?? Number.POSITIVE_INFINITY)) continue;
-      this.#toldDays.set(flag, step);
-      const when = days < 0 ? 'has ended' : `ends in ${days} days`;
-      this.#log.warn(`the certificate of --${flag} ${when}; put a new one in its place`);
+      const step = expiryWarningDays.find((each) => days < each);
+      if (step === undefined || step >= (this.#warnedDays.get(flag) ?? Number.POSITIVE_INFINITY)) continue;
+      this.#warnedDays.set(flag, step);
+      const when = days < 0 ? 'has expired' : `expires in ${days} days`;
+      this.#log.warn(`the certificate of --${flag} ${when}; replace the file`);
     }
   }
 }
 
-function commonName({ subject }: X509Certificate): string {
-  return /^CN=(.*)$/m.exec(subject)?.[1] ?? '';
+async function loadFirst<T>(load: () => Promise<T>): Promise<Loaded<T>> {
+  return { load, value: await load(), error: undefined };
 }
 
-/** Whether a certificate is good for one of these hosts. */
-export function proves(socket: TLSSocket, hosts: readonly string[]): boolean {
-  const certificate = socket.getPeerX509Certificate();
-  return certificate !== undefined && hosts.some((host) => namesHost(certificate, host));
-}
-
-function namesHost(certificate: X509Certificate, host: string): boolean {
-  return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
-}
-
-/** Both ends of a TCP connection, which no other has at the same time. */
-function endsOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
+/** Identifies a TCP connection among those that are open. */
+function connectionKey({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
-}
-
-/** Serial numbers of a client's certificate and of those that it is signed by. */
-function chainOf(secure: TLSSocket): readonly string[] {
-  const serials: string[] = [];
-  let certificate = secure.getPeerCertificate(true);
-  while (certificate?.serialNumber !== undefined) {
-    const serial = normalSerial(certificate.serialNumber);
-    if (serials.includes(serial)) break;
-    serials.push(serial);
-    certificate = certificate.issuerCertificate;
-  }
-  return serials;
 }

@@ -1,35 +1,50 @@
-/** The certificates of a cluster as files: a folder for each member and client, and one for the CAs. */
-import { X509Certificate } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+/**
+ * The certificates of a cluster as files: a folder for each member and client, and `authority` for the CAs. Changes stay in memory until
+ * `write`. Methods throw a `TlsMistake` or a `PemError`.
+ */
+import type { X509Certificate } from 'node:crypto';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { type KeyPair, newAuthority, newCertificate, type Purpose } from './authority.ts';
+import { type Identity, readCertificates, readIdentity } from '../client/transport/pem.ts';
+import { type CertificateOrder, type KeyPair, newAuthority, newCertificate, type Purpose } from './authority.ts';
+import { trusting } from './context.ts';
+import { describeReadError } from './files.ts';
+import { commonName, hostsOf } from './names.ts';
 import { pkcs12 } from './pkcs12.ts';
+import { TlsMistake } from './settings.ts';
+import { StagedFiles } from './staged-files.ts';
+import { verifyCertificate } from './verify.ts';
 
 const dayMs = 86_400_000;
 const authorityDays = 3_650;
 const certificateDays = 365;
-/** Certificates that end sooner are renewed. */
+/** Certificates that expire sooner are renewed. */
 export const renewBelowDays = 60;
 
 /** A client's certificate and key for a browser, which asks for the password. */
 export const browserFile = 'client.p12';
 export const browserPassword = 'leasehold';
 
-/** A certificate and its key in a folder, and the CA that signs it. Two CAs keep clients' certificates from opening the peer port. */
+/** There are two CAs, so that a client certificate is not valid on the peer port. */
+type AuthorityName = 'clients' | 'members';
+
 interface Kind {
+  /** Name of the certificate and key files, without extension. */
   readonly file: string;
-  readonly authority: 'clients' | 'members';
+  /** The copy of the CA certificate beside them. */
+  readonly caFile: string;
+  readonly authority: AuthorityName;
   readonly purpose: Purpose;
 }
 
-const server: Kind = { file: 'server', authority: 'clients', purpose: 'host' };
-const peer: Kind = { file: 'peer', authority: 'members', purpose: 'host' };
-const client: Kind = { file: 'client', authority: 'clients', purpose: 'client' };
+const server: Kind = { file: 'server', caFile: 'clients-ca.crt', authority: 'clients', purpose: 'host' };
+const peer: Kind = { file: 'peer', caFile: 'members-ca.crt', authority: 'members', purpose: 'host' };
+const client: Kind = { file: 'client', caFile: 'ca.crt', authority: 'clients', purpose: 'client' };
+const kinds: readonly Kind[] = [server, peer, client];
 
-/** Every machine's own addresses. */
-const ownHosts: readonly string[] = ['localhost', '127.0.0.1', '::1'];
+const loopbackHosts: readonly string[] = ['localhost', '127.0.0.1', '::1'];
 
-/** Variables of a member whose files lie in `path`. */
+/** Environment variables of a member whose files are in `path`. */
 const variables = (path: string): string =>
   [
     `ETCD_CERT_FILE=${path}/server.crt`,
@@ -41,84 +56,175 @@ const variables = (path: string): string =>
     '',
   ].join('\n');
 
-/** All certificates of a cluster, as files. */
 export class CertificateFolder {
   readonly path: string;
+  /** Problems that do not prevent issuing certificates. */
+  readonly warnings = new Set<string>();
+  readonly #files = new StagedFiles();
+  readonly #issued: { readonly kind: Kind; readonly pair: KeyPair }[] = [];
 
   constructor(path: string) {
     this.path = path;
   }
 
-  /** Whether certificates were ever made here. */
+  /** Whether no member or client has a certificate here. */
   get isEmpty(): boolean {
-    return !existsSync(join(this.path, 'authority'));
+    return this.#existing(kinds.map(({ file }) => `${file}.crt`)).length === 0;
   }
 
+  /** Whether the file or folder exists on disk. */
   has(name: string): boolean {
     return existsSync(join(this.path, name));
   }
 
-  /** `at`: where the folder will lie on the member's machine. */
+  /** `at`: the path of the folder on the member's machine. */
   addMember(name: string, hosts: readonly string[], at: string): void {
-    this.#make(name, [server, peer], [...hosts, ...ownHosts]);
-    this.#write(name, 'tls.env', variables(at));
+    for (const kind of [server, peer]) this.#issue(name, kind, name, [...new Set([...hosts, ...loopbackHosts])]);
+    this.#files.stage(join(this.path, name, 'tls.env'), variables(at));
   }
 
   addClient(name: string): void {
-    this.#make(name, [client], []);
+    this.#issue(name, client, name, []);
   }
 
-  /** Makes the file for browsers from the client's other files. */
+  /** Creates the file for browsers from the client's certificate and key. */
   addBrowserFile(name: string): void {
-    const text = (file: string): string => readFileSync(join(this.path, name, file), 'utf8');
-    const pair = { cert: text('client.crt'), key: text('client.key') };
-    this.#write(name, browserFile, pkcs12(pair, `leasehold ${name}`, browserPassword));
+    const identity = this.#identity(join(this.path, name, client.file));
+    this.#files.stage(join(this.path, name, browserFile), pkcs12(identity, `leasehold ${name}`, browserPassword));
   }
 
-  /** Makes certificates of these kinds in a folder of this name. */
-  #make(name: string, kinds: readonly Kind[], hosts: readonly string[]): void {
-    for (const { file, authority, purpose } of kinds) {
-      const ca = this.#authority(authority);
-      const pair = newCertificate(ca, { purpose, name, hosts, days: certificateDays }, Date.now());
-      this.#write(name, `${file}.crt`, pair.cert);
-      this.#write(name, `${file}.key`, pair.key);
-      this.#write(name, purpose === 'client' ? 'ca.crt' : `${authority}-ca.crt`, ca.cert);
-      if (purpose === 'client') this.addBrowserFile(name);
+  /** Reissues the certificates that expire soon, with the same names. Returns their paths. */
+  renew(): readonly string[] {
+    return this.#folders().flatMap((folder) =>
+      kinds.flatMap((kind) => {
+        const path = join(this.path, folder, `${kind.file}.crt`);
+        if (!existsSync(path)) return [];
+        const [certificate] = readCertificates(this.#files.read(path)).list;
+        if (daysLeft(certificate) > renewBelowDays) return [];
+        this.#issue(folder, kind, commonName(certificate) || folder, hostsOf(certificate));
+        return [path];
+      }),
+    );
+  }
+
+  /** Checks each new certificate against its CA, and against the CA files that existing members and clients have. */
+  async verify(): Promise<void> {
+    for (const { kind, pair } of this.#issued) {
+      const authority = `${this.#authorityPath(kind.authority)}.crt`;
+      for (const [ca, path] of this.#distinctCas([authority, ...this.#caCopies(kind.authority)])) {
+        const options = { ...trusting(ca), ...pair };
+        const asServer = kind.purpose === 'host' ? await verifyCertificate(options, 'server') : undefined;
+        const rejection = asServer ?? (await verifyCertificate(options, 'client'));
+        if (rejection === undefined) continue;
+        const remedy = 'restore the original CA, or first add the new one to the CA files of all members and clients';
+        throw new TlsMistake(
+          path !== authority && rejection.kind === 'untrusted'
+            ? `${authority} is not the CA that ${path} trusts; ${remedy}`
+            : `${path}: a new ${kind.file} certificate does not verify against this CA: ${rejection.reason}`,
+        );
+      }
     }
   }
 
-  /** Makes all certificates anew that end soon. Returns a line for each. */
-  renew(): readonly string[] {
-    const names = existsSync(this.path) ? readdirSync(this.path).sort() : [];
-    const lines = names.flatMap((name) =>
-      [server, peer, client].flatMap((kind) => {
-        const path = join(this.path, name, `${kind.file}.crt`);
-        if (!existsSync(path)) return [];
-        const certificate = new X509Certificate(readFileSync(path));
-        if (Date.parse(certificate.validTo) - Date.now() > renewBelowDays * dayMs) return [];
-        this.#make(name, [kind], hostsOf(certificate));
-        return [`renewed ${path}`];
-      }),
-    );
-    return lines.length === 0 ? [`nothing in ${this.path} ends within ${renewBelowDays} days`] : lines;
+  write(): void {
+    this.#files.write();
   }
 
-  #write(folder: string, file: string, content: string | Uint8Array): void {
-    mkdirSync(join(this.path, folder), { recursive: true, mode: 0o755 });
-    writeFileSync(join(this.path, folder, file), content, { mode: /\.(key|p12)$/.test(file) ? 0o600 : 0o644 });
+  #issue(folder: string, kind: Kind, name: string, hosts: readonly string[]): void {
+    const ca = this.#authority(kind.authority);
+    const order = { purpose: kind.purpose, name, hosts, days: certificateDays };
+    const pair = issueChain(ca, this.#authorityPath(kind.authority), order);
+    this.#issued.push({ kind, pair });
+    this.#files.stage(join(this.path, folder, `${kind.file}.crt`), pair.cert);
+    this.#files.stage(join(this.path, folder, `${kind.file}.key`), pair.key);
+    // An existing CA file may list further CAs.
+    if (!this.has(join(folder, kind.caFile))) this.#files.stage(join(this.path, folder, kind.caFile), ca.cert);
+    if (kind === client) this.addBrowserFile(folder);
   }
 
-  #authority(name: Kind['authority']): KeyPair {
-    const [certPath, keyPath] = [`${name}-ca.crt`, `${name}-ca.key`].map((file) => join(this.path, 'authority', file));
-    if (certPath !== undefined && keyPath !== undefined && existsSync(certPath))
-      return { cert: readFileSync(certPath, 'utf8'), key: readFileSync(keyPath, 'utf8') };
-    const pair = newAuthority(`leasehold ${name}`, authorityDays, Date.now());
-    this.#write('authority', `${name}-ca.key`, pair.key);
-    this.#write('authority', `${name}-ca.crt`, pair.cert);
-    return pair;
+  #authority(name: AuthorityName): Identity {
+    const path = this.#authorityPath(name);
+    const [missing, alsoMissing] = [`${path}.crt`, `${path}.key`].filter((file) => !this.#files.has(file));
+    if (alsoMissing !== undefined) this.#createAuthority(name);
+    else if (missing !== undefined) throw new TlsMistake(`${missing} is missing; restore it to issue certificates`);
+    const ca = this.#identity(path);
+    const [certificate] = ca.chain;
+    if (!certificate.ca)
+      throw new TlsMistake(`${path}.crt is not a CA certificate; use one with CA:TRUE and the key usage keyCertSign`);
+    if (daysLeft(certificate) < certificateDays)
+      this.warnings.add(`${path}.crt expires on ${certificate.validTo}, and its certificates stop working then`);
+    return ca;
+  }
+
+  #createAuthority(name: AuthorityName): void {
+    const path = this.#authorityPath(name);
+    const [dependent] = this.#existing(kindsOf(name).flatMap(({ file, caFile }) => [`${file}.crt`, caFile]));
+    if (dependent !== undefined) {
+      const remedy = 'restore the authority folder, or use another folder to start over with new CAs';
+      throw new TlsMistake(`${path}.crt and its key are missing, but ${dependent} depends on that CA; ${remedy}`);
+    }
+    const { cert, key } = newAuthority(`leasehold ${name}`, authorityDays, Date.now());
+    this.#files.stage(`${path}.key`, key);
+    this.#files.stage(`${path}.crt`, cert);
+  }
+
+  /** Without extension. */
+  #authorityPath(name: AuthorityName): string {
+    return join(this.path, 'authority', `${name}-ca`);
+  }
+
+  #identity(path: string): Identity {
+    return readIdentity(this.#files.read(`${path}.crt`), this.#files.read(`${path}.key`));
+  }
+
+  #caCopies(name: AuthorityName): readonly string[] {
+    return this.#existing(kindsOf(name).map(({ caFile }) => caFile));
+  }
+
+  /** Maps the contents of CA files to the first path that has them. */
+  #distinctCas(paths: readonly string[]): ReadonlyMap<string, string> {
+    const found = new Map<string, string>();
+    for (const path of paths) {
+      const { pem } = readCertificates(this.#files.read(path));
+      if (!found.has(pem)) found.set(pem, path);
+    }
+    return found;
+  }
+
+  /** Paths of the files with these names in the folders of members and clients. */
+  #existing(files: readonly string[]): readonly string[] {
+    return this.#folders().flatMap((folder) => files.map((file) => join(this.path, folder, file)).filter(existsSync));
+  }
+
+  #folders(): readonly string[] {
+    try {
+      const names = existsSync(this.path) ? readdirSync(this.path) : [];
+      return names.filter((name) => name !== 'authority').sort();
+    } catch (error) {
+      throw new TlsMistake(`${this.path}: ${describeReadError(error)}`);
+    }
   }
 }
 
-function hostsOf({ subjectAltName = '' }: X509Certificate): readonly string[] {
-  return [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,\s]+)/g)].map(([, host = '']) => host);
+/** Appends the intermediate CAs, so that the certificate also verifies against their root. */
+function issueChain(ca: Identity, caPath: string, order: CertificateOrder): KeyPair {
+  try {
+    const { cert, key } = newCertificate(ca, order, Date.now());
+    const intermediates: X509Certificate[] = [];
+    for (const each of ca.chain) {
+      if (each.checkIssued(each) || intermediates.at(-1)?.checkIssued(each) === false) break;
+      intermediates.push(each);
+    }
+    return { cert: [cert, ...intermediates].join(''), key };
+  } catch (error) {
+    throw new TlsMistake(`${caPath}.crt cannot issue a certificate: ${(error as Error).message}`);
+  }
+}
+
+function kindsOf(name: AuthorityName): readonly Kind[] {
+  return kinds.filter(({ authority }) => authority === name);
+}
+
+function daysLeft({ validTo }: X509Certificate): number {
+  return (Date.parse(validTo) - Date.now()) / dayMs;
 }

@@ -1,117 +1,123 @@
-/**
- * The files of a TLS listener: certificate, key, CAs and revocation list, read together and checked before they count. They are read again
- * every few seconds, by name, so that new ones count without a restart. Files that do not fit change nothing.
- */
-import { constants, X509Certificate } from 'node:crypto';
+/** Loads the certificates, keys, CAs and CRLs of the client ports or the peer ports, and verifies them before they are used. */
+import { constants, type X509Certificate } from 'node:crypto';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type ConnectionOptions, createSecureContext, type SecureContextOptions } from 'node:tls';
+import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
+import { assert } from '../base/assert.ts';
+import { type Identity, readCertificates, readIdentity } from '../client/transport/pem.ts';
 import { selfSigned } from './authority.ts';
 import { usualCipherList } from './ciphers.ts';
+import { trusting } from './context.ts';
+import { fileLoader, type Sources } from './files.ts';
+import { isAllowed } from './names.ts';
 import { revokedSerials } from './revoked.ts';
 import { TlsMistake, type TlsSettings } from './settings.ts';
+import { explainRejection, type Role, verifyCertificate } from './verify.ts';
 
 export interface TlsMaterial {
-  /** Ready for `createServer` and `setSecureContext`. */
-  readonly context: SecureContextOptions;
-  /** The same for connections that this side opens. */
-  readonly calling: ConnectionOptions;
-  /** Serial numbers. */
-  readonly revoked: ReadonlySet<string>;
-  /** When each file's certificates end, by the flag that names it. */
+  /** For incoming connections. */
+  readonly incoming: SecureContextOptions;
+  /** For connections to other members. */
+  readonly outgoing: SecureContext;
+  /** Expiry times, by the flag that names the file. */
   readonly endsMs: ReadonlyMap<string, number>;
-  /** Equal for equal files. */
-  readonly texts: readonly string[];
+  /** Why others may reject these certificates. */
+  readonly warnings: readonly string[];
 }
 
-/** Reads all files. Returns `last` if they are as they were then. Rejects with a `TlsMistake`. */
-export async function readMaterial(settings: TlsSettings, last?: TlsMaterial): Promise<TlsMaterial> {
-  const { prefix, certFile, keyFile, callerCertFile, callerKeyFile, caFile, crlFile } = settings;
-  const { minVersion, maxVersion, ciphers } = settings;
-  if (settings.selfSigned !== undefined)
-    await makeUnlessThere(settings.selfSigned, certFile, keyFile).catch((error: Error) => {
+/** A certificate that this member presents. */
+interface OwnCertificate extends Identity {
+  /** Flag and path. */
+  readonly name: string;
+  readonly options: SecureContextOptions & { readonly cert: string };
+  readonly context: SecureContext;
+}
+
+/** See `fileLoader`. `strict`: a certificate that no other member can accept is an error instead of a warning. */
+export function materialLoader(settings: TlsSettings, strict: boolean): () => Promise<TlsMaterial> {
+  const { prefix, certFile } = settings;
+  const paths = {
+    [`${prefix}cert-file`]: certFile,
+    [`${prefix}key-file`]: settings.keyFile,
+    [`${prefix}trusted-ca-file`]: settings.caFile,
+    [`${prefix}client-cert-file`]: settings.callerCertFile,
+    [`${prefix}client-key-file`]: settings.callerKeyFile,
+  };
+  const load = fileLoader(paths, (sources) => parseMaterial(sources, settings, strict));
+  return async () => {
+    await createSelfSigned(settings).catch((error: Error) => {
       throw new TlsMistake(`--${prefix}auto-tls: cannot make ${certFile}: ${error.message}`);
     });
-  const read = async (flag: string, path: string): Promise<Buffer> => {
-    try {
-      return await readFile(path);
-    } catch (error) {
-      const { code, message } = error as NodeJS.ErrnoException;
-      const why = code === 'ENOENT' ? 'there is no such file' : code === 'EACCES' ? 'it may not be read' : message;
-      throw new TlsMistake(`--${prefix}${flag}: ${path}: ${why}`);
-    }
+    return await load();
   };
-  const [cert, key, ca, crl, callerCert, callerKey] = await Promise.all([
-    read('cert-file', certFile),
-    read('key-file', keyFile),
-    caFile === undefined ? undefined : read('trusted-ca-file', caFile),
-    crlFile === undefined ? undefined : read(prefix === '' ? 'client-crl-file' : 'crl-file', crlFile),
-    callerCertFile === undefined ? undefined : read('client-cert-file', callerCertFile),
-    callerKeyFile === undefined ? undefined : read('client-key-file', callerKeyFile),
-  ]);
-  const texts = [cert, key, ca, crl, callerCert, callerKey].map((file) => file?.toString('latin1') ?? '');
-  // To look into them takes milliseconds.
-  if (last?.texts.every((text, at) => text === texts[at]) === true) return last;
-  const context: SecureContextOptions = {
-    cert,
-    key,
-    minVersion,
-    maxVersion,
-    // Tickets cost a fifth of a handshake, and clients of gRPC do not use them.
-    secureOptions: constants.SSL_OP_NO_TICKET,
-    ...(ca === undefined ? {} : { ca }),
-    ciphers: ciphers ?? usualCipherList(),
-  };
-  const calling: ConnectionOptions = {
-    ...context,
-    ...(callerCert === undefined ? {} : { cert: callerCert, key: callerKey }),
-    ...(settings.selfSigned === undefined ? {} : { rejectUnauthorized: false }),
-  };
-  const attempt = <T>(flag: string, path: string, step: () => T): T => {
-    try {
-      return step();
-    } catch (error) {
-      const { message } = error as Error;
-      const why = /key values mismatch/.test(message) ? `it does not fit to the key in ${keyFile}` : message;
-      throw new TlsMistake(`--${prefix}${flag}: ${path}: ${why}`);
-    }
-  };
-  attempt('cert-file', certFile, () => new X509Certificate(cert));
-  if (ca !== undefined && caFile !== undefined) attempt('trusted-ca-file', caFile, () => new X509Certificate(ca));
-  attempt('cert-file', certFile, () => createSecureContext(context));
-  attempt('client-cert-file', callerCertFile ?? certFile, () => createSecureContext(calling));
-  const revoked =
-    crl === undefined || crlFile === undefined
-      ? new Set<string>()
-      : attempt(prefix === '' ? 'client-crl-file' : 'crl-file', crlFile, () => revokedSerials(crl));
-  const endsMs = new Map([[`${prefix}cert-file`, Math.min(...endsOf(cert))]]);
-  // New CAs are added to the old ones, which may end.
-  if (ca !== undefined) endsMs.set(`${prefix}trusted-ca-file`, Math.max(...endsOf(ca)));
-  if (callerCert !== undefined) endsMs.set(`${prefix}client-cert-file`, Math.min(...endsOf(callerCert)));
-  return { context, calling, revoked, endsMs, texts };
 }
 
-/** The ends of all certificates in a PEM file, in milliseconds, but for those that TLS passes over because it cannot read them. */
-function endsOf(file: Buffer): readonly number[] {
-  const all = file.toString('latin1').matchAll(/-----BEGIN ([A-Z0-9 ]*CERTIFICATE)-----[^-]*-----END \1-----/g);
-  return [...all].flatMap(([text]) => {
-    try {
-      return [Date.parse(new X509Certificate(text).validTo)];
-    } catch {
-      return [];
-    }
+/** Loads the revoked serial numbers. They are separate from the other files, so that a bad certificate cannot delay a revocation. */
+export function revocationLoader({ prefix, crlFile }: TlsSettings): () => Promise<ReadonlySet<bigint>> {
+  return fileLoader({ [`${prefix || 'client-'}crl-file`]: crlFile }, async (sources) => {
+    const [source] = sources.values();
+    return source === undefined ? new Set() : await revokedSerials(source);
   });
 }
 
-/** Both files or none: a certificate without its key is made anew. */
-async function makeUnlessThere(
-  { hosts, days }: NonNullable<TlsSettings['selfSigned']>,
-  certFile: string,
-  keyFile: string,
-): Promise<void> {
-  const there = await Promise.allSettled([readFile(certFile), readFile(keyFile)]);
-  if (there.every(({ status }) => status === 'fulfilled')) return;
-  const { cert, key } = selfSigned('leasehold', hosts, days, Date.now());
+async function parseMaterial(sources: Sources, settings: TlsSettings, strict: boolean): Promise<TlsMaterial> {
+  const { prefix, minVersion, maxVersion, ciphers = usualCipherList() } = settings;
+  const caSource = sources.get(`${prefix}trusted-ca-file`);
+  const cas = caSource && readCertificates(caSource);
+  // Session tickets cost a fifth of a handshake, and gRPC clients do not use them.
+  const shared = { ...trusting(cas?.pem), minVersion, maxVersion, ciphers, secureOptions: constants.SSL_OP_NO_TICKET };
+  const server = ownCertificate(sources, prefix, shared);
+  assert(server !== undefined, 'TLS settings name a certificate and a key');
+  const client = ownCertificate(sources, `${prefix}client-`, shared);
+  const endsMs = new Map([[`${prefix}cert-file`, Math.min(...server.chain.map(expiryMs))]]);
+  // During a rotation the file also holds the old CA, which may expire.
+  if (cas !== undefined) endsMs.set(`${prefix}trusted-ca-file`, Math.max(...cas.list.map(expiryMs)));
+  if (client !== undefined) endsMs.set(`${prefix}client-cert-file`, Math.min(...client.chain.map(expiryMs)));
+  const warnings = settings.selfSigned === undefined ? await check(server, 'server', settings, strict) : [];
+  if (prefix === 'peer-' && settings.asksForCertificate)
+    warnings.push(...(await check(client ?? server, 'client', settings, strict)));
+  return { incoming: server.options, outgoing: (client ?? server).context, endsMs, warnings: [...new Set(warnings)] };
+}
+
+function ownCertificate(sources: Sources, prefix: string, shared: SecureContextOptions): OwnCertificate | undefined {
+  const [cert, key] = [sources.get(`${prefix}cert-file`), sources.get(`${prefix}key-file`)];
+  if (cert === undefined || key === undefined) return undefined;
+  const identity = readIdentity(cert, key);
+  const options = { ...shared, cert: identity.cert, key: identity.key };
+  try {
+    return { ...identity, name: cert.name, options, context: createSecureContext(options) };
+  } catch (error) {
+    throw new TlsMistake(`${cert.name}: ${explainRejection(error as Error, identity.chain[0], 'server').reason}`);
+  }
+}
+
+/** Returns warnings. Other members probably have the same CA file and allowed names as this one; those of clients are unknown. */
+async function check(own: OwnCertificate, role: Role, settings: TlsSettings, strict: boolean): Promise<string[]> {
+  // Cipher suites restrict only the key type of the server.
+  const options = role === 'server' ? own.options : { ...own.options, ciphers: undefined };
+  const rejection = await verifyCertificate(options, role);
+  if (settings.prefix === '') {
+    if (rejection === undefined || rejection.kind === 'untrusted') return [];
+    return [`${own.name}: clients may reject this certificate: ${rejection.reason}`];
+  }
+  if (strict && rejection?.kind === 'defect')
+    throw new TlsMistake(`${own.name}: other members would reject this certificate: ${rejection.reason}`);
+  if (rejection === undefined && isAllowed(own.chain[0], settings)) return [];
+  const flag = settings.namesAllowed.length > 0 ? '--peer-cert-allowed-cn' : '--peer-cert-allowed-hostname';
+  const reason = rejection?.reason ?? `it does not match ${flag}; add its name on all members`;
+  return [`${own.name}: other members may reject this certificate: ${reason}`];
+}
+
+function expiryMs({ validTo }: X509Certificate): number {
+  return Date.parse(validTo);
+}
+
+/** Creates the certificate and key of --auto-tls, unless both exist. */
+async function createSelfSigned({ selfSigned: request, certFile, keyFile }: TlsSettings): Promise<void> {
+  if (request === undefined) return;
+  const existing = await Promise.allSettled([readFile(certFile), readFile(keyFile)]);
+  if (existing.every(({ status }) => status === 'fulfilled')) return;
+  const { cert, key } = selfSigned('leasehold', request.hosts, request.days, Date.now());
   await mkdir(dirname(certFile), { recursive: true, mode: 0o700 });
   await writeFile(keyFile, key, { mode: 0o600 });
   await writeFile(certFile, cert);

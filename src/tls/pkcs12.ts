@@ -1,10 +1,11 @@
 /**
  * A certificate and its key in one file, as browsers import them (PKCS #12, RFC 7292). Its ciphers are old because every browser and system
- * reads them: the password only has to satisfy the import, as the key lies beside the file.
+ * reads them: the password only has to satisfy the import, as the key is stored beside the file.
  */
-import { createCipheriv, createHash, createHmac, createPrivateKey, randomBytes } from 'node:crypto';
+import { createCipheriv, createHash, createHmac, createPrivateKey, randomBytes, X509Certificate } from 'node:crypto';
+import type { AsnType } from 'asn1js';
+import { asn1Packages } from './asn1.ts';
 import type { KeyPair } from './authority.ts';
-import { der, derOf, derTags, objectId, sequence } from './der.ts';
 
 const rounds = 2_048;
 const saltBytes = 8;
@@ -25,38 +26,39 @@ const ids = {
 
 /** `name`: what the browser shows. */
 export function pkcs12({ cert, key }: KeyPair, name: string, password: string): Buffer {
-  const certificate = derOf(Buffer.from(cert), 'CERTIFICATE');
+  const { asn1 } = asn1Packages();
+  const certificate = new X509Certificate(cert).raw;
   const privateKey = createPrivateKey(key).export({ type: 'pkcs8', format: 'der' });
-  const attributes = der(
-    derTags.set,
-    sequence(objectId(ids.friendlyName), der(derTags.set, der(derTags.bmpString, utf16(name)))),
-    sequence(objectId(ids.localKeyId), der(derTags.set, octets(createHash('sha1').update(certificate).digest()))),
+  const attributes = set(
+    sequence(objectId(ids.friendlyName), set(new asn1.BmpString({ value: name }))),
+    sequence(objectId(ids.localKeyId), set(octets(createHash('sha1').update(certificate).digest()))),
   );
-  const bag = (id: string, content: Buffer): Buffer => sequence(objectId(id), der(0xa0, content), attributes);
-  const certificateBag = bag(ids.certificateBag, sequence(objectId(ids.x509), der(0xa0, octets(certificate))));
-  const hidden = encrypted(sequence(certificateBag), password);
-  const certificates = sequence(
-    objectId(ids.encryptedData),
-    der(0xa0, sequence(integer(0), sequence(objectId(ids.data), hidden.algorithm, der(0x80, hidden.bytes)))),
-  );
-  const hiddenKey = encrypted(privateKey, password);
-  const keys = data(sequence(bag(ids.keyBag, sequence(hiddenKey.algorithm, octets(hiddenKey.bytes)))));
-  const content = sequence(certificates, keys);
+  const bag = (id: string, content: AsnType): Buffer =>
+    encode(sequence(sequence(objectId(id), explicit(content), attributes)));
+  const certificateBag = bag(ids.certificateBag, typed(ids.x509, octets(certificate)));
+  const encryptedKey = encrypted(privateKey, password);
+  const keyBag = bag(ids.keyBag, sequence(encryptedKey.algorithm, octets(encryptedKey.bytes)));
+  const content = encode(sequence(encryptedData(certificateBag, password), typed(ids.data, octets(keyBag))));
+  return encode(sequence(integer(3), typed(ids.data, octets(content)), macData(content, password)));
+}
+
+function macData(content: Buffer, password: string): AsnType {
+  const { asn1 } = asn1Packages();
   const salt = randomBytes(saltBytes);
   const mac = createHmac('sha1', derived(password, salt, 3, hashBytes))
     .update(content)
     .digest();
-  const digest = sequence(sequence(objectId(ids.sha1), der(nullTag)), octets(mac));
-  return sequence(integer(3), data(content), sequence(digest, octets(salt), integer(rounds)));
+  return sequence(sequence(sequence(objectId(ids.sha1), new asn1.Null()), octets(mac)), octets(salt), integer(rounds));
 }
 
-const nullTag = 0x05;
-
-function data(content: Buffer): Buffer {
-  return sequence(objectId(ids.data), der(0xa0, octets(content)));
+function encryptedData(content: Buffer, password: string): AsnType {
+  const { asn1 } = asn1Packages();
+  const { algorithm, bytes } = encrypted(content, password);
+  const ciphertext = new asn1.Primitive({ idBlock: contextTag, valueHex: bytes });
+  return typed(ids.encryptedData, sequence(integer(0), sequence(objectId(ids.data), algorithm, ciphertext)));
 }
 
-function encrypted(text: Buffer, password: string): { readonly algorithm: Buffer; readonly bytes: Buffer } {
+function encrypted(text: Buffer, password: string): { readonly algorithm: AsnType; readonly bytes: Buffer } {
   const salt = randomBytes(saltBytes);
   const cipher = createCipheriv('des-ede3-cbc', derived(password, salt, 1, 24), derived(password, salt, 2, 8));
   const algorithm = sequence(objectId(ids.tripleDes), sequence(octets(salt), integer(rounds)));
@@ -90,10 +92,15 @@ function utf16(text: string): Buffer {
   return Buffer.from(text, 'utf16le').swap16();
 }
 
-function octets(bytes: Buffer): Buffer {
-  return der(derTags.octetString, bytes);
-}
+/** The ASN.1 tag `[0]`. */
+const contextTag = { tagClass: 3, tagNumber: 0 };
 
-function integer(value: number): Buffer {
-  return der(derTags.integer, value < 0x80 ? Buffer.of(value) : Buffer.of(value >> 8, value & 0xff));
-}
+const sequence = (...value: AsnType[]): AsnType => new (asn1Packages().asn1.Sequence)({ value });
+const set = (...value: AsnType[]): AsnType => new (asn1Packages().asn1.Set)({ value });
+const explicit = (...value: AsnType[]): AsnType =>
+  new (asn1Packages().asn1.Constructed)({ idBlock: contextTag, value });
+const objectId = (value: string): AsnType => new (asn1Packages().asn1.ObjectIdentifier)({ value });
+const integer = (value: number): AsnType => new (asn1Packages().asn1.Integer)({ value });
+const octets = (valueHex: Buffer): AsnType => new (asn1Packages().asn1.OctetString)({ valueHex });
+const typed = (type: string, content: AsnType): AsnType => sequence(objectId(type), explicit(content));
+const encode = (value: AsnType): Buffer => Buffer.from(value.toBER());

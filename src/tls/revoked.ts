@@ -1,36 +1,76 @@
 /**
- * Reads the serial numbers of a revocation list. Node's own option takes PEM only, and refuses everybody once the list's next update is
- * due; like etcd we compare serial numbers and let an old list stand.
+ * Reads the serial numbers in certificate revocation lists (CRLs). Like etcd, members compare serial numbers only and keep using an
+ * outdated CRL. Node's `crl` option would reject every client once the CRL's next update is due.
  */
-import { derOf, derTags, derValues } from './der.ts';
+import { setImmediate } from 'node:timers/promises';
+import { PemError, type PemSource, pemBlocks } from '../client/transport/pem.ts';
+import { asn1Packages } from './asn1.ts';
 
-/** Hexadecimal and upper case, without leading zeros, as Node prints those of certificates. Throws if the file is no such list. */
-export function revokedSerials(file: Buffer): ReadonlySet<string> {
-  const [outer] = derValues(derOf(file, 'X509 CRL'));
-  if (outer?.tag !== derTags.sequence) throw new Error('it is no revocation list');
-  const [list, , signature] = derValues(outer.content);
-  if (list?.tag !== derTags.sequence || signature?.tag !== derTags.bitString)
-    throw new Error('it is no revocation list');
-  // Of the sequences in it, the first two name algorithm and issuer; the third, if any, has the entries.
-  const sequences = derValues(list.content).filter(({ tag }) => tag === derTags.sequence);
-  const entries = sequences[2] === undefined ? [] : derValues(sequences[2].content);
-  return new Set(
-    entries.map(({ content }) => {
-      const [serial] = derValues(content);
-      if (serial?.tag !== derTags.integer) throw new Error('it has an entry without a serial number');
-      return shownSerial(serial.content);
-    }),
-  );
+const sequenceTag = 0x30;
+/** Entries decoded before the event loop runs again, so that a large CRL does not delay heartbeats. */
+const entriesPerStep = 32;
+
+/** The serial numbers of all CRLs in a PEM or DER file. Rejects with a `PemError` unless all of them can be read. */
+export async function revokedSerials(source: PemSource): Promise<ReadonlySet<bigint>> {
+  const blocks = pemBlocks(source, 'X509 CRL').map(({ der }) => der);
+  const data = Buffer.from(source.data);
+  if (data.length === 0) throw new PemError(source, 'the file is empty; supply a CRL, which may have no entries');
+  // Bytes outside PEM blocks are ignored, which must not happen to a DER list. These start the OID of its issuer's name.
+  if (blocks.length > 0 && data.includes('06035504', 0, 'hex'))
+    throw new PemError(source, 'the file mixes PEM and DER; convert all CRLs to one format');
+  const serials = new Set<bigint>();
+  let count = 0;
+  try {
+    for (const list of (blocks.length === 0 ? [data] : blocks).flatMap((der) => [...split(der)])) {
+      for (const entry of entriesOf(list)) {
+        serials.add(serialOf(entry));
+        if (++count % entriesPerStep === 0) await setImmediate();
+      }
+    }
+  } catch (error) {
+    throw new PemError(source, `cannot read a CRL (${(error as Error).message}); supply complete CRLs in PEM or DER`);
+  }
+  return serials;
 }
 
-function shownSerial(bytes: Buffer): string {
-  return bytes
-    .toString('hex')
-    .toUpperCase()
-    .replace(/^0+(?=.)/, '');
+/** Parses a certificate's serial number as Node prints it. */
+export function parseSerial(hex: string): bigint {
+  return hex.startsWith('-') ? -BigInt(`0x${hex.slice(1)}`) : BigInt(`0x${hex}`);
 }
 
-/** The same form for a serial number that Node prints. */
-export function normalSerial(text: string): string {
-  return text.toUpperCase().replace(/^0+(?=.)/, '');
+function serialOf({ encoded }: Element): bigint {
+  const { schema, x509 } = asn1Packages();
+  const bytes = Buffer.from(schema.AsnConvert.parse(encoded, x509.RevokedCertificate).userCertificate);
+  return BigInt.asIntN(8 * bytes.length, parseSerial(bytes.toString('hex')));
+}
+
+/** RFC 5280, section 5.1: an optional version, the algorithm, the issuer, one or two times, and then the entries, if any. */
+function entriesOf(list: Element): Iterable<Element> {
+  const { schema, x509 } = asn1Packages();
+  const isSequence = ({ encoded }: Element): boolean => encoded[0] === sequenceTag;
+  const [body] = split(list.content);
+  const fields = body === undefined ? [] : [...split(body.content)];
+  const [, , thisUpdate, ...rest] = fields.slice(fields.findIndex(isSequence));
+  if (thisUpdate === undefined) throw new Error('required fields are missing');
+  // Throws for a certificate or a request, which begin like a CRL.
+  schema.AsnConvert.parse(thisUpdate.encoded, x509.Time);
+  const entries = rest.find(isSequence);
+  return entries === undefined ? [] : split(entries.content);
+}
+
+interface Element {
+  readonly encoded: Buffer;
+  readonly content: Buffer;
+}
+
+/** Splits consecutive DER values without decoding them. The package can decode a whole CRL only in one step, at kilobytes per entry. */
+function* split(bytes: Buffer): Generator<Element> {
+  for (let offset = 0; offset < bytes.length; ) {
+    const first = bytes[offset + 1] ?? 0;
+    const start = offset + 2 + (first < 0x80 ? 0 : first - 0x80);
+    const length = first < 0x80 ? first : Number.parseInt(bytes.toString('hex', offset + 2, start), 16);
+    if (!(start + length <= bytes.length)) throw new Error('the data is truncated or is not DER');
+    yield { encoded: bytes.subarray(offset, start + length), content: bytes.subarray(start, start + length) };
+    offset = start + length;
+  }
 }

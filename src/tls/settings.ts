@@ -1,34 +1,33 @@
-/** TLS as the flags ask for it, for clients or between members. The files are read by material.ts. */
+/** The TLS configuration of the client ports or the peer ports. material.ts reads the files. */
 
 export type TlsVersion = 'TLSv1.2' | 'TLSv1.3';
 
 export interface TlsSettings {
-  /** Before the names of its flags: '' for clients, 'peer-' between members. */
+  /** Prefix of the flags: '' for clients, 'peer-' between members. */
   readonly prefix: '' | 'peer-';
   readonly certFile: string;
   readonly keyFile: string;
-  /** What a member shows when it dials; undefined: the same. */
+  /** The certificate and key for outgoing connections; undefined: `certFile` and `keyFile`. */
   readonly callerCertFile: string | undefined;
   readonly callerKeyFile: string | undefined;
-  /** CAs of those who connect; undefined: the CAs that Node knows. */
+  /** Trusted CAs; undefined: those of Node. */
   readonly caFile: string | undefined;
-  /** List of revoked certificates. */
   readonly crlFile: string | undefined;
-  /** Whether who connects must show a certificate. */
+  /** Whether incoming connections must present a certificate. The CRL and the allow lists require it. */
   readonly asksForCertificate: boolean;
-  /** Hosts of which the certificate must name one; empty: any will do. */
+  /** A subject alternative name must match one of these; empty: no restriction. */
   readonly hostsAllowed: readonly string[];
-  /** The same for common names. */
+  /** The common name must equal one of these; empty: no restriction. */
   readonly namesAllowed: readonly string[];
-  /** Whether a member's certificate must name a host of that member's peer URLs. */
+  /** Whether a member's certificate is checked against the hosts of that member's peer URLs. */
   readonly checksMembers: boolean;
-  /** Make certificate and key if they are not there. They prove nothing, so nobody's are checked. */
+  /** Create a self-signed certificate if there is none, and verify nobody's. */
   readonly selfSigned: { readonly hosts: readonly string[]; readonly days: number } | undefined;
   readonly minVersion: TlsVersion;
   readonly maxVersion: TlsVersion;
-  /** By OpenSSL's names, with colons between; undefined: Node's choice. */
+  /** An OpenSSL cipher list; undefined: Node's default. */
   readonly ciphers: string | undefined;
 }
 
-/** A file or value that TLS cannot work with. The message names flag, file and fix. */
+/** A TLS file or value that cannot be used. The message names the file, the cause and the remedy. */
 export class TlsMistake extends Error {}

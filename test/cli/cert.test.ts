@@ -21,7 +21,8 @@ test('members and a client get their folders, and connect with them', async () =
   const made = await cert('n1=10.0.0.1,db.example', 'n2=127.0.0.1');
   expect(made).toMatchObject({ code: 0, err: '' });
   expect(readdirSync(out).sort()).toEqual(['authority', 'client', 'n1', 'n2']);
-  expect(statSync(file('n1/server.key')).mode & 0o777).toBe(0o600);
+  // Windows has no permission bits.
+  if (process.platform !== 'win32') expect(statSync(file('n1/server.key')).mode & 0o777).toBe(0o600);
   expect(readFileSync(file('n1/tls.env'), 'utf8')).toContain('ETCD_CERT_FILE=/etc/leasehold/tls/server.crt\n');
   const settings = {
     certFile: file('n2/server.crt'),
@@ -58,10 +59,10 @@ test('a browser can import what it shows', () => {
 });
 
 test('what is there stays, and what ends soon is renewed', async () => {
-  expect((await cert('n1=10.0.0.9')).err).toContain('n1 is there already; --renew makes new certificates');
+  expect((await cert('n1=10.0.0.9')).err).toContain('n1 already exists; use --renew');
   expect((await cert()).err).toContain('name members, as in n1=10.0.0.1');
   expect((await cert('n9')).err).toContain('"n9" is not name=host');
-  expect((await cert('n9=a b')).err).toContain('"a b" is no host name');
+  expect((await cert('n9=a b')).err).toContain('"a b" is not a host name');
   expect((await cert('--client=../x')).err).toContain('"../x" cannot name a folder');
   expect((await cert('--renew')).out).toContain('nothing in');
   const ca = {

@@ -32,7 +32,9 @@ function variablesOf(path: string): Record<string, string> {
 
 test('the variables are those of three members of one cluster, and no member warns', () => {
   const tls = inFolder((folder) => {
-    new CertificateFolder(folder).addMember('n1', ['10.0.0.1'], '/etc/leasehold/tls');
+    const certificates = new CertificateFolder(folder);
+    certificates.addMember('n1', ['10.0.0.1'], '/etc/leasehold/tls');
+    certificates.write();
     return variablesOf(join(folder, 'n1/tls.env'));
   });
   const configs = names.map((name) => {

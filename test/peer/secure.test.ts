@@ -1,12 +1,18 @@
 /** Members that speak TLS: who is let in, and an address that takes both. */
+
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import type { PeerAddress } from '../../src/peer/address.ts';
+import { connectTo } from '../../src/peer/connecting.ts';
 import { type KeyPair, newAuthority, newCertificate } from '../../src/tls/authority.ts';
 import { TlsDoor } from '../../src/tls/door.ts';
+import type { TlsSettings } from '../../src/tls/settings.ts';
+import { revocation } from '../support/revocation.ts';
+import { chain, intermediate, issue, loopback } from '../tls/pki.ts';
 import { TestMember, until } from './member.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'leasehold-peer-tls-'));
@@ -20,7 +26,7 @@ const hostOf = (host: string, from: KeyPair = ca): KeyPair =>
 const told: string[] = [];
 const note = (text: string, fields: object = {}): void => void told.push(`${text} ${JSON.stringify(fields)}`);
 
-async function doorOf(name: string, pair: KeyPair, checksMembers = true): Promise<TlsDoor> {
+async function doorOf(name: string, pair: KeyPair, more: Partial<TlsSettings> = {}): Promise<TlsDoor> {
   writeFileSync(path(`${name}.crt`), pair.cert);
   writeFileSync(path(`${name}.key`), pair.key);
   const files = {
@@ -30,10 +36,16 @@ async function doorOf(name: string, pair: KeyPair, checksMembers = true): Promis
     crlFile: undefined,
   };
   const caller = { callerCertFile: undefined, callerKeyFile: undefined };
-  const rules = { asksForCertificate: true, hostsAllowed: [], namesAllowed: [], selfSigned: undefined, checksMembers };
+  const rules = {
+    asksForCertificate: true,
+    hostsAllowed: [],
+    namesAllowed: [],
+    selfSigned: undefined,
+    checksMembers: true,
+  };
   const versions = { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.3', ciphers: undefined } as const;
   const door = await TlsDoor.open(
-    { prefix: 'peer-', ...files, ...caller, ...rules, ...versions },
+    { prefix: 'peer-', ...files, ...caller, ...rules, ...versions, ...more },
     { info: note, warn: note },
   );
   onTestFinished(() => door.close());
@@ -73,7 +85,7 @@ test('a certificate that names no host of the member is refused, unless that che
   await until('a refusal', () => first.refused.length > 0);
   expect(first.refused[0]).toMatchObject({ reason: 'certificate', member: 2n, fatal: false });
   expect(first.refused[0]?.text).toContain('names none of its hosts (127.0.0.1)');
-  const lax = await pair([await doorOf('c', hostOf('127.0.0.1'), false), client]);
+  const lax = await pair([await doorOf('c', hostOf('127.0.0.1'), { checksMembers: false }), client]);
   await until('a message', () => {
     lax.second.say(1n, 8);
     return lax.first.heard().includes(8);
@@ -87,13 +99,51 @@ test('strangers with a certificate of another CA, and plain members, are not hea
     await doorOf('b', hostOf('127.0.0.1', other)),
   ]);
   told.length = 0;
-  await until('a log line', () => told.some((line) => line.includes('its certificate is not accepted')));
+  await until('a log line', () => told.some((line) => line.includes('not issued by a trusted CA')));
   told.length = 0;
   const plain = await pair([await doorOf('c', hostOf('127.0.0.1')), undefined], false, 'http');
   await until('a log line', () => told.some((line) => line.includes('the handshake failed')));
   second.say(1n, 9);
   plain.second.say(1n, 9);
   expect([...first.heard(), ...plain.first.heard()]).toEqual([]);
+});
+
+test('with an intermediate CA and allowed common names, hosts are checked if the certificate has any', async () => {
+  writeFileSync(path('intermediate.pem'), intermediate.cert);
+  const rules = { caFile: path('intermediate.pem'), namesAllowed: ['member'] };
+  const member = (profile = {}) => doorOf('a', chain(issue('member', intermediate, profile), intermediate), rules);
+  const door = await member(loopback);
+  const elsewhere = await pair([door, await member({ hosts: ['10.0.0.9'] })]);
+  await until('a refusal', () => elsewhere.first.refused.length > 0);
+  expect(elsewhere.first.refused[0]).toMatchObject({ reason: 'certificate' });
+  for (const other of [door, await member()]) {
+    const { first, second } = await pair([door, other]);
+    await until('a message', () => {
+      second.say(1n, 7);
+      return first.heard().includes(7);
+    });
+  }
+});
+
+test('allow lists and CRLs also apply to outgoing connections', async () => {
+  const target = hostOf('127.0.0.1');
+  const first = new TestMember(1n, [], {
+    more: { door: await doorOf('a', target) },
+    timings: { handshakeMs: 600_000 },
+  });
+  onTestFinished(() => first.peers.close());
+  const url = `https://127.0.0.1:${await first.peers.listen('127.0.0.1', 0, { plain: false, secure: true })}`;
+  const dial = (door: TlsDoor) => connectTo({ url, door, timeoutMs: 30_000 }, new AbortController().signal);
+  const own = hostOf('127.0.0.1');
+  expect(await dial(await doorOf('b', own, { namesAllowed: ['other'] }))).toContain('no allowed common name');
+  expect(await dial(await doorOf('b', own, { hostsAllowed: ['other'] }))).toContain('no allowed host name');
+  writeFileSync(path('crl'), revocation());
+  const door = await doorOf('b', own, { crlFile: path('crl') });
+  const socket = await dial(door);
+  if (typeof socket === 'string') throw new Error(socket);
+  writeFileSync(path('crl'), revocation(target));
+  await Promise.all([once(socket, 'close'), door.readAgain()]);
+  expect(await dial(door)).toContain('revoked');
 });
 
 test('a handshake that stops is closed in time', async () => {

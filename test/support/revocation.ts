@@ -1,16 +1,32 @@
-/** Revocation lists for tests. */
+/** Certificate revocation lists for tests. They are unsigned, as neither members nor etcd verify the signature. */
 import { X509Certificate } from 'node:crypto';
+import { AsnConvert } from '@peculiar/asn1-schema';
+import * as x509 from '@peculiar/asn1-x509';
 import type { KeyPair } from '../../src/tls/authority.ts';
-import { der, derTags } from '../../src/tls/der.ts';
 
-/** A list without a signature that holds: members trust the place where it lies. */
+/** A CRL in DER, whose next update is overdue. */
 export function revocation(...revoked: readonly KeyPair[]): Buffer {
-  const sequence = (...parts: readonly Uint8Array[]): Buffer => der(derTags.sequence, ...parts);
-  const time = der(derTags.utcTime, Buffer.from('200101000000Z'));
-  const entries = revoked.map(({ cert }) => {
-    const serial = Buffer.from(new X509Certificate(cert).serialNumber, 'hex');
-    return sequence(der(derTags.integer, serial), time);
+  const parsed = revoked.map(({ cert }) => AsnConvert.parse(new X509Certificate(cert).raw, x509.Certificate));
+  return revocationOfSerials(parsed.map(({ tbsCertificate }) => tbsCertificate.serialNumber));
+}
+
+export function revocationOfSerials(serials: readonly ArrayBuffer[]): Buffer {
+  const time = new x509.Time(new Date('2020-01-01'));
+  const algorithm = new x509.AlgorithmIdentifier({ algorithm: '1.2.840.10045.4.3.2' });
+  const entries = serials.map(
+    (userCertificate) => new x509.RevokedCertificate({ userCertificate, revocationDate: time }),
+  );
+  const tbsCertList = new x509.TBSCertList({
+    version: x509.Version.v2,
+    signature: algorithm,
+    thisUpdate: time,
+    nextUpdate: time,
+    ...(entries.length === 0 ? {} : { revokedCertificates: entries }),
   });
-  const list = sequence(sequence(), sequence(), time, sequence(...entries));
-  return sequence(list, sequence(), der(derTags.bitString, Buffer.of(0)));
+  const list = new x509.CertificateList({ tbsCertList, signatureAlgorithm: algorithm, signature: new ArrayBuffer(8) });
+  return Buffer.from(AsnConvert.serialize(list));
+}
+
+export function crlPem(der: Buffer): string {
+  return `-----BEGIN X509 CRL-----\n${der.toString('base64')}\n-----END X509 CRL-----\n`;
 }

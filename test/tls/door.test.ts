@@ -98,10 +98,10 @@ test('others stay out, and the log says why', async () => {
     await fixture.stop();
     door.close();
   };
-  await refused(undefined, 'it shows no certificate');
-  await refused(make('worker.example', 'client', otherCa), 'its certificate is not accepted: ');
-  await refused(make('worker.example', 'client', ca, -1), 'its certificate is not accepted: CERT_HAS_EXPIRED');
-  await refused(make('stranger.example', 'client'), 'its certificate has none of the names worker.example');
+  await refused(undefined, 'no certificate was presented');
+  await refused(make('worker.example', 'client', otherCa), 'it is not issued by a trusted CA');
+  await refused(make('worker.example', 'client', ca, -1), 'it has expired');
+  await refused(make('stranger.example', 'client'), 'it has no allowed host name');
   await start({ hostsAllowed: ['worker.example'] });
   expect(await health(client)).toContain('true');
   await fixture.stop();
@@ -191,7 +191,7 @@ test('new files count without a restart, wrong ones change nothing', async () =>
   const next = make('n2', 'host');
   put('cert.pem', next.cert);
   await door.readAgain();
-  expect(told.at(-1)).toContain('it does not fit to the key in');
+  expect(told.at(-1)).toContain('does not match the private key');
   expect(await shown()).toBe('CN=n1');
   put('key.pem', next.key);
   await door.readAgain();
@@ -204,16 +204,16 @@ test('each file says when its certificates end, and the log does so before', asy
   const days = (count: number): number => Math.round((Date.now() + count * 86_400_000) / 3_600_000);
   const ends = (): object =>
     Object.fromEntries([...door.endsMs].map(([flag, ms]) => [flag, Math.round(ms / 3_600_000)]));
-  const lastSaid = (): unknown => told.filter((line) => line.includes('put a new one')).at(-1);
+  const lastSaid = (): unknown => told.filter((line) => line.includes('replace the file')).at(-1);
   await start();
   expect(ends()).toEqual({ 'cert-file': days(60), 'trusted-ca-file': days(10) });
-  expect(lastSaid()).toContain('the certificate of --trusted-ca-file ends in 9 days');
+  expect(lastSaid()).toContain('the certificate of --trusted-ca-file expires in 9 days');
   // A chain ends with its first certificate, and a list of CAs with its last.
   put('cert.pem', `${member.cert}${newAuthority('between', 5, Date.now()).cert}`);
   put('ca.pem', `${ca.cert}${newAuthority('next CA', 400, Date.now()).cert}`);
   await door.readAgain();
   expect(ends()).toEqual({ 'cert-file': days(5), 'trusted-ca-file': days(400) });
-  expect(lastSaid()).toContain('the certificate of --cert-file ends in 4 days');
+  expect(lastSaid()).toContain('the certificate of --cert-file expires in 4 days');
   put('cert.pem', member.cert);
   put('ca.pem', ca.cert);
 });

@@ -2,7 +2,7 @@
 import { request as requestPlain } from 'node:http';
 import { request as requestSecure } from 'node:https';
 import { parseEndpoint, socketPath } from '../../client/transport/endpoint.ts';
-import type { TlsOptions } from '../../client/transport/grpc-channel.ts';
+import { loadClientTls, type TlsOptions } from '../../client/transport/tls.ts';
 
 export interface Page {
   readonly text: string;
@@ -14,21 +14,24 @@ export interface Page {
 const bytesMax = 16 * 1024 * 1024;
 
 /** Rejects if the page does not come whole within `timeoutMs`, with status 200. */
-export function page(endpoint: string, path: string, tls: TlsOptions | undefined, timeoutMs: number): Promise<Page> {
+export async function page(
+  endpoint: string,
+  path: string,
+  tls: TlsOptions | undefined,
+  timeoutMs: number,
+): Promise<Page> {
   const { target, secure } = parseEndpoint(endpoint, tls !== undefined);
   const socket = socketPath(target);
-  const { ca, cert, key, serverName, verify } = tls ?? {};
+  const { secureContext, rejectUnauthorized, serverName } = secure ? loadClientTls(tls) : {};
   const at = new URL(`http${secure ? 's' : ''}://${socket === undefined ? target : 'localhost'}${path}`);
-  const text = (bytes: Uint8Array | string | undefined): string | undefined =>
-    bytes === undefined ? undefined : Buffer.from(bytes).toString();
   const options = {
     signal: AbortSignal.timeout(timeoutMs),
     agent: false as const,
     ...(socket === undefined ? {} : { socketPath: socket }),
-    ...(secure ? { ca: text(ca), cert: text(cert), key: text(key), rejectUnauthorized: verify !== false } : {}),
+    ...(secure ? { secureContext, rejectUnauthorized } : {}),
     ...(serverName === undefined ? {} : { servername: serverName }),
   };
-  return new Promise((resolve, reject) => {
+  return await new Promise((resolve, reject) => {
     const call = (secure ? requestSecure : requestPlain)(at, options, (answer) => {
       const pieces: Buffer[] = [];
       let bytes = 0;

@@ -6,23 +6,14 @@ import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { onAbort } from '../abort.ts';
-import { CallFailure, grpcCodes, LeaseError } from '../errors.ts';
+import { CallFailure, grpcCodes } from '../errors.ts';
 import type { Channel, Connect, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
 import { type Endpoint, parseEndpoint, socketPath } from './endpoint.ts';
 import { channelTarget } from './endpoint-resolver.ts';
+import { type ClientTls, loadClientTls, type TlsOptions } from './tls.ts';
+import { hostOf, TlsDiagnosis } from './tls-diagnosis.ts';
 
-/** TLS: how to verify members, and the client's own certificate. */
-export interface TlsOptions {
-  /** PEM certificates of the authorities that sign members' certificates; the system's by default. */
-  readonly ca?: Uint8Array | string;
-  /** The client's own PEM certificate and key. */
-  readonly cert?: Uint8Array | string;
-  readonly key?: Uint8Array | string;
-  /** Server name in the members' certificates, if it is not the endpoint's host. */
-  readonly serverName?: string;
-  /** False takes any certificate, so that anybody may answer in a member's place. */
-  readonly verify?: boolean;
-}
+export type { TlsOptions };
 
 export interface GrpcChannelOptions {
   /** TLS settings for `https://` endpoints; if given, endpoints without a scheme use TLS too. */
@@ -41,22 +32,34 @@ const nowhere = '/leasehold.client/Unreachable';
 
 /** The library's default transport. Throws `invalid_argument` for invalid TLS material. */
 export function grpcConnect(options: GrpcChannelOptions): Connect {
-  return (endpoint) => new GrpcChannel(parseEndpoint(endpoint, options.tls !== undefined), options);
+  let tls: ClientTls | undefined;
+  return (text) => {
+    const endpoint = parseEndpoint(text, options.tls !== undefined);
+    if (!endpoint.secure) return new GrpcChannel(endpoint, undefined, options);
+    tls ??= loadClientTls(options.tls);
+    return new GrpcChannel(endpoint, tls, options);
+  };
 }
 
 class GrpcChannel implements Channel {
   readonly endpoint: string;
   readonly #client: grpc.Client;
   readonly #calls = new Set<{ cancel(): void }>();
+  readonly #diagnosis: TlsDiagnosis | undefined;
   #isClosed = false;
 
-  constructor({ endpoint, target, secure }: Endpoint, { tls = {}, pingMs, pingAnswerMs }: GrpcChannelOptions) {
+  constructor(
+    { endpoint, target }: Endpoint,
+    tls: ClientTls | undefined,
+    { pingMs, pingAnswerMs }: GrpcChannelOptions,
+  ) {
     this.endpoint = endpoint;
-    const host = target.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
-    // An address is no name for TLS, and Node warns of one.
+    this.#diagnosis = tls && new TlsDiagnosis(target, tls);
+    const host = hostOf(target);
+    // An IP address is not a valid TLS server name.
     const [address, serverName] =
-      tls.serverName === undefined && isIP(host) !== 0 ? [host, 'localhost'] : [undefined, tls.serverName];
-    const credentials = secure ? secureCredentials(tls, address) : grpc.credentials.createInsecure();
+      tls?.serverName === undefined && isIP(host) !== 0 ? [host, 'localhost'] : [undefined, tls?.serverName];
+    const credentials = tls === undefined ? grpc.credentials.createInsecure() : secureCredentials(tls, address);
     this.#client = new grpc.Client(channelTarget(target), credentials, {
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
@@ -157,18 +160,20 @@ class GrpcChannel implements Channel {
     // grpc-js lets pending calls finish, which streams never do.
     for (const call of [...this.#calls]) call.cancel();
     this.#client.close();
+    this.#diagnosis?.close();
   }
 
   /** Why there is no connection; grpc-js says so only to calls. */
-  #whyNot(deadline: number): Promise<string> {
-    return new Promise((resolve) => {
+  async #whyNot(deadline: number): Promise<string> {
+    const details = await new Promise<string>((resolve) => {
       const empty = new Uint8Array();
-      this.#client.makeUnaryRequest(nowhere, identity, deserialize, empty, { deadline }, (error) => {
-        const details = error?.details ?? '';
-        const why = /Last error: (?:Error: )?(.*?)\.?(?: Resolution note: .*)?$/s.exec(details)?.[1] ?? details;
-        resolve(why === '' ? '' : `: ${why}`);
-      });
+      this.#client.makeUnaryRequest(nowhere, identity, deserialize, empty, { deadline }, (error) =>
+        resolve(error?.details ?? ''),
+      );
     });
+    const lastError = /Last error: (?:Error: )?(.*?)\.?(?: Resolution note: .*)?$/s.exec(details)?.[1];
+    const why = lastError === undefined ? details : await (this.#diagnosis?.explain(lastError) ?? lastError);
+    return why === '' ? '' : `: ${why}`;
   }
 }
 
@@ -274,24 +279,11 @@ function metadataOf(entries: Metadata): grpc.Metadata {
 
 /** `address`: what the certificate must name, if that is no host name. */
 function secureCredentials(
-  { ca, cert, key, verify = true }: TlsOptions,
+  { secureContext, rejectUnauthorized }: ClientTls,
   address: string | undefined,
 ): grpc.ChannelCredentials {
-  if ((cert === undefined) !== (key === undefined))
-    throw new LeaseError('invalid_argument', 'tls.cert and tls.key go together: give both, or neither');
-  try {
-    const checks: grpc.VerifyOptions = { rejectUnauthorized: verify };
-    if (address !== undefined)
-      checks.checkServerIdentity = (_name, certificate) => checkServerIdentity(address, certificate);
-    return grpc.credentials.createSsl(bufferOf(ca), bufferOf(key), bufferOf(cert), checks);
-  } catch (cause) {
-    const { message } = cause as Error;
-    throw new LeaseError('invalid_argument', `tls: ca, cert or key is no PEM, or they do not fit: ${message}`, {
-      cause,
-    });
-  }
-}
-
-function bufferOf(pem: Uint8Array | string | undefined): Buffer | null {
-  return pem === undefined ? null : Buffer.from(pem as string);
+  const checks: grpc.VerifyOptions = { rejectUnauthorized };
+  if (address !== undefined)
+    checks.checkServerIdentity = (_name, certificate) => checkServerIdentity(address, certificate);
+  return grpc.credentials.createFromSecureContext(secureContext, checks);
 }

@@ -117,7 +117,7 @@ suite('TLS', () => {
     const made = (tls: TlsOptions) => () => new Client({ endpoints: ['127.0.0.1:1'], tls });
     expect(made({ cert: ours.pem('client.crt') })).toThrow(/tls.cert and tls.key go together/);
     const garbage = { cert: 'no certificate', key: 'no key' };
-    expect(made(garbage)).toThrow(/^tls: ca, cert or key is no PEM, or they do not fit: /);
+    expect(made(garbage)).toThrow(/^tls.cert: no PEM certificate found: /);
     expect(made({ cert: ours.pem('client.crt'), key: other.pem('stranger.key') })).toThrow(LeaseError);
   });
 });

@@ -1,0 +1,117 @@
+/**
+ * Finds out why a TLS connection failed. A server rejects a client certificate after the client has finished its handshake, and grpc-js
+ * then reports only a closed connection. A second connection that sends no data reads the reason: a TLS alert from etcd or a proxy, or a
+ * line of text from a member.
+ */
+import { isIP } from 'node:net';
+import { connect } from 'node:tls';
+import { onAbort } from '../abort.ts';
+import { socketPath } from './endpoint.ts';
+import type { ClientTls } from './tls.ts';
+
+/** Starts the line that a member sends to a rejected client that negotiated no ALPN protocol. */
+export const rejectionPrefix = 'leasehold: client certificate rejected: ';
+
+/** For the handshake, and again for the response. A server that accepts the certificate sends none. */
+const probeMsMax = 1_000;
+/** A client that keeps reconnecting reuses a result for this long. */
+const reuseMs = 5_000;
+
+/** Whether a verification error code of OpenSSL means that no trusted CA issued the certificate. */
+export function isUntrusted(code: string): boolean {
+  return /^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|^CERT_(SIGNATURE_FAILURE|UNTRUSTED)$/.test(code);
+}
+
+/** The host of `host:port`, without the brackets of an IPv6 address. */
+export function hostOf(target: string): string {
+  return target.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
+}
+
+export class TlsDiagnosis {
+  readonly #target: string;
+  readonly #tls: ClientTls;
+  readonly #closed = new AbortController();
+  #last: { readonly atMs: number; readonly result: Promise<string | undefined> } | undefined;
+
+  constructor(target: string, tls: ClientTls) {
+    this.#target = target;
+    this.#tls = tls;
+  }
+
+  /** Replaces the connection error of grpc-js if a certificate is the cause. Never rejects. */
+  async explain(error: string): Promise<string> {
+    if (this.#closed.signal.aborted || /\bconnect E[A-Z]+/.test(error)) return error;
+    if (this.#last === undefined || performance.now() - this.#last.atMs > reuseMs)
+      this.#last = { atMs: performance.now(), result: this.#probe().catch(() => undefined) };
+    const reason = (await this.#last.result) ?? error;
+    return `${reason}${this.#validityNote()}`;
+  }
+
+  close(): void {
+    this.#closed.abort();
+  }
+
+  #probe(): Promise<string | undefined> {
+    const { secureContext, rejectUnauthorized, serverName } = this.#tls;
+    const path = socketPath(this.#target);
+    const host = path === undefined ? hostOf(this.#target) : 'localhost';
+    const address = path === undefined ? { port: Number(this.#target.split(':').at(-1)) } : { path };
+    const servername = serverName ?? (isIP(host) === 0 ? host : undefined);
+    return new Promise((resolve) => {
+      const socket = connect({ ...address, host, servername, secureContext, rejectUnauthorized });
+      const finish = (reason?: string): void => {
+        clearTimeout(timer);
+        undo();
+        socket.destroy();
+        resolve(reason);
+      };
+      const timer = setTimeout(finish, probeMsMax);
+      const undo = onAbort(this.#closed.signal, () => finish());
+      socket.on('error', (error) => finish(this.#describe(error)));
+      socket.once('secureConnect', () => {
+        timer.refresh();
+        socket.once('end', () => finish(this.#closedAfterHandshake()));
+      });
+      socket.once('data', (data: Buffer) => {
+        // Only printable text, as it may reach a terminal.
+        const reason = new RegExp(`^${rejectionPrefix}([ -~]{1,400})`).exec(data.toString('latin1'))?.[1];
+        finish(reason === undefined ? undefined : this.#rejected(reason));
+      });
+    });
+  }
+
+  #describe({ code = '', message }: NodeJS.ErrnoException): string | undefined {
+    const { names } = this.#tls;
+    const alert = /alert ([a-z ]*(?:certificate|unknown ca)[a-z ]*)/.exec(message)?.[1];
+    if (alert !== undefined) return this.#rejected(`TLS alert "${alert}"`);
+    if (isUntrusted(code)) {
+      const cause = message.replace(/; if the root CA.*/s, '');
+      return `${cause}: the server certificate is not trusted; supply the CA that issued it (${names.ca})`;
+    }
+    if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
+      return `${message}: check the dates of the server certificate and its CA, and this machine's clock`;
+    return code === 'INVALID_PURPOSE' ? `${message}: reissue the server certificate for serverAuth` : undefined;
+  }
+
+  #rejected(reason: string): string {
+    const { identity, names } = this.#tls;
+    return identity === undefined
+      ? `the server requires a client certificate; set ${names.cert} and ${names.key}`
+      : `the server rejected the client certificate (${names.cert}): ${reason}`;
+  }
+
+  /** Members of release 0.2.0 give no reason, and neither does etcd for a revoked certificate. */
+  #closedAfterHandshake(): string {
+    const { identity, names } = this.#tls;
+    const guess = identity === undefined ? 'require a' : 'have rejected the';
+    return `the server closed the connection after the TLS handshake; it may ${guess} client certificate (${names.cert})`;
+  }
+
+  #validityNote(): string {
+    const certificate = this.#tls.identity?.chain[0];
+    if (certificate === undefined) return '';
+    const { validFrom, validTo } = certificate;
+    if (Date.parse(validTo) < Date.now()) return ` (the client certificate expired on ${validTo})`;
+    return Date.parse(validFrom) > Date.now() ? ` (the client certificate is not valid before ${validFrom})` : '';
+  }
+}

@@ -1,0 +1,70 @@
+/** Converts the library's TLS options into options of `node:tls`. */
+import { readFileSync } from 'node:fs';
+import { createSecureContext, type SecureContext } from 'node:tls';
+import { LeaseError } from '../errors.ts';
+import { type Identity, PemError, type PemSource, readCertificates, readIdentity } from './pem.ts';
+
+/** TLS: how to verify members, and the client's own certificate. */
+export interface TlsOptions {
+  /** PEM certificates of the root or intermediate CAs that issue members' certificates; Node's CAs by default. */
+  readonly ca?: Uint8Array | string;
+  /** The client's own PEM certificate, followed by any intermediate CAs. */
+  readonly cert?: Uint8Array | string;
+  /** The unencrypted PEM private key of `cert`. */
+  readonly key?: Uint8Array | string;
+  /** Server name in the members' certificates, if it is not the endpoint's host. */
+  readonly serverName?: string;
+  /** False accepts any server certificate, so that anyone can impersonate a member. */
+  readonly verify?: boolean;
+}
+
+/** What error messages call each option. */
+type OptionNames = Readonly<Record<'ca' | 'cert' | 'key', string>>;
+
+/** With `names`, `leasectl` makes errors refer to its flags and files. */
+export interface NamedTlsOptions extends TlsOptions {
+  readonly names?: OptionNames;
+}
+
+export interface ClientTls {
+  readonly secureContext: SecureContext;
+  readonly rejectUnauthorized: boolean;
+  readonly serverName: string | undefined;
+  readonly identity: Identity | undefined;
+  readonly names: OptionNames;
+}
+
+const libraryNames: OptionNames = { ca: 'tls.ca', cert: 'tls.cert', key: 'tls.key' };
+
+/** Throws `invalid_argument` for a certificate or key that cannot be used. */
+export function loadClientTls(options: NamedTlsOptions = {}): ClientTls {
+  const { ca, cert, key, serverName, verify, names = libraryNames } = options;
+  if ((cert === undefined) !== (key === undefined))
+    throw new LeaseError('invalid_argument', 'tls.cert and tls.key go together: give both, or neither');
+  const rejectUnauthorized = verify !== false;
+  try {
+    const trusted = ca === undefined ? grpcDefaultCas() : { name: names.ca, data: ca };
+    const identity =
+      cert === undefined || key === undefined
+        ? undefined
+        : readIdentity({ name: names.cert, data: cert }, { name: names.key, data: key });
+    const secureContext = createSecureContext({
+      cert: identity?.cert,
+      key: identity?.key,
+      ciphers: process.env['GRPC_SSL_CIPHER_SUITES'],
+      ...(trusted && rejectUnauthorized ? { ca: readCertificates(trusted).pem, allowPartialTrustChain: true } : {}),
+    });
+    return { secureContext, rejectUnauthorized, serverName, identity, names };
+  } catch (cause) {
+    const { message } = cause as Error;
+    const text = cause instanceof PemError ? message : `cannot set up TLS (${names.ca}, ${names.cert}): ${message}`;
+    throw new LeaseError('invalid_argument', text, { cause });
+  }
+}
+
+/** grpc-js reads its environment variables only when it creates the secure context itself. */
+function grpcDefaultCas(): PemSource | undefined {
+  const name = 'GRPC_DEFAULT_SSL_ROOTS_FILE_PATH';
+  const path = process.env[name];
+  return path ? { name: `${name}: ${path}`, data: readFileSync(path) } : undefined;
+}
