@@ -48,9 +48,8 @@ export function describeTypes(checkout: string): string[] {
   const checker = program.getTypeChecker();
   const exported = new Map<string, { name: string; symbol: ts.Symbol }>();
   Object.keys(modules).forEach((prefix, index) => {
-    for (const each of checker.getExportsOfModule(
-      checker.getSymbolAtLocation(sources[0].statements[index].moduleSpecifier)!,
-    )) {
+    const module = checker.getSymbolAtLocation(sources[0].statements[index].moduleSpecifier);
+    for (const each of module === undefined ? [] : checker.getExportsOfModule(module)) {
       const symbol = each.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(each) : each;
       if (!exported.has(each.name)) exported.set(each.name, { name: `${prefix}.${each.name}`, symbol });
     }
