@@ -4,7 +4,8 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from 'node:fs';
-import { get } from 'node:https';
+import { get as httpGet } from 'node:http';
+import { get as httpsGet } from 'node:https';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { sendSignal, shutdownStdio } from '../src/platform/shutdown.ts';
@@ -157,12 +158,12 @@ interface Asked {
 /** Undefined if the member does not answer. */
 export function page({ endpoint, tls }: Asked, path: string): Promise<Response | undefined> {
   const signal = AbortSignal.timeout(1_000);
-  if (tls === undefined) return fetch(`http://${endpoint}/${path}`, { signal }).catch(() => undefined);
-  // `fetch` takes no CA.
+  const [get, scheme] = tls === undefined ? [httpGet, 'http'] : [httpsGet, 'https'];
   return new Promise((resolve) => {
-    get(`https://${endpoint}/${path}`, { ...tls, signal, agent: false }, (response) => {
+    get(`${scheme}://${endpoint}/${path}`, { ...tls, signal, agent: false }, (response) => {
       const chunks: Buffer[] = [];
       response.on('data', (chunk: Buffer) => chunks.push(chunk));
+      response.on('error', () => resolve(undefined));
       response.on('end', () => resolve(new Response(Buffer.concat(chunks), { status: response.statusCode ?? 500 })));
     }).on('error', () => resolve(undefined));
   });

@@ -16,7 +16,7 @@ export default class LineReporter implements Reporter {
   #skipped = 0;
 
   onTestModuleEnd(module: TestModule): void {
-    const path = relative(root, module.moduleId);
+    const path = relative(root, module.moduleId).replaceAll('\\', '/');
     const failures: string[] = [];
     const skips: string[] = [];
     let passed = 0;
