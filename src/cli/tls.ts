@@ -1,9 +1,12 @@
-/** TLS of a command's connections: reads the files that etcdctl's flags name. */
+/** TLS of a command's connections: reads the files that etcdctl's flags name, and prints certificate errors. */
 import { readFileSync } from 'node:fs';
+import type { ClientOptions } from '../client/options.ts';
+import { grpcConnect } from '../client/transport/grpc-channel.ts';
 import type { NamedTlsOptions } from '../client/transport/tls.ts';
 import { describeReadError } from '../tls/files.ts';
 import { badArgs } from './exit.ts';
 import type { Values } from './global-flags.ts';
+import type { Sink } from './output/answer.ts';
 
 /**
  * Undefined if no flag asks for TLS; endpoints with `https://` use it all the same. `prefix`: of the flags, as `dest-`. Throws an `Exit`
@@ -35,4 +38,26 @@ export function tlsOf(values: Values, prefix = ''): NamedTlsOptions | undefined 
     ...(cert === undefined || key === undefined ? {} : { cert, key }),
     ...(skips ? { verify: false } : {}),
   };
+}
+
+/** Prints certificate errors as they occur: some commands retry forever, and others report only etcdctl's text for a timeout. */
+export function withCertificateErrors(options: ClientOptions, sink: Sink): ClientOptions {
+  const connect = grpcConnect({
+    tls: options.tls,
+    // The command's options have these in milliseconds.
+    pingMs: Number(options.ping),
+    pingAnswerMs: Number(options.pingTimeout),
+    onCertificateError: (message) => printReason(sink, message),
+  });
+  return { ...options, connect };
+}
+
+const printed = new WeakMap<Sink, string>();
+
+/** Prints why connecting failed, unless all of it has been printed before. */
+export function printReason(sink: Sink, reason: string): void {
+  const before = printed.get(sink) ?? '';
+  if (reason.split('; ').every((part) => before.includes(part))) return;
+  printed.set(sink, `${before}${reason}\n`);
+  sink.err(`${reason}\n`);
 }

@@ -127,6 +127,19 @@ test.each([
   await connect(endpoint, { ...app, verify: false });
 });
 
+test('a watch reports a rejected certificate through onCertificateError', async () => {
+  const endpoints = [await serve()];
+  const message = await new Promise((onCertificateError) => {
+    const client = new Client({ endpoints, tls: { ca, ...expired, onCertificateError } });
+    onTestFinished(() => client.close());
+    client
+      .watch('a')
+      .started()
+      .catch(() => {});
+  });
+  expect(message).toContain(`no connection to ${endpoints[0]}: the server rejected the client certificate`);
+});
+
 test('a client reports an alert, and its own expiry if the server gives no reason', async () => {
   const server = createServer({ ...host, ca, requestCert: true }).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());

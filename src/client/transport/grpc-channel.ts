@@ -18,6 +18,8 @@ export type { TlsOptions };
 export interface GrpcChannelOptions {
   /** TLS settings for `https://` endpoints; if given, endpoints without a scheme use TLS too. */
   readonly tls?: TlsOptions | undefined;
+  /** Replaces that of `tls`, and also applies to `https://` endpoints without `tls`. */
+  readonly onCertificateError?: TlsOptions['onCertificateError'];
   /** Pings a connection with pending calls after this silence. */
   readonly pingMs: number;
   /** Closes the connection if a ping is not answered within this time. By default 4 s, but no more than `pingMs`. */
@@ -48,13 +50,11 @@ class GrpcChannel implements Channel {
   readonly #diagnosis: TlsDiagnosis | undefined;
   #isClosed = false;
 
-  constructor(
-    { endpoint, target }: Endpoint,
-    tls: ClientTls | undefined,
-    { pingMs, pingAnswerMs }: GrpcChannelOptions,
-  ) {
+  constructor({ endpoint, target }: Endpoint, tls: ClientTls | undefined, options: GrpcChannelOptions) {
+    const { pingMs, pingAnswerMs, onCertificateError = options.tls?.onCertificateError } = options;
     this.endpoint = endpoint;
-    this.#diagnosis = tls && new TlsDiagnosis(target, tls);
+    this.#diagnosis =
+      tls && new TlsDiagnosis(target, tls, (reason) => onCertificateError?.(`no connection to ${endpoint}: ${reason}`));
     const host = hostOf(target);
     // An IP address is not a valid TLS server name.
     const [address, serverName] =

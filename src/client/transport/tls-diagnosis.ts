@@ -31,9 +31,13 @@ export class TlsDiagnosis {
   readonly #target: string;
   readonly #tls: ClientTls;
   readonly #closed = new AbortController();
+  readonly #report: (reason: string) => void;
+  #reported: string | undefined;
   #last: { readonly atMs: number; readonly result: Promise<string | undefined> } | undefined;
 
-  constructor(target: string, tls: ClientTls) {
+  /** `report` is called when a certificate is the cause, unless the cause is the same as the last time. */
+  constructor(target: string, tls: ClientTls, report: (reason: string) => void) {
+    this.#report = report;
     this.#target = target;
     this.#tls = tls;
   }
@@ -43,8 +47,13 @@ export class TlsDiagnosis {
     if (this.#closed.signal.aborted || /\bconnect E[A-Z]+/.test(error)) return error;
     if (this.#last === undefined || performance.now() - this.#last.atMs > reuseMs)
       this.#last = { atMs: performance.now(), result: this.#probe().catch(() => undefined) };
-    const reason = (await this.#last.result) ?? error;
-    return `${reason}${this.#validityNote()}`;
+    const found = await this.#last.result;
+    const reason = `${found ?? error}${this.#validityNote()}`;
+    if (found !== undefined && found !== this.#reported) {
+      this.#reported = found;
+      queueMicrotask(() => this.#report(reason));
+    }
+    return reason;
   }
 
   close(): void {
@@ -67,7 +76,9 @@ export class TlsDiagnosis {
       };
       const timer = setTimeout(finish, probeMsMax);
       const undo = onAbort(this.#closed.signal, () => finish());
-      socket.on('error', (error) => finish(this.#describe(error)));
+      socket.on('error', (error) =>
+        finish(this.#describe(error, Boolean(rejectUnauthorized && socket.authorizationError))),
+      );
       socket.once('secureConnect', () => {
         timer.refresh();
         socket.once('end', () => finish(this.#closedAfterHandshake()));
@@ -80,17 +91,19 @@ export class TlsDiagnosis {
     });
   }
 
-  #describe({ code = '', message }: NodeJS.ErrnoException): string | undefined {
+  #describe({ code = '', message }: NodeJS.ErrnoException, isServerRejected: boolean): string | undefined {
     const { names } = this.#tls;
     const alert = /alert ([a-z ]*(?:certificate|unknown ca)[a-z ]*)/.exec(message)?.[1];
     if (alert !== undefined) return this.#rejected(`TLS alert "${alert}"`);
+    if (!isServerRejected) return undefined;
     if (isUntrusted(code)) {
       const cause = message.replace(/; if the root CA.*/s, '');
       return `${cause}: the server certificate is not trusted; supply the CA that issued it (${names.ca})`;
     }
     if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
       return `${message}: check the dates of the server certificate and its CA, and this machine's clock`;
-    return code === 'INVALID_PURPOSE' ? `${message}: reissue the server certificate for serverAuth` : undefined;
+    const remedy = code === 'ERR_TLS_CERT_ALTNAME_INVALID' ? 'connect to a host that it names' : 'reissue it';
+    return `the server certificate is not valid (${message.trim()}); ${remedy}`;
   }
 
   #rejected(reason: string): string {
