@@ -48,8 +48,9 @@ export function checkEndpoint(endpoint: string): void {
 /** Endpoints from the SRV records `_etcd-client-ssl._tcp.DOMAIN` and `_etcd-client._tcp.DOMAIN` of `--discovery-srv`, as in etcdctl. */
 export async function discoveredEndpoints(values: Values, resolve: ResolveServers): Promise<readonly string[]> {
   const suffix = values.text('discovery-srv-name') === '' ? '' : `-${values.text('discovery-srv-name')}`;
+  const schemes = values.isOn('insecure-discovery') ? ['https', 'http'] : ['https'];
   const found = await Promise.allSettled(
-    ['https', 'http'].map(async (scheme) => {
+    schemes.map(async (scheme) => {
       const service = `_etcd-client${scheme === 'https' ? '-ssl' : ''}${suffix}`;
       const servers = await resolve(`${service}._tcp.${values.text('discovery-srv')}`);
       return servers.map(({ name, port }) => `${scheme}://${name.replace(/\.$/, '')}:${port}`);

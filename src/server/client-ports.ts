@@ -7,7 +7,7 @@ import type { ListenUrl } from '../ops/config-urls.ts';
 import type { Log } from '../ops/log.ts';
 import { makingSeries } from '../services/instrument.ts';
 import type { TlsDoor } from '../tls/door.ts';
-import { listenAt } from './listen.ts';
+import { type Listener, listenAt } from './listen.ts';
 import { placesOf } from './schemes.ts';
 
 const clientFlag = 'listen-client-urls';
@@ -71,15 +71,17 @@ export function listenersOf(
 /** Opens and logs all listeners. Returns the client URLs to advertise. Throws `StartFailure`. */
 export async function openAll(
   listenings: readonly Listening[],
-  { advertiseClientUrls }: MemberConfig,
+  config: MemberConfig,
   log: Log,
 ): Promise<readonly string[]> {
+  const { advertiseClientUrls } = config;
   const got: string[] = [];
   for (const { flag, url, listener } of listenings) {
-    const addresses = await listenAt(flag, url, {
+    const server: Listener = {
       listen: async (host, port) => (await listener.listen(host, port)).port,
       listenPath: (path) => listener.listenPath(path),
-    });
+    };
+    const addresses = await listenAt(flag, url, server, config);
     for (const address of addresses) log.info('serving', { flag, address });
     const scheme = url.secure ? 'https' : 'http';
     if (flag === clientFlag && url.port === 0 && url.path === undefined)

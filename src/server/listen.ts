@@ -1,9 +1,10 @@
 /**
  * Opens a listener for a URL from the flags. `localhost` means 127.0.0.1, and also ::1 on machines that have it, as clients try either.
- * Owns the addresses and the error for an unavailable port; the caller provides the listener.
+ * `0.0.0.0` includes IPv6, as in etcd. Owns the addresses and the error for an unavailable port; the caller provides the listener.
  */
 import { lstatSync, rmSync } from 'node:fs';
-import { connect, createServer, type ListenOptions, type Server } from 'node:net';
+import { connect, createServer, isIPv6, type ListenOptions, type Server } from 'node:net';
+import type { Addresses } from '../ops/config-addresses.ts';
 import type { ListenUrl } from '../ops/config-urls.ts';
 import { StartFailure } from './start-failure.ts';
 
@@ -14,13 +15,22 @@ export interface Listener {
   listenPath(path: string): Promise<void>;
 }
 
-/** Listens at each address of `url`, on the same port. Returns them as `host:port`. Throws `StartFailure`. */
-export async function listenAt(flag: string, url: ListenUrl, listener: Listener): Promise<readonly string[]> {
+/** Listens at each address of `url`, on the same port. Returns them as `host:port`. `all`: the member's URLs. Throws `StartFailure`. */
+export async function listenAt(
+  flag: string,
+  url: ListenUrl,
+  listener: Listener,
+  all?: Addresses,
+): Promise<readonly string[]> {
   try {
     if (url.path !== undefined) {
       await removeDeadSocket(url.path);
       await listener.listenPath(url.path);
       return [url.text];
+    }
+    if (url.host === '0.0.0.0' && !hasIpv6Url(url.port, all)) {
+      const dualStackPort = await unlessMissing(listener.listen('::', url.port));
+      if (dualStackPort !== undefined) return [shown(url.host, dualStackPort)];
     }
     if (url.host !== 'localhost') return [shown(url.host, await listener.listen(url.host, url.port))];
     const port = await listener.listen('127.0.0.1', url.port === 0 ? await freeLoopbackPort() : url.port);
@@ -32,8 +42,15 @@ export async function listenAt(flag: string, url: ListenUrl, listener: Listener)
 }
 
 /** Listens for a moment, to check that the port is available. */
-export async function tryToListen(flag: string, url: ListenUrl): Promise<void> {
-  await withServers((listener) => listenAt(flag, url, listener));
+export async function tryToListen(flag: string, url: ListenUrl, all?: Addresses): Promise<void> {
+  await withServers((listener) => listenAt(flag, url, listener, all));
+}
+
+/** An IPv6 address that is listed with the same port would collide with a dual-stack listener, so it limits `0.0.0.0` to IPv4. */
+function hasIpv6Url(port: number, all: Addresses | undefined): boolean {
+  if (all === undefined || port === 0) return false;
+  const urls = [...all.listenPeerUrls, ...all.listenClientUrls, ...all.listenClientHttpUrls, ...all.listenMetricsUrls];
+  return urls.some((url) => url.port === port && isIPv6(url.host));
 }
 
 /** Removes the socket file of a killed process, if no process answers there. */
@@ -92,7 +109,8 @@ async function unlessMissing(listening: Promise<number>): Promise<number | undef
   try {
     return await listening;
   } catch (error) {
-    if (['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'EINVAL'].includes(codeOf(error))) return undefined;
+    if (['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'EPROTONOSUPPORT', 'ENOTSUP', 'EINVAL'].includes(codeOf(error)))
+      return undefined;
     throw error;
   }
 }

@@ -16,7 +16,7 @@ import { Peers } from '../peer/peers.ts';
 import { listNumberOf, type Membership } from '../store/membership.ts';
 import type { TlsDoor } from '../tls/door.ts';
 import { snapshotReceiver } from './host-ports.ts';
-import { listenAt } from './listen.ts';
+import { type Listener, listenAt } from './listen.ts';
 import { type Beginning, peersOf, publishedNames, type Returning } from './membership.ts';
 import { placesOf } from './schemes.ts';
 import { StartFailure } from './start-failure.ts';
@@ -106,10 +106,11 @@ export async function openPeers(
     },
   });
   for (const { url, schemes } of placesOf(config.listenPeerUrls)) {
-    await listenAt('listen-peer-urls', url, {
+    const listener: Listener = {
       listen: (host, port) => peers.listen(host, port, schemes),
       listenPath: (path) => peers.listenPath(path),
-    });
+    };
+    await listenAt('listen-peer-urls', url, listener, config);
   }
   return {
     peers,

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { credentials, discoveredEndpoints, givenEndpoints } from '../../src/cli/endpoints.ts';
 import { readLine } from '../../src/cli/flags.ts';
 import { everywhere, Values } from '../../src/cli/global-flags.ts';
+import { parseEndpoint } from '../../src/client/transport/endpoint.ts';
 
 const valuesOf = (...argv: string[]) => new Values([], readLine(argv, everywhere).flags, {});
 
@@ -30,6 +31,16 @@ it('endpoints that DNS names', async () => {
     '_etcd-client-blue._tcp.example',
   ]);
   await expect(discoveredEndpoints(valuesOf('-d=none'), resolve)).rejects.toThrow(/ENOTFOUND.*--endpoints/);
+});
+
+it('--insecure-discovery=false ignores SRV records without TLS', async () => {
+  const values = valuesOf('-d', 'example', '--insecure-discovery=false');
+  expect(await discoveredEndpoints(values, async () => [{ name: 'm1', port: 1 }])).toEqual(['https://m1:1']);
+});
+
+it.each([':2379', 'http://:2379', 'https://:2379/'])('the endpoint %s means localhost', (endpoint) => {
+  expect(givenEndpoints(valuesOf('--endpoints', endpoint))).toEqual([endpoint]);
+  expect(parseEndpoint(endpoint, false).target).toBe('localhost:2379');
 });
 
 it('who asks', async () => {

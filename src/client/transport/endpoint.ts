@@ -1,6 +1,6 @@
 /**
  * Parses endpoints in all spellings of etcd's own clients: `host:port`, `http://host:port`, `https://host:port`, IPv6 addresses in
- * brackets, `unix:///path`, and the relative `unix:path` and `unix://path`.
+ * brackets, `unix:///path`, and the relative `unix:path` and `unix://path`. `:port` means `localhost:port`.
  */
 import { LeaseError } from '../errors.ts';
 
@@ -19,7 +19,8 @@ export function parseEndpoint(endpoint: string, secure: boolean): Endpoint {
     new LeaseError('invalid_argument', `endpoint ${JSON.stringify(endpoint.replace(/[^/]*@/, '***@'))} ${text}`);
   const [, socketScheme, path] = /^(unixs?):(?:\/\/)?(\D.*|\d.*\D.*)$/.exec(endpoint) ?? [];
   if (path !== undefined) return { endpoint, target: `unix:${path}`, secure: socketScheme === 'unixs' };
-  const [, given, target = '', rest = ''] = /^(?:(\w+):\/\/)?([^/\s]+)(\/\S*)?$/.exec(endpoint) ?? [];
+  const [, given, address = '', rest = ''] = /^(?:(\w+):\/\/)?([^/\s]+)(\/\S*)?$/.exec(endpoint) ?? [];
+  const target = /^:\d+$/.test(address) ? `localhost${address}` : address;
   const scheme = given?.toLowerCase();
   if (target.includes('@')) throw mistake('has a user in it; name user and password apart from it');
   if (target === '' || (scheme === undefined && rest.length > 1))
