@@ -2,6 +2,7 @@
  * Cuts a request's body into JSON values as they arrive. Holds the bytes of one value at most, and counts them against a budget for all
  * bodies; a body that breaks off gives its bytes back.
  */
+import { HeldBytes } from '../grpc/held-bytes.ts';
 import { JsonScanner, type Scanned } from './json-scan.ts';
 
 /** `bad`, `empty` and `refused` are final: no further value comes. */
@@ -41,7 +42,7 @@ export class JsonBody {
   readonly #valueBytesMax: number;
   readonly #scanner = new JsonScanner();
   /** Start of an incomplete value, already read by the scanner. */
-  #held: Buffer[] = [];
+  #held: HeldBytes | undefined;
   #heldBytes = 0;
   /** Not yet read by the scanner. */
   #unread: Buffer = Buffer.alloc(0);
@@ -92,14 +93,14 @@ export class JsonBody {
     if (!this.#scanner.started || chunk.length === 0) return { type: 'more' };
     if (this.#heldBytes + chunk.length > this.#valueBytesMax) return this.#end({ type: 'refused', why: 'tooLong' });
     if (!this.#budget.take(chunk.length)) return this.#end({ type: 'refused', why: 'tooMany' });
-    this.#held.push(chunk);
+    this.#held = (this.#held ?? new HeldBytes()).add(chunk, 0, chunk.length);
     this.#heldBytes += chunk.length;
     return { type: 'more' };
   }
 
   #whole(last: Buffer): NextValue {
     if (this.#heldBytes + last.length > this.#valueBytesMax) return this.#end({ type: 'refused', why: 'tooLong' });
-    const json = this.#held.length === 0 ? last : Buffer.concat([...this.#held, last]);
+    const json = this.#held?.add(last, 0, last.length).bytes ?? last;
     this.#release();
     return { type: 'value', json };
   }
@@ -113,7 +114,7 @@ export class JsonBody {
 
   #release(): void {
     this.#budget.giveBack(this.#heldBytes);
-    this.#held = [];
+    this.#held = undefined;
     this.#heldBytes = 0;
   }
 }

@@ -1,4 +1,5 @@
 /** Builds the client port: services on gRPC, pages on HTTP, and one listener in front of both. Called by the program. */
+import { TLSSocket } from 'node:tls';
 import {
   receiveSlackBytes,
   streamsPerConnectionMax,
@@ -7,16 +8,18 @@ import {
   watchStreamBufferBytesMax,
 } from '../base/limits.ts';
 import { type AcceptOptions, ClientListener } from '../grpc/accept.ts';
-import { GrpcServer } from '../grpc/grpc-server.ts';
+import { GrpcServer, type GrpcServerOptions } from '../grpc/grpc-server.ts';
 import type { ProtocolServer } from '../grpc/protocol-server.ts';
 import type { Log } from '../ops/log.ts';
 import type { Metrics } from '../ops/metrics.ts';
 import { Logins } from '../services/auth/logins.ts';
 import type { Member } from '../services/member.ts';
 import { services } from '../services/services.ts';
+import type { HttpHandler } from './exchange.ts';
 import type { HttpGuard } from './guard.ts';
-import { gatewayServer } from './http.ts';
+import { gatewayHandler } from './http.ts';
 import { Http1Server, type HttpDeadlines } from './http1-server.ts';
+import { overHttp2 } from './http2-exchange.ts';
 
 export interface ClientPortOptions {
   readonly member: Member;
@@ -52,6 +55,17 @@ export interface ClientPortOptions {
 
 /** Returns a listener that is not open yet: call `listen(host, port)`, and `close(graceMs)` at the end. */
 export function clientPort(options: ClientPortOptions): ClientListener {
+  const room = roomFor(options.member.options.maxRequestBytes + receiveSlackBytes);
+  return new ClientListener({
+    ...room,
+    onRefused: refusals(options),
+    ...options.accept,
+    servers: protocolServers(options),
+  });
+}
+
+/** The servers behind a client port's listener. */
+export function protocolServers(options: ClientPortOptions): AcceptOptions['servers'] {
   const { member, metrics, onBug, progressIntervalMs, keepAlivesPerStream, queueCalls } = options;
   const logins = options.logins ?? new Logins(member);
   const table = services(member, {
@@ -64,15 +78,6 @@ export function clientPort(options: ClientPortOptions): ClientListener {
   });
   const messageBytesMax = member.options.maxRequestBytes + receiveSlackBytes;
   const streamBytesMax = options.streamBufferBytes ?? watchStreamBufferBytesMax;
-  const grpc = new GrpcServer(table, {
-    receiveBytesMax: messageBytesMax,
-    streamsPerConnectionMax: options.streamsPerConnection ?? streamsPerConnectionMax,
-    streamBufferBytesMax: streamBytesMax,
-    certificatesNameUsers: options.certificatesNameUsers === true,
-    ...(options.ping === undefined ? {} : { ping: options.ping }),
-    ...(options.grpcIdleMs === undefined ? {} : { idleMs: options.grpcIdleMs }),
-    onBug,
-  });
   const { jsonBodiesBytes: bodiesBytesMax } = options;
   const limits = { messageBytesMax, streamBufferBytesMax: streamBytesMax };
   const api = { table, ...limits, ...(bodiesBytesMax === undefined ? {} : { bodiesBytesMax }) };
@@ -81,13 +86,47 @@ export function clientPort(options: ClientPortOptions): ClientListener {
     console: options.console !== false && options.gateway !== false,
     ...(options.guard === undefined ? {} : { guard: options.guard }),
   };
-  const http1 = new Http1Server(
-    (connections) => gatewayServer({ member, metrics, onBug, logins, ...served, connections }),
-    options.http,
-  );
-  const { only } = options;
-  const servers = { http1: only === 'grpc' ? notHere : http1, http2: only === 'http' ? notHere : grpc };
-  return new ClientListener({ ...roomFor(messageBytesMax), onRefused: refusals(options), ...options.accept, servers });
+  const handler = gatewayHandler({ member, metrics, onBug, logins, ...served });
+  if (options.only === 'http') return httpServers(handler, options);
+  const grpc = {
+    ...http2Options(options),
+    receiveBytesMax: messageBytesMax,
+    streamBufferBytesMax: streamBytesMax,
+    certificatesNameUsers: options.certificatesNameUsers === true,
+  };
+  if (options.only === 'grpc') return { http1: notHere, http2: new GrpcServer(table, grpc) };
+  return {
+    http1: new Http1Server(handler, options.http),
+    http2: new GrpcServer(table, { ...grpc, http: overHttp2(handler, options.http?.requestMs) }),
+  };
+}
+
+function http2Options({
+  streamsPerConnection,
+  ping,
+  grpcIdleMs,
+  onBug,
+}: ClientPortOptions): Omit<GrpcServerOptions, 'receiveBytesMax' | 'streamBufferBytesMax'> {
+  return {
+    streamsPerConnectionMax: streamsPerConnection ?? streamsPerConnectionMax,
+    ...(ping === undefined ? {} : { ping }),
+    ...(grpcIdleMs === undefined ? {} : { idleMs: grpcIdleMs }),
+    onBug,
+  };
+}
+
+/** The servers of a port without gRPC. It speaks HTTP/2 only over TLS, where ALPN may select it. */
+function httpServers(handler: HttpHandler, options: ClientPortOptions): AcceptOptions['servers'] {
+  const http = overHttp2(handler, options.http?.requestMs);
+  const http2 = new GrpcServer({}, { ...http2Options(options), receiveBytesMax: 0, streamBufferBytesMax: 0, http });
+  return {
+    http1: new Http1Server(handler, options.http),
+    http2: {
+      serve: (connection) => (connection.socket instanceof TLSSocket ? http2 : notHere).serve(connection),
+      drain: () => http2.drain(),
+      close: () => http2.close(),
+    },
+  };
 }
 
 /** Two of the largest requests may arrive on one connection at the same time. */
@@ -100,15 +139,12 @@ function roomFor(messageBytesMax: number): Pick<AcceptOptions, 'unreadBytesPerCo
 }
 
 /** Only the pages, for --listen-metrics-urls: a metrics collector needs no access to keys and leases. */
-export function pagesPort({
-  accept,
-  http,
-  logins,
-  ...pages
-}: Pick<ClientPortOptions, 'member' | 'metrics' | 'onBug' | 'log' | 'accept' | 'http' | 'logins'>): ClientListener {
-  const known = logins ?? new Logins(pages.member);
-  const http1 = new Http1Server((connections) => gatewayServer({ ...pages, logins: known, connections }), http);
-  return new ClientListener({ onRefused: refusals(pages), ...accept, servers: { http1, http2: notHere } });
+export function pagesPort(
+  options: Pick<ClientPortOptions, 'member' | 'metrics' | 'onBug' | 'log' | 'accept' | 'http' | 'logins'>,
+): ClientListener {
+  const { member, metrics, onBug, logins = new Logins(member) } = options;
+  const servers = httpServers(gatewayHandler({ member, metrics, onBug, logins }), options);
+  return new ClientListener({ onRefused: refusals(options), ...options.accept, servers });
 }
 
 const tellEveryMs = 60_000;

@@ -2,7 +2,7 @@
  * Restricts HTTP without TLS, like etcd's --host-whitelist and --cors: to known names of this host, so that no web page reaches a member by
  * a name pointed at it (DNS rebinding), and to pages of known origins.
  */
-import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { HttpRequest, HttpResponse } from './exchange.ts';
 
 export interface HttpGuard {
   /** Undefined allows any. */
@@ -11,7 +11,7 @@ export interface HttpGuard {
 }
 
 /** Returns whether the request may be answered; refuses it otherwise. */
-export function admit({ hosts, origins }: HttpGuard, request: IncomingMessage, response: ServerResponse): boolean {
+export function admit({ hosts, origins }: HttpGuard, request: HttpRequest, response: HttpResponse): boolean {
   const host = (request.headers.host ?? '')
     .replace(/:\d*$/, '')
     .replace(/^\[|\]$/g, '')
@@ -29,10 +29,10 @@ export function admit({ hosts, origins }: HttpGuard, request: IncomingMessage, r
 }
 
 /** Answers allow all origins by default. Without these headers a browser keeps the answer from its page. */
-function restrict(response: ServerResponse, isAllowed: boolean): void {
-  const send = response.writeHead.bind(response) as (status: number, headers: OutgoingHttpHeaders) => ServerResponse;
-  response.writeHead = ((status: number, headers: OutgoingHttpHeaders = {}) => {
+function restrict(response: HttpResponse, isAllowed: boolean): void {
+  const send = response.writeHead.bind(response);
+  response.writeHead = (status, headers = {}) => {
     const kept = Object.entries(headers).filter(([name]) => isAllowed || !name.startsWith('Access-Control-'));
     return send(status, { ...Object.fromEntries(kept), Vary: 'Origin' });
-  }) as typeof response.writeHead;
+  };
 }

@@ -2,13 +2,14 @@
  * One HTTP request as a service's call, and its answer as the service's output. Owns the end of the call, whether it is answered, failed,
  * late or left by its client: the signal then aborts once, and nothing more is written.
  */
-import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { OutgoingHttpHeaders } from 'node:http';
+import { remoteHost } from '../socket/remote-host.ts';
 import { callEnded, RpcError, rpcError } from '../wire/errors.ts';
 import type { LongAnswer } from '../wire/long-answer.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext, Outgoing } from '../wire/transport.ts';
 import { errorJson, gatewayErrors, httpStatus, streamErrorJson } from './errors.ts';
-import type { HttpConnections } from './http1-server.ts';
+import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
 import { jsonParts } from './json-parts.ts';
 import { messageJson } from './json-write.ts';
 import type { Route } from './routes.ts';
@@ -41,10 +42,10 @@ export interface HttpCallOptions {
 
 export class HttpCall implements CallContext, Outgoing {
   readonly route: Route;
-  readonly request: IncomingMessage;
+  readonly request: HttpRequest;
   readonly timeoutMs: number | undefined;
   readonly metadata = { get: (name: string): string | undefined => this.#metadatum(name) };
-  readonly #response: ServerResponse;
+  readonly #response: HttpResponse;
   readonly #abort = new AbortController();
   readonly #options: HttpCallOptions;
   #timer: NodeJS.Timeout | undefined;
@@ -55,25 +56,29 @@ export class HttpCall implements CallContext, Outgoing {
   /** An answer is only partly written. */
   #torn = false;
 
-  constructor(route: Route, request: IncomingMessage, response: ServerResponse, options: HttpCallOptions) {
+  constructor(route: Route, request: HttpRequest, response: HttpResponse, options: HttpCallOptions) {
     this.route = route;
     this.request = request;
     this.#response = response;
     this.#options = options;
-    response.once('close', () => this.#finish());
+    response.on('close', () => this.#finish());
     options.connections.whenClosed(request, () => this.#finish());
     // A broken connection also closes. Without a listener its error would end the process.
     response.on('error', () => this.#finish());
     this.timeoutMs = this.#readTimeout();
   }
 
+  get connections(): HttpConnections {
+    return this.#options.connections;
+  }
+
   get peer(): string {
-    const { remoteAddress, remotePort } = this.request.socket;
-    return `${remoteAddress ?? 'unix'}:${remotePort}`;
+    const { socket } = this.request;
+    return `${remoteHost(socket) ?? 'unix'}:${socket.remotePort}`;
   }
 
   get unread(): boolean {
-    return this.#options.connections.isFull(this.request);
+    return this.connections.isFull(this.request);
   }
 
   get signal(): AbortSignal {
@@ -106,7 +111,7 @@ export class HttpCall implements CallContext, Outgoing {
   /** Sends a long answer as it is made. A client that takes nothing for the time limit of a request is cut. */
   async answerSlowly(answer: LongAnswer): Promise<void> {
     if (this.#over) return;
-    this.#options.connections.sends(this.request);
+    this.connections.sends(this.request);
     this.#head(200, { 'Grpc-Metadata-Content-Type': grpcType });
     await this.#parts(answer);
     if (!this.#over) this.#last();
@@ -126,7 +131,7 @@ export class HttpCall implements CallContext, Outgoing {
     for (const part of jsonParts(this.route.answer, answer)) {
       readTurns.spent(part.length);
       // Parts are sent even above the budget, or an answer might never end.
-      const mayKeep = this.#options.connections.mayKeep(this.request, part.length);
+      const mayKeep = this.connections.mayKeep(this.request, part.length);
       if (!this.#push(part) || !mayKeep) await this.whenWritable(mayKeep ? undefined : 0);
       await readTurns.goOn(this.peer);
       if (this.#over) return;

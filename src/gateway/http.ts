@@ -1,17 +1,10 @@
 /**
- * HTTP/1.1 on the client port: /console, /health, /livez, /readyz, /version, /metrics, /state (applied index and digest, equal on all
+ * HTTP on the client port: /console, /health, /livez, /readyz, /version, /metrics, /state (applied index and digest, equal on all
  * members), and etcd's JSON gateway under /v3/ (json-api.ts). Owns answers; the accept layer watches sockets.
  */
-import {
-  createServer,
-  type IncomingMessage,
-  type OutgoingHttpHeaders,
-  type Server,
-  type ServerResponse,
-} from 'node:http';
+import type { OutgoingHttpHeaders } from 'node:http';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { httpHeadBytesMax, httpIdleMsMax } from '../base/limits.ts';
 import type { Metrics } from '../ops/metrics.ts';
 import { etcdClusterVersion, etcdVersion, leaseholdVersion } from '../ops/version.ts';
 import type { Logins } from '../services/auth/logins.ts';
@@ -21,10 +14,10 @@ import { RpcError } from '../wire/errors.ts';
 import { consolePage } from './console-page.ts';
 import { debugVars } from './debug-vars.ts';
 import { errorJson, httpStatus } from './errors.ts';
+import type { HttpConnections, HttpHandler, HttpRequest, HttpResponse } from './exchange.ts';
 import { admit, type HttpGuard } from './guard.ts';
 import { type CheckName, checksOf, health, runChecks } from './health.ts';
 import { corsHeaders } from './http-call.ts';
-import type { HttpConnections } from './http1-server.ts';
 import { JsonApi, type JsonApiOptions } from './json-api.ts';
 
 export interface GatewayOptions {
@@ -33,10 +26,9 @@ export interface GatewayOptions {
   readonly onBug: (error: unknown) => void;
   readonly logins: Logins;
   /** Without it only the pages are served. */
-  readonly api?: Omit<JsonApiOptions, 'onBug' | 'connections'>;
+  readonly api?: Omit<JsonApiOptions, 'onBug'>;
   /** Whether to serve the page for people. */
   readonly console?: boolean;
-  readonly connections: HttpConnections;
   readonly guard?: HttpGuard;
 }
 
@@ -56,37 +48,30 @@ const neverOver = new AbortController().signal;
 const textType = 'text/plain; charset=utf-8';
 const jsonType = 'application/json';
 
-/** A server that never listens: connections are passed to it with `emit('connection')`. */
-export function gatewayServer(options: GatewayOptions): Server {
-  const { onBug, connections } = options;
-  const api = options.api === undefined ? undefined : new JsonApi({ ...options.api, onBug, connections });
-  const server = createServer(
-    { maxHeaderSize: httpHeadBytesMax, keepAliveTimeout: httpIdleMsMax, requestTimeout: 0, headersTimeout: 0 },
-    (request, response) => {
-      if (options.guard !== undefined && !admit(options.guard, request, response)) return;
-      answer(request, response, options, api).catch((error: unknown) => {
-        onBug(error);
-        response.destroy();
-      });
-    },
-  );
-  server.on('clientError', (_error, socket) => {
-    if (socket.writable) socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n');
-    else socket.destroy();
-  });
-  return server;
+/** One handler serves HTTP/1.1 and HTTP/2, so both have the same routes, restrictions and body budget. */
+export function gatewayHandler(options: GatewayOptions): HttpHandler {
+  const { onBug, guard } = options;
+  const api = options.api === undefined ? undefined : new JsonApi({ ...options.api, onBug });
+  return (request, response, connections) => {
+    if (guard !== undefined && !admit(guard, request, response)) return;
+    answer(request, response, connections, options, api).catch((error: unknown) => {
+      onBug(error);
+      response.destroy();
+    });
+  };
 }
 
 async function answer(
-  request: IncomingMessage,
-  response: ServerResponse,
+  request: HttpRequest,
+  response: HttpResponse,
+  connections: HttpConnections,
   options: GatewayOptions,
   api: JsonApi | undefined,
 ): Promise<void> {
   const url = urlOf(request);
   const found = url === undefined ? undefined : api?.find(decodedPath(url), request.method);
   if (api !== undefined && typeof found === 'object' && request.method !== 'OPTIONS') {
-    api.serve(found, request, response);
+    api.serve(found, request, response, connections);
     return;
   }
   request.resume();
@@ -97,7 +82,7 @@ async function answer(
     return;
   }
   const page = typeof found === 'string' ? apiPages[found] : await pageFor(request, url, options);
-  if (!options.connections.mayKeep(request, page.body.length)) {
+  if (!connections.mayKeep(request, page.body.length)) {
     // Only a faulty client requests megabytes of pages without reading them.
     request.socket.destroy();
     return;
@@ -114,7 +99,7 @@ async function answer(
 }
 
 /** Only path and query matter. An invalid target is simply not found. */
-function urlOf({ url: target = '' }: IncomingMessage): URL | undefined {
+function urlOf({ url: target = '' }: HttpRequest): URL | undefined {
   return URL.canParse(target, 'http://member') ? new URL(target, 'http://member') : undefined;
 }
 
@@ -127,7 +112,7 @@ function decodedPath({ pathname }: URL): string {
 }
 
 async function pageFor(
-  request: IncomingMessage,
+  request: HttpRequest,
   url: URL | undefined,
   { member, metrics, logins, console }: GatewayOptions,
 ): Promise<Page> {
@@ -165,7 +150,7 @@ async function pageFor(
 }
 
 /** For root alone, once users count. */
-async function statePage({ headers }: IncomingMessage, member: Member, logins: Logins): Promise<Page> {
+async function statePage({ headers }: HttpRequest, member: Member, logins: Logins): Promise<Page> {
   const metadata = { get: (name: string) => (name === 'authorization' ? headers.authorization : undefined) };
   const refusal = callerRefusal(member, logins, { peer: '', metadata, signal: neverOver, timeoutMs: undefined }, true);
   if (refusal !== undefined) return errorPage(refusal);
@@ -200,7 +185,7 @@ async function checkPage(
 }
 
 /** All metrics collectors accept gzip. */
-function takesGzip({ headers }: IncomingMessage): boolean {
+function takesGzip({ headers }: HttpRequest): boolean {
   const offers = String(headers['accept-encoding'] ?? '').split(',');
   return offers.some((offer) => /^\s*gzip\s*(;\s*q=(?!0(\.0*)?\s*$).*)?$/i.test(offer));
 }

@@ -3,10 +3,11 @@
  * has a deadline for its first request and for the next one after each answer. With pipelining several requests may be open at once. Knows
  * no page.
  */
-import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { httpHalfClosedMsMax, httpIdleMsMax, httpRequestMsMax } from '../base/limits.ts';
+import { httpHalfClosedMsMax, httpHeadBytesMax, httpIdleMsMax, httpRequestMsMax } from '../base/limits.ts';
 import type { AcceptedConnection, ProtocolServer } from '../grpc/protocol-server.ts';
+import type { HttpConnections, HttpHandler, HttpRequest } from './exchange.ts';
 
 export interface HttpDeadlines {
   /** Between an answer and the next request. */
@@ -17,22 +18,6 @@ export interface HttpDeadlines {
   readonly halfClosedMs?: number;
 }
 
-/** Access to a request's connection, for the code that answers requests. */
-export interface HttpConnections {
-  /** True while the client waits for us, after it has sent a whole request. */
-  waits(request: IncomingMessage, waits: boolean): void;
-  /** Calls `step` if the client ends its side while it waits for an answer: most likely it is gone. */
-  whenEnded(request: IncomingMessage, step: () => void): void;
-  /** Calls `step` if the connection closes before the answer is sent. Node tells only the answer whose turn it is. */
-  whenClosed(request: IncomingMessage, step: () => void): void;
-  /** A long answer follows. A client that takes nothing of it for the time limit of a request is cut. */
-  sends(request: IncomingMessage): void;
-  /** Whether an answer of `bytes` may wait for the client. */
-  mayKeep(request: IncomingMessage, bytes: number): boolean;
-  /** Whether so much is unsent that the next answer need not be made. */
-  isFull(request: IncomingMessage): boolean;
-}
-
 interface Peer {
   readonly connection: AcceptedConnection;
   /** The client sends no more. */
@@ -41,9 +26,9 @@ interface Peer {
   /** Answers not yet sent completely. */
   readonly open: Set<ServerResponse>;
   /** Requests whose clients wait for us. */
-  readonly waiting: Set<IncomingMessage>;
-  readonly whenEnded: Map<IncomingMessage, () => void>;
-  readonly whenClosed: Map<IncomingMessage, () => void>;
+  readonly waiting: Set<HttpRequest>;
+  readonly whenEnded: Map<HttpRequest, () => void>;
+  readonly whenClosed: Map<HttpRequest, () => void>;
 }
 
 export class Http1Server implements ProtocolServer, HttpConnections {
@@ -54,15 +39,22 @@ export class Http1Server implements ProtocolServer, HttpConnections {
   readonly #peers = new Map<Socket, Peer>();
   #draining = false;
 
-  /** `make` returns the server of the pages, which never listens. */
   constructor(
-    make: (connections: HttpConnections) => Server,
+    handler: HttpHandler,
     { idleMs = httpIdleMsMax, requestMs = httpRequestMsMax, halfClosedMs = httpHalfClosedMsMax }: HttpDeadlines = {},
   ) {
     this.#idleMs = idleMs;
     this.#requestMs = requestMs;
     this.#halfClosedMs = halfClosedMs;
-    this.#server = make(this);
+    // It never listens: `serve` passes connections to it.
+    this.#server = createServer(
+      { maxHeaderSize: httpHeadBytesMax, keepAliveTimeout: httpIdleMsMax, requestTimeout: 0, headersTimeout: 0 },
+      (request, response) => handler(request, response, this),
+    );
+    this.#server.on('clientError', (_error, socket) => {
+      if (socket.writable) socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n');
+      else socket.destroy();
+    });
     // A half-closed client may still read.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
     // Runs before the pages, which may answer at once.
@@ -111,7 +103,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     this.#server.emit('connection', socket);
   }
 
-  waits(request: IncomingMessage, waits: boolean): void {
+  waits(request: HttpRequest, waits: boolean): void {
     const peer = this.#peers.get(request.socket);
     if (peer === undefined) return;
     if (waits) peer.waiting.add(request);
@@ -120,23 +112,23 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     this.#allow(peer);
   }
 
-  whenEnded(request: IncomingMessage, step: () => void): void {
+  whenEnded(request: HttpRequest, step: () => void): void {
     this.#peers.get(request.socket)?.whenEnded.set(request, step);
   }
 
-  whenClosed(request: IncomingMessage, step: () => void): void {
+  whenClosed(request: HttpRequest, step: () => void): void {
     this.#peers.get(request.socket)?.whenClosed.set(request, step);
   }
 
-  sends({ socket }: IncomingMessage): void {
+  sends({ socket }: HttpRequest): void {
     socket.setTimeout(this.#requestMs);
   }
 
-  mayKeep(request: IncomingMessage, bytes: number): boolean {
+  mayKeep(request: HttpRequest, bytes: number): boolean {
     return this.#peers.get(request.socket)?.connection.mayKeep(bytes) ?? true;
   }
 
-  isFull(request: IncomingMessage): boolean {
+  isFull(request: HttpRequest): boolean {
     return this.#peers.get(request.socket)?.connection.full ?? false;
   }
 

@@ -3,15 +3,14 @@
  * Owns how bodies become calls; paths are in routes.ts, JSON in json-*.ts, answers in http-call.ts. A body must arrive before its
  * connection's deadline, which `waits` suspends while the client waits for us.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { answerPartBytes, jsonBodiesBytesMax, jsonBytesPerMessageByteMax } from '../base/limits.ts';
 import { RpcError, rpcError, toRpcError } from '../wire/errors.ts';
 import { LongAnswer } from '../wire/long-answer.ts';
 import { answerOf, type BidiStream, type Method, type ServiceTable } from '../wire/transport.ts';
 import { BodyBudget, JsonBody, type NextValue } from './body.ts';
 import { gatewayErrors } from './errors.ts';
+import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
 import { HttpCall } from './http-call.ts';
-import type { HttpConnections } from './http1-server.ts';
 import { JsonError, messageBytes } from './json-read.ts';
 import { type Route, routesOf } from './routes.ts';
 
@@ -24,8 +23,6 @@ export interface JsonApiOptions {
   /** Limit for all bodies that are arriving. */
   readonly bodiesBytesMax?: number;
   readonly onBug: (error: unknown) => void;
-  /** Is told when a client waits, and says how much may be sent to it. */
-  readonly connections: HttpConnections;
 }
 
 /** Result of looking up a path and method. */
@@ -54,15 +51,15 @@ export class JsonApi {
     return method === 'POST' ? route : 'notAllowed';
   }
 
-  serve(route: Route, request: IncomingMessage, response: ServerResponse): void {
-    const { streamBufferBytesMax, connections } = this.#options;
+  serve(route: Route, request: HttpRequest, response: HttpResponse, connections: HttpConnections): void {
+    const { streamBufferBytesMax } = this.#options;
     const call = new HttpCall(route, request, response, { bufferBytesMax: streamBufferBytesMax, connections });
     const body = new JsonBody(this.#budget, this.#options.messageBytesMax * jsonBytesPerMessageByteMax);
     call.signal.addEventListener('abort', () => {
       body.close();
       // Reads and drops what the client still sends, or its connection would stall.
       request.resume();
-      this.#options.connections.waits(request, false);
+      call.connections.waits(request, false);
     });
     if (call.over) request.resume();
     else if (route.method?.kind === 'bidi') this.#stream(route.method.call, call, body);
@@ -76,7 +73,8 @@ export class JsonApi {
       const found = called || call.over ? undefined : body.next(ended);
       if (found === undefined || found.type === 'more') return;
       called = true;
-      this.#options.connections.waits(call.request, true);
+      body.close();
+      call.connections.waits(call.request, true);
       const fail = (error: RpcError): void => call.refuse(error);
       this.#guarded(call, fail, () =>
         this.#call(method, call, this.#message(call.route, found, gatewayErrors.badJson)),
@@ -97,7 +95,7 @@ export class JsonApi {
     else if (method.kind === 'serverStream') method.call(message, call, call);
     else {
       // A client that is gone must not get a lock.
-      if (queued.test(call.route.name)) this.#options.connections.whenEnded(call.request, () => call.cut());
+      if (queued.test(call.route.name)) call.connections.whenEnded(call.request, () => call.cut());
       answerOf(method.call, message, call)
         .then(
           (answer) => {
@@ -119,7 +117,7 @@ export class JsonApi {
     let ended = false;
 
     const begin = (): void => {
-      this.#options.connections.waits(request, true);
+      call.connections.waits(request, true);
       method({ listen: (heard) => (sink = heard), pause: () => (paused = true), resume }, call, call);
     };
     const close = (): void => {

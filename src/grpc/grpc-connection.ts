@@ -12,6 +12,7 @@ import type { RequestHead } from '../h2/request-head.ts';
 import type { Stream } from '../h2/stream.ts';
 import type { StreamRoom, StreamShare } from '../h2/stream-room.ts';
 import { DirectSocket, largeChunkBytesMin } from '../socket/direct-socket.ts';
+import { remoteHost } from '../socket/remote-host.ts';
 import { ClientLine } from './client-line.ts';
 import type { Deadlines } from './deadlines.ts';
 import type { Call } from './grpc-call.ts';
@@ -71,7 +72,7 @@ export class GrpcConnection implements ConnectionHost, Peer {
     this.nowMs = performance.now();
     this.pingedMs = this.nowMs;
     this.idleSinceMs = this.nowMs;
-    this.#room = host.room.share(accepted.socket.remoteAddress ?? '');
+    this.#room = host.room.share(remoteHost(accepted.socket) ?? '');
     this.#http2 = new Connection(this, host.options.streamsPerConnectionMax, this.#room);
     accepted.keepsBy(() => this.#http2.keptBytes + this.#socket.writableLength + this.#lentBytes() + this.#partBytes);
   }
@@ -90,7 +91,7 @@ export class GrpcConnection implements ConnectionHost, Peer {
   }
 
   get name(): string {
-    this.#name ??= `${this.#socket.remoteAddress ?? 'unix'}:${this.#socket.remotePort}`;
+    this.#name ??= `${remoteHost(this.#socket) ?? 'unix'}:${this.#socket.remotePort}`;
     return this.#name;
   }
 

@@ -29,7 +29,11 @@ import { isGrpc } from './grpc-frames.ts';
 import type { CallOptions } from './grpc-peer.ts';
 import type { AcceptedConnection, ProtocolServer } from './protocol-server.ts';
 
+export type HttpStreamHandler = (stream: Stream, head: RequestHead, connection: AcceptedConnection) => void;
+
 export interface GrpcServerOptions extends CallOptions {
+  /** Serves requests whose content type is not gRPC's. Without it they are rejected. */
+  readonly http?: HttpStreamHandler;
   readonly streamsPerConnectionMax: number;
   /** Over all connections. Defaults to base/limits.ts; tests set a small one. */
   readonly streamsMax?: number;
@@ -130,14 +134,14 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   }
 
   called(connection: GrpcConnection, stream: Stream, head: RequestHead): void {
-    if (head.method !== 'POST') {
-      stream.refuse(405);
-      return;
-    }
-    if (!isGrpc(head.contentType)) {
-      stream.refuse(415);
-      return;
-    }
+    const { http } = this.options;
+    const hasGrpcType = isGrpc(head.contentType);
+    if (hasGrpcType && head.method === 'POST') this.#startCall(connection, stream, head);
+    else if (!hasGrpcType && http !== undefined) http(stream, head, connection.accepted);
+    else stream.refuse(head.method === 'POST' ? 415 : 405);
+  }
+
+  #startCall(connection: GrpcConnection, stream: Stream, head: RequestHead): void {
     const call = new Call(stream, head, connection);
     stream.user = call;
     const { certificateName } = connection;

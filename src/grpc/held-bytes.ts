@@ -1,5 +1,5 @@
 /**
- * Request bytes buffered while reading is paused, as one copy. A client may send single bytes, and a view of each would cost a hundred
+ * Request bytes that cannot be processed yet, as one copy. A client may send single bytes, and a view of each would cost a hundred
  * times as much.
  */
 
@@ -9,6 +9,11 @@ export class HeldBytes {
   #bytes: Buffer = nothing;
   #from = 0;
   #to = 0;
+
+  /** A view of the unread bytes. */
+  get bytes(): Buffer {
+    return this.#bytes.subarray(this.#from, this.#to);
+  }
 
   add(bytes: Uint8Array, from: number, to: number): this {
     const end = this.#to + to - from;

@@ -2,8 +2,8 @@
  * Writes the header blocks of answers in HPACK (RFC 7541 §6). The first answer puts the common fields into the client's table; later ones
  * refer to them by index. Owns what we know of that table. Blocks must be sent in the order in which they are written.
  */
-import type { FrameWriter } from './frame-writer.ts';
-import { flags, frameTypes, headerTableBytesDefault } from './words.ts';
+import { FrameWriter } from './frame-writer.ts';
+import { flags, frameHeadBytes, framePayloadBytesMax, frameTypes, headerTableBytesDefault } from './words.ts';
 
 /** End of a call: gRPC's code, and its text encoded for a header. */
 export interface EndStatus {
@@ -24,6 +24,8 @@ const literalKept = 0x40;
 const literalOnly = 0x00;
 const tableSizeZero = 0x20;
 const plainLengthMax = 127;
+/** The first octet and the two lengths of a literal field. */
+const literalOverheadMax = 11;
 const okStatus: EndStatus = { code: 0, text: '' };
 const endsBlock = flags.endHeaders;
 const endsBoth = flags.endHeaders | flags.endStream;
@@ -65,29 +67,45 @@ export class AnswerHeads {
     out.measured(at);
   }
 
-  /** Writes an answer that is only an HTTP status. */
-  httpStatus(out: FrameWriter, stream: number, status: number): void {
-    const at = this.#begin(out, stream, endsBoth);
-    out.byte(literalOnly | staticStatus);
-    text(out, String(status));
-    out.measured(at);
+  /** Writes the headers of a response that is not gRPC. They may be of any size: the writer grows as needed. */
+  httpStatus(out: FrameWriter, stream: number, status: number, fields: readonly HeadField[] = [], ends = true): void {
+    const block = this.#httpBlock(status, fields);
+    for (let from = 0; from < block.length; from += framePayloadBytesMax) {
+      const to = Math.min(block.length, from + framePayloadBytesMax);
+      const frameFlags = (to === block.length ? flags.endHeaders : 0) | (from === 0 && ends ? flags.endStream : 0);
+      out.reserve(frameHeadBytes + to - from);
+      out.head(to - from, from === 0 ? frameTypes.headers : frameTypes.continuation, frameFlags, stream);
+      out.raw(block, from, to);
+    }
+  }
+
+  #httpBlock(status: number, fields: readonly HeadField[]): Uint8Array {
+    const block = new FrameWriter(
+      fields.reduce((sum, [name, value]) => sum + name.length + value.length + literalOverheadMax, literalOverheadMax),
+    );
+    this.#updateTableSize(block);
+    block.byte(literalOnly | staticStatus);
+    text(block, String(status));
+    for (const field of fields) literal(block, field);
+    return block.written;
+  }
+
+  #updateTableSize(out: FrameWriter): void {
+    if (this.#sizeOwed) out.byte(tableSizeZero);
+    this.#sizeOwed = false;
   }
 
   #begin(out: FrameWriter, stream: number, frameFlags: number): number {
     const at = out.length;
     out.head(0, frameTypes.headers, frameFlags, stream);
-    if (this.#sizeOwed) out.byte(tableSizeZero);
-    this.#sizeOwed = false;
+    this.#updateTableSize(out);
     return at;
   }
 
   #answerHead(out: FrameWriter, field: HeadField | undefined): void {
     out.byte(staticStatus200);
     this.#contentType(out);
-    if (field === undefined) return;
-    out.byte(literalOnly);
-    text(out, field[0]);
-    text(out, field[1]);
+    if (field !== undefined) literal(out, field);
   }
 
   #contentType(out: FrameWriter): void {
@@ -121,6 +139,12 @@ export class AnswerHeads {
     text(out, 'grpc-message');
     text(out, status.text);
   }
+}
+
+function literal(out: FrameWriter, [name, value]: HeadField): void {
+  out.byte(literalOnly);
+  text(out, name);
+  text(out, value);
 }
 
 /** Writes a string without Huffman coding. */

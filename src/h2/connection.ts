@@ -7,7 +7,7 @@ import { ControlFrames } from './control-frames.ts';
 import { Floods } from './floods.ts';
 import { FrameReader, type FrameSink, readUint31, readUint32 } from './frame-reader.ts';
 import type { FrameWriter } from './frame-writer.ts';
-import { HeaderBlocks } from './header-blocks.ts';
+import { checkDependency, HeaderBlocks } from './header-blocks.ts';
 import type { RequestHead } from './request-head.ts';
 import type { Stream } from './stream.ts';
 import type { StreamShare } from './stream-room.ts';
@@ -184,7 +184,7 @@ export class Connection implements FrameSink, StreamsHost {
       case frameTypes.pushPromise:
         throw protocol('a client does not push');
       default:
-        this.#onOther(type, id, to - from);
+        this.#onOther(type, id, bytes, from, to - from);
     }
   }
 
@@ -262,12 +262,13 @@ export class Connection implements FrameSink, StreamsHost {
   }
 
   /** PRIORITY, GOAWAY and unknown frames are checked and ignored. */
-  #onOther(type: number, id: number, length: number): void {
+  #onOther(type: number, id: number, bytes: Uint8Array, from: number, length: number): void {
     this.#floods.idle();
     if (type === frameTypes.priority) {
       if (id === 0) throw protocol('PRIORITY of nothing');
       // Only a stream error by the RFC, but an idle or closed stream cannot be reset.
       if (length !== 5) throw frameSize();
+      checkDependency(id, bytes, from);
     } else if (type === frameTypes.goAway) {
       if (id !== 0) throw protocol('GOAWAY on a stream');
       if (length < 8) throw frameSize();

@@ -3,10 +3,16 @@
  * bytes and frames.
  */
 import { continuationsMax, headerBlockBytesMax } from '../base/limits.ts';
+import { readUint31 } from './frame-reader.ts';
 import { HeadReader, type RequestHead } from './request-head.ts';
 import { ConnectionFault, errorCodes, flags } from './words.ts';
 
 const priorityBytes = 5;
+
+/** Priorities are ignored, but a stream must not depend on itself (RFC 7540 §5.3.1). */
+export function checkDependency(id: number, bytes: Uint8Array, at: number): void {
+  if (readUint31(bytes, at) === id) throw new ConnectionFault(errorCodes.protocol, 'a stream depends on itself');
+}
 
 export class HeaderBlocks {
   readonly #heads = new HeadReader();
@@ -30,6 +36,7 @@ export class HeaderBlocks {
     }
     if ((frameFlags & flags.priority) !== 0) from += priorityBytes;
     if (from > to) throw new ConnectionFault(errorCodes.protocol, 'HEADERS too short for what they say they hold');
+    if ((frameFlags & flags.priority) !== 0) checkDependency(id, bytes, from - priorityBytes);
     this.ends = (frameFlags & flags.endStream) !== 0;
     if ((frameFlags & flags.endHeaders) !== 0) {
       this.head = this.#heads.read(bytes, from, to);

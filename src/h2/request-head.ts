@@ -9,6 +9,7 @@ import { type FieldSink, HpackDecoder } from './hpack-decoder.ts';
 export class RequestHead implements FieldSink {
   method = '';
   path = '';
+  authority: string | undefined;
   contentType: string | undefined;
   grpcTimeout: string | undefined;
   grpcEncoding: string | undefined;
@@ -19,7 +20,6 @@ export class RequestHead implements FieldSink {
   /** Has pseudo-fields, so it is no trailer. */
   pseudo = false;
   #scheme = '';
-  #authority = false;
   #bytes = 0;
   readonly #fields: HeaderField[] = [];
   /** Open streams that share it. */
@@ -38,6 +38,11 @@ export class RequestHead implements FieldSink {
   /** Whether it is a request that HTTP/2 allows. */
   get wellFormed(): boolean {
     return !this.malformed && this.method !== '' && this.#scheme !== '' && this.path !== '';
+  }
+
+  /** Regular fields, in the order received. */
+  get fields(): readonly HeaderField[] {
+    return this.#fields;
   }
 
   /** First value of a regular field. */
@@ -88,8 +93,8 @@ export class RequestHead implements FieldSink {
       this.malformed ||= this.path !== '' || value === '';
       this.path = value;
     } else {
-      this.malformed ||= this.#authority;
-      this.#authority = true;
+      this.malformed ||= this.authority !== undefined;
+      this.authority = value;
     }
   }
 }

@@ -1,13 +1,13 @@
 /**
- * Server side of one HTTP/2 stream: its two windows, and the gRPC messages and the status to send. Owns messages until they are written;
- * one data frame takes as many as fit. Received bytes go to its user, which reports when it has processed them.
+ * Server side of one HTTP/2 stream: its two windows, and the response to send, which is either gRPC messages and a status or HTTP headers
+ * and a body. Buffers the response until it is written. Received bytes go to its user, which reports when it has processed them.
  */
 import { waitingMessageBytes } from '../base/limits.ts';
 import type { AnswerHeads, EndStatus, HeadField } from './answer-heads.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import { LaterMessages } from './later-messages.ts';
 import type { KeptHead } from './stream-room.ts';
-import { frameHeadBytes, framePayloadBytesMax, frameTypes } from './words.ts';
+import { flags, frameHeadBytes, framePayloadBytesMax, frameTypes } from './words.ts';
 
 /** Serves the stream. */
 export interface StreamUser {
@@ -41,6 +41,14 @@ export interface StreamHome {
 
 /** Why a stream stopped writing: nothing to send or its own window closed; writer full; connection's window closed; turn over. */
 export type Stopped = 'idle' | 'full' | 'connection' | 'turn';
+
+/** A response that is not gRPC. */
+interface HttpOutput {
+  /** Unsent header blocks; an interim response may precede the final one. */
+  readonly heads: { readonly status: number; readonly fields: readonly HeadField[] }[];
+  /** The whole body is queued. */
+  complete: boolean;
+}
 
 const nothing = new Uint8Array(0);
 const prefixBytes = 5;
@@ -83,7 +91,7 @@ export class Stream {
   #later: LaterMessages | undefined;
   #headSent = false;
   #end: EndStatus | undefined;
-  #httpStatus = 0;
+  #http: HttpOutput | undefined;
 
   constructor(id: number, home: StreamHome, head: KeptHead, receiveWindow: number, sendWindow: number) {
     this.id = id;
@@ -100,7 +108,7 @@ export class Stream {
 
   /** The answer is complete, but perhaps not sent. */
   get ending(): boolean {
-    return this.#end !== undefined || this.#httpStatus !== 0;
+    return this.#end !== undefined || this.#http?.complete === true;
   }
 
   /** Queues a message, which is sent as windows allow. */
@@ -108,7 +116,7 @@ export class Stream {
     this.#send(message, prefixBytes);
   }
 
-  /** Queues messages that already have their prefixes. */
+  /** Queues messages that already have their prefixes, or a chunk of an HTTP body. */
   framed(messages: Uint8Array): void {
     this.#send(messages, 0);
   }
@@ -152,8 +160,22 @@ export class Stream {
   /** Answers with an HTTP status only. Ignored after a message. */
   refuse(httpStatus: number): void {
     if (this.closed || this.ending || this.#headSent || this.unsentBytes > 0) return;
-    this.#httpStatus = httpStatus;
-    if (!this.queued) this.#home.ready(this);
+    this.respond(httpStatus);
+    this.endBody();
+  }
+
+  /** Queues the headers of a response that is not gRPC. Continue with `framed` and `endBody`. */
+  respond(status: number, fields: readonly HeadField[] = []): void {
+    if (this.closed || this.ending) return;
+    this.#http ??= { heads: [], complete: false };
+    this.#http.heads.push({ status, fields });
+    this.#home.ready(this);
+  }
+
+  endBody(): void {
+    if (this.closed || this.#http === undefined) return;
+    this.#http.complete = true;
+    this.#home.ready(this);
   }
 
   /** Breaks off the answer. */
@@ -173,12 +195,13 @@ export class Stream {
 
   /** Has something to send that its own window allows. */
   get sendable(): boolean {
+    if (this.#http !== undefined && this.#http.heads.length > 0) return true;
     return this.unsentBytes > 0 ? this.sendWindow > 0 : this.ending && !this.localEnded;
   }
 
   /** Writes as much as it may in this turn. */
   write(out: FrameWriter, heads: AnswerHeads): Stopped {
-    const stopped = this.#write(out, heads);
+    const stopped = this.#http === undefined ? this.#write(out, heads) : this.#writeHttp(out, heads, this.#http);
     if (this.waitingBytes <= this.#wakeBelow) {
       this.#wakeBelow = -1;
       this.user?.drained();
@@ -215,10 +238,29 @@ export class Stream {
     }
   }
 
+  /** Chunks never share a DATA frame, because some clients parse each frame as one JSON value. */
+  #writeHttp(out: FrameWriter, heads: AnswerHeads, http: HttpOutput): Stopped {
+    for (let frames = 0; this.sendable; frames++) {
+      if (out.room < writeRoomBytes) return 'full';
+      if (frames === framesPerTurn) return 'turn';
+      const head = http.heads.shift();
+      const wanted = head === undefined ? this.#first.length - this.#written : 0;
+      if (wanted > 0 && this.#home.sendWindow <= 0) return 'connection';
+      const bytes = Math.max(0, Math.min(wanted, framePayloadBytesMax, this.sendWindow, this.#home.sendWindow));
+      const ends = http.complete && http.heads.length === 0 && bytes === this.unsentBytes;
+      if (head === undefined) this.#data(out, bytes, ends ? flags.endStream : 0);
+      else {
+        heads.httpStatus(out, this.id, head.status, head.fields, ends);
+        this.#headSent = head.status >= 200;
+      }
+      if (ends) this.#ended();
+    }
+    return 'idle';
+  }
+
   /** Writes the head; returns whether more is to come. */
   #begin(out: FrameWriter, heads: AnswerHeads): boolean {
     if (this.unsentBytes > 0) heads.head(out, this.id, this.headField);
-    else if (this.#httpStatus !== 0) heads.httpStatus(out, this.id, this.#httpStatus);
     else if (this.#end !== undefined) heads.headAndTrailers(out, this.id, this.#end, this.headField);
     else return false;
     this.#headSent = true;
@@ -234,8 +276,8 @@ export class Stream {
   }
 
   /** Writes one frame with the next `bytes` of unsent messages. */
-  #data(out: FrameWriter, bytes: number): void {
-    out.head(bytes, frameTypes.data, 0, this.id);
+  #data(out: FrameWriter, bytes: number, frameFlags = 0): void {
+    out.head(bytes, frameTypes.data, frameFlags, this.id);
     this.sendWindow -= bytes;
     this.#home.sendWindow -= bytes;
     this.unsentBytes -= bytes;

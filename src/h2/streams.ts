@@ -36,6 +36,8 @@ export class Streams implements StreamHome {
   /** Highest id used, and highest id served. */
   #usedMax = 0;
   lastServed = 0;
+  /** Highest id that the server has reset. Up to it, frames on closed streams may have been in flight and are discarded (§5.1). */
+  #resetMax = 0;
   /** Streams with higher ids are refused. The client knows. */
   servedMax = int31Max;
   /** Initial send window of a stream, and the shared one. */
@@ -64,7 +66,8 @@ export class Streams implements StreamHome {
     const stream = this.#open.get(id);
     if (stream !== undefined) this.#onTrailers(stream, head, ends);
     else if (id > this.#usedMax) this.#onRequest(head, id, ends);
-    else if (!ends) throw new ConnectionFault(errorCodes.protocol, 'a stream id is used again');
+    else if (!ends || head.pseudo) throw new ConnectionFault(errorCodes.protocol, 'a stream id is used again');
+    else if (id > this.#resetMax) throw new ConnectionFault(errorCodes.streamClosed, 'HEADERS on a closed stream');
     // Otherwise the trailers of a stream that we have reset.
     else this.#floods.idle();
   }
@@ -82,7 +85,8 @@ export class Streams implements StreamHome {
     const stream = this.#open.get(id);
     if (stream === undefined) {
       this.#insistUsed(id);
-      this.#floods.idle();
+      if (id > this.#resetMax) this.#refuse(id, errorCodes.streamClosed);
+      else this.#floods.idle();
       this.#tookOfAll(length);
       return;
     }
@@ -231,6 +235,7 @@ export class Streams implements StreamHome {
   /** Sends a reset for a stream that is refused or closed. */
   #refuse(id: number, code: number): void {
     if (code !== errorCodes.noError) this.#floods.idle();
+    this.#resetMax = Math.max(this.#resetMax, id);
     this.#control.resetStream(id, code);
     this.#host.sendable();
   }

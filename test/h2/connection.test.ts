@@ -397,6 +397,10 @@ describe('what ends the connection', () => {
     ['PRIORITY of 4 bytes', [http2Frame(2, 0, 1, Buffer.alloc(4))], codes.frameSize],
     ['PRIORITY of 6 bytes, of an idle stream', [http2Frame(2, 0, 7, Buffer.alloc(6))], codes.frameSize],
     ['PRIORITY of stream 0', [http2Frame(2, 0, 0, Buffer.alloc(5))], codes.protocol],
+    ['PRIORITY that depends on its own stream', [http2Frame(2, 0, 1, Buffer.of(0, 0, 0, 1, 9))], codes.protocol],
+    ['HEADERS that depend on their own stream', [http2Frame(1, 0x24, 3, Buffer.of(0x80, 0, 0, 3, 9))], codes.protocol],
+    ['a request with a lower stream id', [headers(5, true), headers(3, true)], codes.protocol],
+    ['trailers after the client reset the stream', [reset(1), headers(1, true, Buffer.of())], codes.streamClosed],
     ['a frame of 16385 bytes', [data(1, Buffer.alloc(16_385))], codes.frameSize],
   ];
   test.each(cases)('%s', (_name, frames, code) => {
@@ -852,4 +856,28 @@ test('30,000 frames in no order: a connection answers or ends, and keeps nothing
   expect(ended).toBeGreaterThan(50);
   expect(ended).toBeLessThan(600);
   expect(answered).toBeGreaterThan(500);
+});
+
+test('DATA on a closed stream is a stream error, unless the server has reset the stream', () => {
+  const peer = H2Peer.settled();
+  peer.send(headers(1), reset(1), data(1, Buffer.of(1)), headers(3));
+  lastCall(peer).stream.reset(8);
+  peer.send(data(3, Buffer.of(1)), headers(3, true, Buffer.of()));
+  expect(peer.resets).toEqual([
+    [1, codes.streamClosed],
+    [3, 8],
+  ]);
+  expect(peer.fault).toBeUndefined();
+});
+
+test('each chunk of an HTTP body has its own DATA frame, and the last one ends the stream', () => {
+  const peer = H2Peer.settled();
+  peer.send(headers(1, true));
+  const { stream } = lastCall(peer);
+  stream.respond(200);
+  for (const byte of [1, 2]) stream.framed(Buffer.of(byte));
+  stream.endBody();
+  peer.receive();
+  expect(peer.news().slice(1)).toEqual(['0/0 1: 01', '0/1 1: 02']);
+  expect([peer.connection.streamCount, peer.connection.keptBytes]).toEqual([0, 0]);
 });

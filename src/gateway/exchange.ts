@@ -1,0 +1,45 @@
+/** What the pages and the JSON gateway need from an HTTP server. Node's HTTP/1.1 objects and http2-exchange.ts both provide it. */
+import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
+import type { Socket } from 'node:net';
+
+export interface HttpRequest {
+  readonly method?: string | undefined;
+  readonly url?: string | undefined;
+  readonly headers: IncomingHttpHeaders;
+  readonly socket: Socket;
+  on(event: 'data', listener: (chunk: Buffer) => void): void;
+  on(event: 'end', listener: () => void): void;
+  pause(): void;
+  resume(): void;
+}
+
+export interface HttpResponse {
+  readonly headersSent: boolean;
+  /** Null unless this response has exclusive use of the socket. */
+  readonly socket: Socket | null;
+  writeHead(status: number, headers: OutgoingHttpHeaders): void;
+  flushHeaders(): void;
+  write(chunk: string | Uint8Array, written?: () => void): void;
+  end(chunk?: string | Uint8Array): void;
+  destroy(): void;
+  on(event: 'close' | 'error', listener: () => void): void;
+}
+
+/** The timeouts and the send budget that apply to a request. */
+export interface HttpConnections {
+  /** Suspends the request timeout while the client waits for the server. */
+  waits(request: HttpRequest, waits: boolean): void;
+  /** Calls `step` if the client half-closes the connection while it waits for a response: it has most likely gone. */
+  whenEnded(request: HttpRequest, step: () => void): void;
+  /** Calls `step` if the connection closes before the response is sent. Node notifies only the first of pipelined responses. */
+  whenClosed(request: HttpRequest, step: () => void): void;
+  /** Announces a large response, which is aborted if the client reads nothing for the request timeout. */
+  sends(request: HttpRequest): void;
+  /** Whether a response of `bytes` may be buffered for the client. */
+  mayKeep(request: HttpRequest, bytes: number): boolean;
+  /** Whether so much is buffered that the next response need not be produced. */
+  isFull(request: HttpRequest): boolean;
+}
+
+/** A handler that reads the body must add its listeners before it returns. */
+export type HttpHandler = (request: HttpRequest, response: HttpResponse, connections: HttpConnections) => void;
