@@ -7,6 +7,7 @@ import type { Socket } from 'node:net';
 import { assert } from '../base/assert.ts';
 import { peerFirstFrameBytesMax, peerFrameBytesMax } from '../base/limits.ts';
 import { DirectSocket, largeChunkBytesMin, readBytesPerTurnMax } from '../socket/direct-socket.ts';
+import { remoteHost } from '../socket/remote-host.ts';
 import { type Frame, type FrameBytes, FrameParser, type FrameType, FrameWriter } from './frame.ts';
 import { Headway } from './headway.ts';
 import { PartsJoiner } from './parts.ts';
@@ -55,7 +56,7 @@ export class Channel {
   constructor(socket: Socket) {
     this.#socket = socket;
     this.#direct = new DirectSocket(socket);
-    this.host = socket.remoteAddress ?? '?';
+    this.host = remoteHost(socket) ?? '?';
     this.address = `${this.host}:${socket.remotePort ?? 0}`;
     socket.setNoDelay(true);
     // Reads on demand: a stranger's bytes stay in the socket until a reader waits for them.
@@ -264,7 +265,9 @@ export class Channel {
     if (Number.isNaN(sentMs)) this.end('malformed ping');
     else if (frame.type === 'pong') {
       const nowMs = performance.now();
-      if (this.#headway.answered(sentMs, nowMs)) this.#onDrain?.();
+      // A pong echoes this process's clock. Any other value would corrupt the latency metrics.
+      if (sentMs < 0 || sentMs > nowMs) this.end('malformed pong');
+      else if (this.#headway.answered(sentMs, nowMs)) this.#onDrain?.();
       else {
         this.rttMs = nowMs - sentMs;
         this.onRoundTrip?.(this.rttMs);

@@ -1,0 +1,147 @@
+/**
+ * `npm run fuzz`: coverage-guided fuzzing of the parsers that read from the network, with Jazzer.js (libFuzzer). The targets are in
+ * test/fuzz. The fuzzer is installed on first use, so that `npm test` does not depend on it.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join, sep } from 'node:path';
+import { createInterface } from 'node:readline';
+import { pathToFileURL } from 'node:url';
+import { parseArgs } from 'node:util';
+import { owned } from './compat/owned.ts';
+import { compile } from './fuzz/compile.ts';
+import { installJazzer } from './fuzz/jazzer.ts';
+import { root } from './steps.ts';
+
+interface Target {
+  readonly name: string;
+  /** Space-separated path prefixes under src/ of the code that guides the fuzzer and whose coverage is reported. */
+  readonly sources: string;
+  /** Synchronous targets run without a thread switch for each input. */
+  readonly sync: boolean;
+}
+
+const targets: readonly Target[] = [
+  { name: 'hpack', sync: true, sources: 'h2/hpack- h2/huffman h2/header-field h2/header-table h2/request-head' },
+  {
+    name: 'peer',
+    sync: false,
+    sources: `peer/frame peer/parts peer/channel peer/byte-reader peer/codec peer/format2- peer/snapshot-codec peer/hello
+      peer/handshake peer/refusal raft/validate state/codec-read store/membership`,
+  },
+  {
+    name: 'gateway',
+    sync: false,
+    sources: 'gateway/json- gateway/base64 gateway/body gateway/http. gateway/http- gateway/http1-',
+  },
+  { name: 'http2', sync: false, sources: 'h2/ grpc/grpc- grpc/compression gateway/http2-' },
+];
+
+const home = join(root, '.cache', 'fuzz');
+/** More than one HTTP/2 frame of the maximum size. */
+const inputBytesMax = 20_000;
+/** An input that takes longer is reported as a hang. */
+const inputMsMax = 30_000;
+const progressEveryMs = 30_000;
+
+const help = `Usage: npm run fuzz [-- TARGET... --seconds=N]
+
+Fuzzes each target in turn and prints its executions and coverage. Targets: ${targets.map(({ name }) => name).join(', ')} (default: all).
+The corpus, coverage data and failing inputs are kept in .cache/fuzz/TARGET; a later run continues from that corpus.
+
+  --seconds=N   time for each target (default 600)
+
+Exits with 1 if an input fails. To reproduce it, copy it to test/fuzz/regressions/TARGET-NAME.bin and run: npx vitest run test/fuzz
+`;
+
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
+try {
+  process.exitCode = await main();
+} catch (error) {
+  process.stderr.write(`fuzz: ${(error as Error).message}\n`);
+  process.exitCode = 2;
+}
+
+async function main(): Promise<number> {
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: { seconds: { type: 'string', default: '600' }, help: { type: 'boolean', default: false } },
+  });
+  if (values.help) {
+    process.stdout.write(help);
+    return 0;
+  }
+  if (!/^[1-9]\d*$/.test(values.seconds)) throw new Error('--seconds must be a positive integer');
+  const selected = positionals.length === 0 ? targets : positionals.map(targetNamed);
+  const jazzer = installJazzer(home);
+  let failures = 0;
+  for (const target of selected) if (!(await fuzz(jazzer, target, Number(values.seconds)))) failures++;
+  return failures === 0 ? 0 : 1;
+}
+
+function targetNamed(name: string): Target {
+  const target = targets.find((each) => each.name === name);
+  if (target === undefined) throw new Error(`unknown target ${name}; --help lists the targets`);
+  return target;
+}
+
+/** Prints the result, and returns whether all inputs passed. */
+async function fuzz(jazzer: readonly string[], target: Target, seconds: number): Promise<boolean> {
+  const folder = join(home, target.name);
+  const command = [...jazzer, ...(await prepare(target, folder))];
+  const options = ['--', `-max_len=${inputBytesMax}`, `-artifact_prefix=${folder}${sep}`, '-print_final_stats=1'];
+  process.stderr.write(`${target.name}: fuzzing for ${seconds} s\n`);
+  const output = await run(target, [...command, ...options, `-max_total_time=${seconds}`]);
+  if (output === undefined) return false;
+  if (output.includes('no interesting inputs')) throw new Error(`Jazzer.js did not instrument the target:\n${output}`);
+  // Source coverage slows the target down, so it is measured by replaying the corpus.
+  const replay = [
+    '--mode=regression',
+    '--coverage',
+    '--coverageReporters=json-summary',
+    `--coverageDirectory=${folder}`,
+  ];
+  if ((await run(target, [...command, ...replay, ...options])) === undefined) return false;
+  const executions = Number(/number_of_executed_units: (\d+)/.exec(output)?.[1]).toLocaleString('en-US');
+  process.stdout.write(`${target.name}: no failure in ${executions} executions; ${coverageIn(folder)}\n`);
+  return true;
+}
+
+/** Compiles the target and writes its seed corpus. Returns Jazzer's arguments. */
+async function prepare({ name, sources, sync }: Target, folder: string): Promise<readonly string[]> {
+  const corpus = join(folder, 'corpus');
+  const build = join(folder, 'build');
+  await compile(`test/fuzz/${name}-target.ts`, build);
+  const entry = join(build, `test/fuzz/${name}-target.js`);
+  const { seeds } = (await import(pathToFileURL(entry).href)) as { seeds(): readonly Uint8Array[] };
+  mkdirSync(corpus, { recursive: true });
+  for (const [i, seed] of seeds().entries()) writeFileSync(join(corpus, `seed-${i}`), seed);
+  const includes = sources.split(/\s+/).map((source) => `--includes=${join(build, 'src', source)}`);
+  return [entry, corpus, ...includes, '--disableBugDetectors=.*', `--timeout=${inputMsMax}`, `--sync=${sync}`];
+}
+
+/** Returns Jazzer's output without its status lines. After a failure it prints that output and returns undefined. */
+async function run({ name }: Target, [program = '', ...args]: readonly string[]): Promise<string | undefined> {
+  const child = owned(spawn(program, args, { cwd: root, stdio: ['ignore', 'ignore', 'pipe'] }));
+  let output = '';
+  let status = 'loading';
+  createInterface({ input: child.stderr }).on('line', (line) => {
+    const [, executions, edges] = /^#(\d+)\s.* cov: (\d+)/.exec(line) ?? [];
+    if (executions === undefined) output += `${line}\n`;
+    else status = `${executions} executions, ${edges} edges`;
+  });
+  const progress = setInterval(() => process.stderr.write(`${name}: ${status}\n`), progressEveryMs);
+  const [code] = await once(child, 'close');
+  clearInterval(progress);
+  if (code === 0) return output;
+  process.stdout.write(`${output}${name}: FAILED after ${status}; --help explains how to reproduce it\n`);
+  return undefined;
+}
+
+function coverageIn(folder: string): string {
+  const kinds = ['statements', 'branches'] as const;
+  type Summary = { total: Record<(typeof kinds)[number], { covered: number; total: number }> };
+  const { total } = JSON.parse(readFileSync(join(folder, 'coverage-summary.json'), 'utf8')) as Summary;
+  return kinds.map((kind) => `${total[kind].covered} of ${total[kind].total} ${kind}`).join(', ');
+}

@@ -1,0 +1,61 @@
+/** The real protocol servers and services of a client port, on a member and sockets in memory. */
+import assert from 'node:assert/strict';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { protocolServers } from '../../src/gateway/client-port.ts';
+import { Metrics } from '../../src/ops/metrics.ts';
+import { Logins } from '../../src/services/auth/logins.ts';
+import { FakeMember } from '../services/fake-member.ts';
+import { MemorySocket } from './memory-socket.ts';
+import { failOnUncaught } from './uncaught.ts';
+
+/** Creating the services costs as much as many inputs, so inputs share them until the state has grown. */
+const commandsPerMember = 500;
+const metrics = new Metrics();
+const bugs: unknown[] = [];
+let member: FakeMember;
+let servers: ReturnType<typeof protocolServers> | undefined;
+
+/** The limits are small enough for a short input to reach. */
+function currentServers() {
+  if (servers !== undefined && member.proposed.length < commandsPerMember) return servers;
+  servers?.http2.close();
+  member = new FakeMember();
+  const logins = new Logins(member, { tokenTtlMs: 1_000, bcryptCost: 4 });
+  const limits = { streamsPerConnection: 8, streamBufferBytes: 512, keepAlivesPerStream: 2, jsonBodiesBytes: 4_096 };
+  servers = protocolServers({ member, metrics, logins, onBug: (error) => bugs.push(error), ...limits });
+  return servers;
+}
+
+/** Sends each chunk in its own turn, disconnects, and returns the output. Throws whatever would have ended a member. */
+export async function converse(protocol: 'http1' | 'http2', chunks: readonly Buffer[]): Promise<Buffer> {
+  const server = currentServers()[protocol];
+  const socket = new MemorySocket();
+  socket.on('error', () => socket.destroy());
+  let bufferedBytes = () => 0;
+  await failOnUncaught(async () => {
+    server.serve({
+      socket,
+      allow() {},
+      whenLate() {},
+      keepsBy: (count) => (bufferedBytes = count),
+      mayKeep: (bytes) => bufferedBytes() + bytes < 500_000,
+      full: false,
+    });
+    for (const chunk of chunks) {
+      if (socket.destroyed) break;
+      socket.push(chunk);
+      await nextTurn();
+    }
+    await nextTurn();
+    socket.destroy();
+    await nextTurn();
+  });
+  if (bugs.length > 0) throw bugs.splice(0)[0];
+  if (protocol === 'http2')
+    assert.deepEqual(
+      [server.room.streams, server.room.headBytes, bufferedBytes()],
+      [0, 0, 0],
+      'a closed connection still holds resources',
+    );
+  return Buffer.concat(socket.output);
+}
