@@ -4,9 +4,8 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
-import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { owned } from './compat/owned.ts';
@@ -90,11 +89,13 @@ function targetNamed(name: string): Target {
 async function fuzz(jazzer: readonly string[], target: Target, seconds: number): Promise<boolean> {
   const folder = join(home, target.name);
   const command = [...jazzer, ...(await prepare(target, folder))];
-  const options = ['--', `-max_len=${inputBytesMax}`, `-artifact_prefix=${folder}${sep}`, '-print_final_stats=1'];
+  const options = ['--', `-max_len=${inputBytesMax}`, `-artifact_prefix=${folder}${sep}`];
   process.stderr.write(`${target.name}: fuzzing for ${seconds} s\n`);
-  const output = await run(target, [...command, ...options, `-max_total_time=${seconds}`]);
+  const output = await run(target, 'fuzz.log', [...command, ...options, `-max_total_time=${seconds}`]);
   if (output === undefined) return false;
-  if (output.includes('no interesting inputs')) throw new Error(`Jazzer.js did not instrument the target:\n${output}`);
+  const [, count] = /^#(\d+)\s+DONE\s+cov:/m.exec(output) ?? [];
+  if (count === undefined)
+    throw new Error(`Jazzer.js stopped early or had no coverage feedback; see ${join(folder, 'fuzz.log')}`);
   // Source coverage slows the target down, so it is measured by replaying the corpus.
   const replay = [
     '--mode=regression',
@@ -102,8 +103,8 @@ async function fuzz(jazzer: readonly string[], target: Target, seconds: number):
     '--coverageReporters=json-summary',
     `--coverageDirectory=${folder}`,
   ];
-  if ((await run(target, [...command, ...replay, ...options])) === undefined) return false;
-  const executions = Number(/number_of_executed_units: (\d+)/.exec(output)?.[1]).toLocaleString('en-US');
+  if ((await run(target, 'coverage.log', [...command, ...replay, ...options])) === undefined) return false;
+  const executions = Number(count).toLocaleString('en-US');
   process.stdout.write(`${target.name}: no failure in ${executions} executions; ${coverageIn(folder)}\n`);
   return true;
 }
@@ -121,22 +122,30 @@ async function prepare({ name, sources, sync }: Target, folder: string): Promise
   return [entry, corpus, ...includes, '--disableBugDetectors=.*', `--timeout=${inputMsMax}`, `--sync=${sync}`];
 }
 
-/** Returns Jazzer's output without its status lines. After a failure it prints that output and returns undefined. */
-async function run({ name }: Target, [program = '', ...args]: readonly string[]): Promise<string | undefined> {
-  const child = owned(spawn(program, args, { cwd: root, stdio: ['ignore', 'ignore', 'pipe'] }));
-  let output = '';
-  let status = 'loading';
-  createInterface({ input: child.stderr }).on('line', (line) => {
-    const [, executions, edges] = /^#(\d+)\s.* cov: (\d+)/.exec(line) ?? [];
-    if (executions === undefined) output += `${line}\n`;
-    else status = `${executions} executions, ${edges} edges`;
-  });
-  const progress = setInterval(() => process.stderr.write(`${name}: ${status}\n`), progressEveryMs);
-  const [code] = await once(child, 'close');
-  clearInterval(progress);
+/**
+ * Returns Jazzer's output. After a failure it prints the output and returns undefined. The output goes to a file, because libFuzzer drops
+ * what a full pipe does not accept.
+ */
+async function run(
+  { name }: Target,
+  logName: string,
+  [program = '', ...args]: readonly string[],
+): Promise<string | undefined> {
+  const log = join(home, name, logName);
+  const file = openSync(log, 'w');
+  const child = owned(spawn(program, args, { cwd: root, stdio: ['ignore', file, file] }));
+  closeSync(file);
+  const progress = setInterval(() => process.stderr.write(`${name}: ${statusIn(log)}\n`), progressEveryMs);
+  const [code] = await once(child, 'close').finally(() => clearInterval(progress));
+  const output = readFileSync(log, 'utf8');
   if (code === 0) return output;
-  process.stdout.write(`${output}${name}: FAILED after ${status}; --help explains how to reproduce it\n`);
+  process.stdout.write(`${output.replace(/^#\d.*\n/gm, '')}${name}: FAILED; --help explains how to reproduce it\n`);
   return undefined;
+}
+
+function statusIn(log: string): string {
+  const [, executions, edges] = [...readFileSync(log, 'utf8').matchAll(/^#(\d+)\s.* cov: (\d+)/gm)].at(-1) ?? [];
+  return executions === undefined ? 'loading' : `${executions} executions, ${edges} edges`;
 }
 
 function coverageIn(folder: string): string {
