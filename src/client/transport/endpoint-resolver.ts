@@ -10,6 +10,8 @@ import { socketPath } from './endpoint.ts';
 const scheme = 'leasehold-endpoint';
 /** Minimum time between two look-ups of one name. */
 const lookupMsMin = 1_000;
+/** Time for a connection to close by itself before its socket is destroyed. */
+const shutdownMs = 100;
 
 /** The grpc-js target for an endpoint. Uses its own scheme, as grpc-js would take a host named `unix` for one. */
 export function channelTarget(target: string): string {
@@ -28,6 +30,8 @@ class EndpointResolver implements experimental.Resolver {
   #lastMs = Number.NEGATIVE_INFINITY;
   /** True once addresses were reported. A literal address needs no second look-up. */
   #told = false;
+  /** By host. Kept across look-ups, as grpc-js keeps using the first address object that it got for a host. */
+  readonly #sockets = new Map<string, SocketCloser>();
 
   constructor({ path }: experimental.GrpcUri, listener: experimental.ResolverListener) {
     this.#path = socketPath(path);
@@ -63,6 +67,7 @@ class EndpointResolver implements experimental.Resolver {
     this.#pending?.abort();
     this.#pending = undefined;
     this.#told = false;
+    for (const socket of this.#sockets.values()) socket.close();
   }
 
   async #find(pending: AbortController): Promise<void> {
@@ -91,9 +96,41 @@ class EndpointResolver implements experimental.Resolver {
     if (pending.signal.aborted) return;
     this.#pending = undefined;
     this.#told = true;
-    const value = hosts.map((host) => ({
-      addresses: [this.#path === undefined ? { host, port: this.#port } : { path: this.#path }],
-    }));
+    const value = hosts.map((host) => ({ addresses: [this.#addressOf(host)] }));
     this.#listener({ ok: true, value }, {}, null, '');
+  }
+
+  #addressOf(host: string): experimental.SubchannelAddress {
+    const socket = this.#sockets.get(host) ?? new SocketCloser();
+    this.#sockets.set(host, socket);
+    const address = this.#path === undefined ? { host, port: this.#port } : { path: this.#path };
+    return Object.defineProperty(address, 'signal', { enumerable: true, get: () => socket.signal() });
+  }
+}
+
+/**
+ * Destroys the newest socket to one address. grpc-js does not close a socket during its TCP or TLS handshake, so a silent host would keep
+ * the process alive. It does pass the address object to `net.connect`, which accepts a `signal`.
+ */
+class SocketCloser {
+  #controller = new AbortController();
+  #connecting = false;
+
+  /** A new signal for each `net.connect`, which reads it several times and leaves a listener on it. */
+  signal(): AbortSignal {
+    if (!this.#connecting) {
+      this.#connecting = true;
+      this.#controller = new AbortController();
+      queueMicrotask(() => {
+        this.#connecting = false;
+      });
+    }
+    return this.#controller.signal;
+  }
+
+  /** Deferred, so that an established connection can shut down in order. */
+  close(): void {
+    const controller = this.#controller;
+    setTimeout(() => controller.abort(), shutdownMs).unref();
   }
 }

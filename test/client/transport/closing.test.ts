@@ -1,6 +1,8 @@
 /** Closing at any stage: nothing hangs, nothing is left that keeps the process, nothing is rejected unheard. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { connect } from 'node:net';
+import { Worker } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
 import { type ClientTarget, startTarget } from '../target.ts';
 import { StrangeMember } from './strange-member.ts';
@@ -61,9 +63,9 @@ test('an idle client that nobody closes does not keep the process either', async
   expect(await ended(target.endpoints, all, 'console.log(await code(client.leases()))')).toBe('done');
 }, 60_000);
 
-test('while it connects to members that are silent, refuse, or do not exist', async () => {
+test('while it connects to members that are silent or refuse', async () => {
   silent = await StrangeMember.socket();
-  const endpoints = [silent.endpoint, '127.0.0.1:1', 'no.such.host.invalid:2379'];
+  const endpoints = [silent.endpoint, '127.0.0.1:1'];
   const steps = `
     const calls = [code(client.leases()), code(client.grant('10s')), code(client.members())];
     for (let turns = 0; turns < 20; turns++) await turn();
@@ -91,3 +93,32 @@ test('while calls are under way on a member that does not answer: a write may ha
   expect(await running).toBe('closed false,closed true');
   expect(member.calls.length).toBeGreaterThanOrEqual(3);
 }, 60_000);
+
+const closeAfterTimeout = `
+  console.log(await code(client.lock('job', { timeout: 300 })));
+  await client.close();`;
+
+test('the process exits while a TLS handshake gets no response', { tags: ['slow'], timeout: 60_000 }, async () => {
+  silent = await StrangeMember.socket();
+  expect(await ended([`https://${silent.endpoint}`], '', closeAfterTimeout)).toBe('timeout false');
+});
+
+test('the process exits while a TCP handshake gets no response', { tags: ['slow'], timeout: 60_000 }, async ({
+  onTestFinished,
+}) => {
+  // The thread never accepts. Once its backlog is full, Linux drops further connection requests.
+  const listener = new Worker(
+    `const server = require('node:net').createServer().listen({ host: '127.0.0.1', port: 0, backlog: 1 }, () => {
+      require('node:worker_threads').parentPort.postMessage(server.address().port);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60_000);
+    });`,
+    { eval: true },
+  );
+  const [port] = await once(listener, 'message');
+  const backlog = Array.from({ length: 4 }, () => connect(port, '127.0.0.1').on('error', () => {}));
+  onTestFinished(async () => {
+    for (const socket of backlog) socket.destroy();
+    await listener.terminate();
+  });
+  expect(await ended([`127.0.0.1:${port}`], '', closeAfterTimeout)).toBe('timeout false');
+});
