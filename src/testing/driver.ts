@@ -83,6 +83,7 @@ export class Driver {
   }
 
   stop(): void {
+    this.#asked = false;
     clearTimeout(this.#warning);
   }
 

@@ -1,4 +1,5 @@
-/** A key that belongs to whoever puts it first, for as long as he lives. */
+/** A key that belongs to the first process that puts it, for as long as that process lives. */
+import { withFlags } from '../errors.ts';
 import { bytesOf, type KeyLike, type ValueLike, wireKey } from '../values.ts';
 import type { Lanes } from '../watch/lanes.ts';
 import { Watch } from '../watch/watch.ts';
@@ -19,7 +20,7 @@ export async function claimKey(
   value: ValueLike,
   { ttl, label, ...settings }: ClaimOptions,
 ): Promise<Lease | undefined> {
-  // The caller may use his bytes again before the watch begins.
+  // The caller may reuse its buffer before the watch begins.
   const ownKey = Uint8Array.from(bytesOf(key));
   const wire = wireKey(ownKey, parts.core.namespace);
   const bytes = bytesOf(value);
@@ -30,7 +31,7 @@ export async function claimKey(
   const { answer, granted } = await txns.run(ttl, txnWith, settings);
   if (!answer.succeeded) return undefined;
   const lease = new Lease(parts, granted, label);
-  if (!lease.held()) throw lease.signal.reason;
+  if (!lease.held()) throw withFlags(lease.signal.reason, { mayHaveApplied: true });
   void endWithKey(lease, parts.lanes, ownKey, headerOf(answer).revision);
   return lease;
 }

@@ -2,6 +2,7 @@
  * A lease that is kept alive, with a signal that aborts before a member can end it. `held()`, `signal`, `remaining`, `lost` and every call
  * check the clocks first, so that a process that was paused too long learns of the loss before it sends anything more (F7).
  */
+import { budgetOf } from '../budget.ts';
 import { elapsedMs } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
@@ -55,7 +56,11 @@ export interface LeaseParts {
 
 /** Grants a lease and keeps it alive. */
 export async function makeLease(parts: LeaseParts, { ttl, label, ...options }: LeaseOptions): Promise<Lease> {
-  return new Lease(parts, await parts.calls.grant(ttl, options), label);
+  const budget = budgetOf(parts.core, options);
+  const lease = new Lease(parts, await parts.calls.grant(ttl, options), label);
+  if (lease.lost !== 'unreachable' || options.id !== undefined || budget().timeout === 0) return lease;
+  // The TTL counts from the first unanswered attempt, so an outage can use it up before the grant succeeds.
+  return new Lease(parts, await parts.calls.grant(ttl, { ...options, ...budget() }), label);
 }
 
 /**

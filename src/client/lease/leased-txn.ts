@@ -2,9 +2,10 @@
  * Txns that put keys under a lease of their own. leasehold makes the lease in the same call, and ends it with its last key. With etcd, or
  * beside members of an older release, it is granted first, and revoked if nothing was put.
  */
+import { type Budget, budgetOf } from '../budget.ts';
 import { type Instant, instantOf } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { LeaseError } from '../errors.ts';
+import { LeaseError, withFlags } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs, ttlSeconds } from '../values.ts';
 import type { Sparse } from '../wire/codec.ts';
@@ -30,6 +31,7 @@ export class LeasedTxns {
 
   /** `txnWith`: the txn, whose `success` puts name the lease. Sent once, as any write. */
   async run(ttl: Duration, txnWith: (lease: bigint) => Sparse<TxnRequest>, settings: CallSettings): Promise<LeasedTxn> {
+    const budget = budgetOf(this.#core, settings);
     if (!this.#lacking) {
       try {
         return await this.#runAtOnce(ttl, txnWith, settings);
@@ -38,7 +40,7 @@ export class LeasedTxns {
         this.#lacking = true;
       }
     }
-    return await this.#runInSteps(ttl, txnWith, settings);
+    return await this.#runInSteps(ttl, txnWith, budget);
   }
 
   async #runAtOnce(
@@ -59,20 +61,19 @@ export class LeasedTxns {
     return { answer, granted: { id, ttl: seconds, ttlMs, sent } };
   }
 
-  async #runInSteps(
-    ttl: Duration,
-    txnWith: (lease: bigint) => Sparse<TxnRequest>,
-    settings: CallSettings,
-  ): Promise<LeasedTxn> {
-    const granted = await this.#calls.grant(ttl, settings);
-    // What cannot be revoked now runs out by itself.
-    const giveBack = (): Promise<void> => this.#calls.revoke(granted.id).catch(() => undefined);
+  async #runInSteps(ttl: Duration, txnWith: (lease: bigint) => Sparse<TxnRequest>, budget: Budget): Promise<LeasedTxn> {
+    const granted = await this.#calls.grant(ttl, budget()).catch((error: unknown) => {
+      // Whatever became of the lease, no key was written.
+      throw error instanceof LeaseError ? withFlags(error, { mayHaveApplied: false }) : error;
+    });
+    // A lease that cannot be revoked in time expires.
+    const revoke = (): Promise<void> => this.#calls.revoke(granted.id, budget()).catch(() => undefined);
     try {
-      const answer = await this.#core.calls.call('txn', txnWith(granted.id), { kind: 'once' }, settings);
-      if (!answer.succeeded) await giveBack();
+      const answer = await this.#core.calls.call('txn', txnWith(granted.id), { kind: 'once' }, budget());
+      if (!answer.succeeded) await revoke();
       return { answer, granted };
     } catch (error) {
-      if (!(error instanceof LeaseError) || !error.mayHaveApplied) await giveBack();
+      if (!(error instanceof LeaseError) || !error.mayHaveApplied) await revoke();
       throw error;
     }
   }

@@ -15,6 +15,8 @@ export type KeepLease = (ttl: Duration, settings: CallSettings) => Promise<Lease
 export interface SessionOptions extends CallSettings {
   /** How long the cluster waits for a process that stopped renewing, before others may take its locks and terms; 15 s by default. */
   readonly ttl?: Duration | undefined;
+  /** Grants the TTL to the millisecond, from 100 ms on. etcd cannot. */
+  readonly exact?: boolean | undefined;
 }
 
 export const sessionTtl: Duration = '15s';

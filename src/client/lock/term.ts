@@ -1,7 +1,9 @@
 /** One term of an election's leader. */
 import { onAbort } from '../abort.ts';
+import { type Budget, budgetOf } from '../budget.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
+import { patiently } from '../transport/patience.ts';
 import { bytesOf, type ValueLike } from '../values.ts';
 import { headerOf } from '../wire/codec.ts';
 import { Held } from './held.ts';
@@ -35,13 +37,13 @@ export class Term extends Held {
   }
 
   /**
-   * Changes the leader's public value. Rejects with `lease_lost` or `not_held`, and changes nothing, if the term is over. After any other
-   * error the value may or may not have changed.
+   * Changes the leader's public value. Rejects with `lease_lost` or `not_held` if the term is over. The timeout and signal also cover the
+   * wait for earlier calls of `proclaim`.
    */
   proclaim(value: ValueLike, settings: CallSettings = {}): Promise<void> {
     const bytes = bytesOf(value);
-    const done = this.#proclaimed.then(() => this.#proclaim(bytes, settings));
-    this.#proclaimed = done.catch(() => {});
+    const done = this.#proclaimAfter(this.#proclaimed, bytes, settings);
+    this.#proclaimed = Promise.allSettled([this.#proclaimed, done]).then(() => {});
     return done;
   }
 
@@ -50,24 +52,39 @@ export class Term extends Held {
     return this.release(settings);
   }
 
+  async #proclaimAfter(earlier: Promise<void>, value: Uint8Array, settings: CallSettings): Promise<void> {
+    const { core } = this.parts;
+    const budget = budgetOf(core, settings);
+    const patience = { timeoutMs: budget().timeout, signal: settings.signal };
+    await patiently(core.clock, earlier, patience, () => 'an earlier call of proclaim has not completed');
+    await this.#proclaim(value, budget);
+  }
+
   /**
    * Writes only over the last known value: an earlier attempt that arrives late changes nothing, and one whose answer was lost is
    * recognised by its value.
    */
-  async #proclaim(value: Uint8Array, settings: CallSettings): Promise<void> {
+  async #proclaim(value: Uint8Array, budget: Budget): Promise<void> {
     const { key, token, use } = this.place;
     const put = { key, value, lease: use.session.id };
+    let mayHaveApplied = false;
+    const onAttempt = (inDoubt: boolean): void => {
+      mayHaveApplied ||= inDoubt;
+    };
     for (let tries = 0; tries < triesMax; tries++) {
       this.check();
       const request = proclaimTxn(heldCompares(key, token, put.lease), put, this.#modRevision);
-      const answer = await this.parts.core.calls.call('txn', request, { kind: 'repeatable' }, settings);
+      const answer = await this.parts.core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, budget());
       const found = kvOf(answer, 0);
       if (answer.succeeded) this.#modRevision = headerOf(answer).revision;
       else if (found?.createRevision === token) this.#modRevision = found.modRevision;
-      else throw new LeaseError('not_held', 'the term is over');
+      else throw new LeaseError('not_held', 'the term is over', { mayHaveApplied });
       if (answer.succeeded || (found !== undefined && sameBytes(found.value, value))) return;
     }
-    throw new LeaseError('unavailable', 'somebody else writes to the key of this term', { retryable: true });
+    throw new LeaseError('unavailable', 'somebody else writes to the key of this term', {
+      retryable: true,
+      mayHaveApplied,
+    });
   }
 }
 

@@ -37,10 +37,10 @@ const compareMod = 2;
 export async function claim(
   { calls, namespace }: Core,
   { key, value, lease, mayTake }: Claim,
-  settings: CallSettings,
+  settings: () => CallSettings,
 ): Promise<Claimed> {
   const wire = wireKey(key, namespace);
-  const looked = await calls.call('range', { key: wire }, { kind: 'read' }, settings);
+  const looked = await calls.call('range', { key: wire }, { kind: 'read' }, settings());
   let there = looked.kvs[0];
   let { revision } = headerOf(looked);
   const mustHold = (): void => {
@@ -53,7 +53,7 @@ export async function claim(
       success: [{ requestPut: { key: wire, value, lease: lease.id } }],
       failure: [{ requestRange: { key: wire } }],
     };
-    const answer = await calls.call('txn', request, { kind: 'repeatable', onAttempt: mustHold }, settings);
+    const answer = await calls.call('txn', request, { kind: 'repeatable', onAttempt: mustHold }, settings());
     ({ revision } = headerOf(answer));
     if (answer.succeeded) return { ours: true, there: true, revision };
     there = answer.responses[0]?.responseRange?.kvs[0];

@@ -4,6 +4,7 @@
  * Nothing is put under a lost lease.
  */
 import { onAbort } from '../abort.ts';
+import { budgetOf } from '../budget.ts';
 import { sleep } from '../clock.ts';
 import { closedError, LeaseError } from '../errors.ts';
 import type { Lease, LeaseParts } from '../lease/lease.ts';
@@ -72,7 +73,7 @@ export class Keeping {
   /** Resolves after the first put. If that fails, rejects and leaves no key behind. */
   async begin(settings: CallSettings): Promise<void> {
     try {
-      const put = await this.#put(() => true, settings);
+      const put = await this.#put(() => true, budgetOf(this.#parts.core, settings));
       if ('lease' in put) this.#kept = this.#keep(put);
     } catch (error) {
       void this.#plan.tenure.release(this.#key);
@@ -117,7 +118,7 @@ export class Keeping {
     undo();
     this.#over.abort();
     if (!closed.aborted) await tenure.release(this.#key);
-    wanted.end(closedError('the registration'));
+    wanted.end(closedError('the registration', true));
     lost('closed');
   }
 
@@ -162,7 +163,7 @@ export class Keeping {
       const wanted = await this.#plan.wanted.next(signal);
       if (wanted === undefined) return { reason: 'closed' };
       try {
-        const claimed = await claim(this.#parts.core, { key, value: wanted.value, lease, mayTake }, { signal });
+        const claimed = await claim(this.#parts.core, { key, value: wanted.value, lease, mayTake }, () => ({ signal }));
         if (!claimed.there) return { reason: 'deleted' };
         if (!claimed.ours) return { reason: 'replaced', taken: { key, revision: claimed.revision } };
         wanted.written();
@@ -170,7 +171,8 @@ export class Keeping {
       } catch (error) {
         const { code } = errorOf(error);
         if (code === 'lease_not_found') return { reason: 'deleted' };
-        await this.#pause(failures++, signal);
+        if (isPermanent(errorOf(error))) wanted.rejected(errorOf(error));
+        else await this.#pause(failures++, signal);
       }
     }
   }
@@ -184,7 +186,10 @@ export class Keeping {
       if (!tenure.over) await this.#pause(failures, signal);
       if (signal.aborted || tenure.over) return undefined;
       try {
-        const put = await this.#put((there) => there === undefined || tenure.owns(there.lease), { signal });
+        const put = await this.#put(
+          (there) => there === undefined || tenure.owns(there.lease),
+          () => ({ signal }),
+        );
         if ('lease' in put) return put;
         wait = put;
       } catch (error) {
@@ -194,9 +199,9 @@ export class Keeping {
   }
 
   /** Puts the key under a held lease, if `mayTake` allows it. */
-  async #put(mayTake: Claim['mayTake'], settings: CallSettings): Promise<Place | Taken> {
+  async #put(mayTake: Claim['mayTake'], settings: () => CallSettings): Promise<Place | Taken> {
     const { tenure, keyOf, wanted } = this.#plan;
-    const lease = await tenure.lease(settings);
+    const lease = await tenure.lease(settings());
     const key = keyOf(lease.id);
     this.#key = key;
     const taken = wanted.take();
@@ -212,6 +217,7 @@ export class Keeping {
       tenure.settled();
       return this.#place;
     } catch (error) {
+      if (isPermanent(errorOf(error))) taken.rejected(errorOf(error));
       if (errorOf(error).code !== 'lease_not_found' || !tenure.ended()) throw error;
       return await this.#put(mayTake, settings);
     }
@@ -236,4 +242,9 @@ export class Keeping {
 
 function errorOf(error: unknown): LeaseError {
   return error instanceof LeaseError ? error : new LeaseError('internal', String(error), { cause: error });
+}
+
+/** Whether the cluster has rejected a value, and would do so again. */
+function isPermanent({ code, mayHaveApplied }: LeaseError): boolean {
+  return code === 'request_too_large' || (code === 'permission_denied' && !mayHaveApplied);
 }

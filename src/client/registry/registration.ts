@@ -98,8 +98,8 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
 
   /**
    * Changes the value. Resolves when it is written, which may be after the key is registered again. Rejects with `timeout` or `cancelled`
-   * if that takes too long; the value is then still written later, unless a newer one replaces it. Rejects with `closed` if it never will
-   * be.
+   * if that takes too long; the value is then still written later, unless a newer one replaces it. Rejects with `closed` if the
+   * registration ends first. After `request_too_large` or `permission_denied`, the last written value stays registered.
    */
   async update(value: T, settings: CallSettings = {}): Promise<void> {
     if (this.#keeping.over) throw closedError('the registration');

@@ -9,6 +9,8 @@ export interface Taken {
   readonly value: Uint8Array;
   /** Reports that the value is written. */
   written(): void;
+  /** Reports that the value can never be written. The last written one takes its place, unless a newer one is requested. */
+  rejected(error: LeaseError): void;
 }
 
 interface Waiter {
@@ -21,12 +23,15 @@ export class Wanted {
   #value: Uint8Array;
   /** Number of the newest value. */
   #version = 1;
-  #written = 0;
+  /** Number of the newest value that was written or rejected. */
+  #settled = 0;
+  #lastWritten: Uint8Array;
   readonly #waiters = new Set<Waiter>();
   #wake: () => void = () => {};
 
   constructor(value: Uint8Array, clock: Clock) {
     this.#value = value;
+    this.#lastWritten = value;
     this.#clock = clock;
   }
 
@@ -58,19 +63,29 @@ export class Wanted {
   /** The newest value, written or not. */
   take(): Taken {
     const version = this.#version;
+    const value = this.#value;
     return {
-      value: this.#value,
+      value,
       written: () => {
-        this.#written = Math.max(this.#written, version);
-        for (const waiter of [...this.#waiters]) if (waiter.version <= version) waiter.settle();
+        this.#lastWritten = value;
+        this.#settle(version);
+      },
+      rejected: (error) => {
+        if (version === this.#version) this.#value = this.#lastWritten;
+        this.#settle(version, error);
       },
     };
+  }
+
+  #settle(version: number, error?: LeaseError): void {
+    this.#settled = Math.max(this.#settled, version);
+    for (const waiter of [...this.#waiters]) if (waiter.version <= version) waiter.settle(error);
   }
 
   /** The newest value, as soon as one is unwritten; undefined when the signal fires. For one caller at a time. */
   async next(signal: AbortSignal): Promise<Taken | undefined> {
     while (!signal.aborted) {
-      if (this.#written < this.#version) return this.take();
+      if (this.#settled < this.#version) return this.take();
       await new Promise<void>((resolve) => {
         const unlisten = onAbort(signal, resolve);
         this.#wake = () => {

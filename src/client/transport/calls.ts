@@ -123,6 +123,11 @@ export class Calls {
     };
   }
 
+  /** Marks the rejection of a token that the client cannot replace as permanent. */
+  classify(error: LeaseError): LeaseError {
+    return asksForToken(error) && this.#tokens?.renewable === false ? withFlags(error, { retryable: false }) : error;
+  }
+
   /** Takes in the error of a call or stream: it may show that the token is invalid or that the member has failed. */
   learn(channel: Channel, metadata: Metadata, error: LeaseError): void {
     if (asksForToken(error)) this.#tokens?.refused(metadata['token']);
@@ -181,6 +186,6 @@ export class Calls {
     const mayHaveApplied = applied || error.mayHaveApplied;
     if (this.#closed.aborted) return closedError('the client', mayHaveApplied);
     if (signal?.aborted === true) return cancelledError(signal, mayHaveApplied);
-    return withFlags(error, { mayHaveApplied, retryable: error.retryable && this.#mayBeRetried(error) });
+    return withFlags(this.classify(error), { mayHaveApplied });
   }
 }

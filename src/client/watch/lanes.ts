@@ -23,7 +23,8 @@ export function pauseAfter({ clock }: Core, failures: number): number {
 }
 
 /** Errors that no retry, on any member, would fix. */
-export function isFinal({ code }: LeaseError): boolean {
+export function isFinal({ code, retryable }: LeaseError): boolean {
+  if (code === 'invalid_auth_token') return !retryable;
   return ['permission_denied', 'auth_failed', 'unimplemented', 'invalid_argument', 'closed'].includes(code);
 }
 
@@ -143,7 +144,7 @@ class Lane {
     let broke: LeaseError | undefined;
     const asksCauses = this.#asksCauses;
     const stream = new WatchStream((failure) => {
-      const error = streamError(failure);
+      const error = this.#core.calls.classify(streamError(failure));
       if (error.code === 'unimplemented' && asksCauses) {
         this.#asksCauses = false;
         if (this.#stream === stream) this.#open();

@@ -154,7 +154,8 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
   }
 
   /** @internal */
-  cancelled(error: LeaseError, atOnce: boolean): void {
+  cancelled(cause: LeaseError, atOnce: boolean): void {
+    const error = this.#lanes.core.calls.classify(cause);
     // Older servers say "permission denied" to an expired token.
     const renewable = asksForToken(error) || (error.code === 'permission_denied' && atOnce);
     if (renewable && !this.#renewed) {
