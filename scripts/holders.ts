@@ -1,10 +1,11 @@
 /**
  * `npm run holders`: tests holders of locks, terms and leases under faults, in rounds. A running process that believes to hold something
- * must be its only holder for the cluster. The last line of a failure is the command that replays it.
+ * must be a holder in the cluster's state. The last line of a failure is the command that replays it.
  */
 import { randomBytes } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
+import { kinds } from '../test/client/faults/plan.ts';
 import { runReal } from '../test/client/faults/real/rounds.ts';
 import { Totals } from '../test/client/faults/said.ts';
 import { runRounds } from './holders/simulated.ts';
@@ -16,11 +17,13 @@ const help = `Usage: npm run holders [-- flags]
 Clients of leasehold/client compete for one lock, on virtual time, while their processes are paused, suspended, cut off, closed and killed,
 their wall clocks jump, and members die. Checked at every step: a running process believes to hold only what the cluster gave to nobody
 else; the first look after a pause says lost where it is; a store that checks tokens takes nothing stale; at the end the lock is
-free for who wants it, and closed clients leave nothing behind. docs/TESTING.md has more.
+free for who wants it, and closed clients leave nothing behind. A semaphore never exceeds its limit, and no reader holds beside a
+writer. docs/TESTING.md has more.
 
   --rounds=N        so many rounds from a random seed, or from --seed   (default 200)
   --seed=0x…        this one; with --rounds: N from here
-  --kind=KIND       only bare (leases and a key), lock or election      (default: drawn)
+  --kind=KIND       only bare (leases and a key), lock, election,
+                    semaphore or read-write                             (default: drawn)
   --real            real processes and time: a member, holders that compete for locks through a TCP proxy, and are stopped (SIGSTOP)
                     and cut off; a round is one fault                   (needs npm run build)
   --naive           holders without signal and tokens, to count what the others are spared; exit code 1 if nothing is seen
@@ -50,7 +53,7 @@ if (flags.has('help')) {
 if (args.length > 0) refuse(`"${args[0]}" is no flag`);
 const json = flags.get('write-out') === 'json';
 const kind = flags.get('kind') ?? 'any';
-if (!['any', 'bare', 'lock', 'election'].includes(kind)) refuse(`--kind=${kind} is none of bare, lock, election`);
+if (!['any', ...kinds].includes(kind)) refuse(`--kind=${kind} is none of ${kinds.join(', ')}`);
 process.exitCode = flags.has('real') ? await real() : await simulated();
 
 async function simulated(): Promise<number> {
@@ -129,6 +132,7 @@ function list(counts: Readonly<Record<string, number>>): string {
 function print(totals: Totals, seconds: number, about: string): void {
   say(`faults: ${list(totals.faults)}`);
   say(`${totals.holds} holds (${list(totals.kinds)}), ${totals.changes} changes of owner, ${totals.writes} writes`);
+  say(`${totals.sharedHolds} holds began beside other readers or semaphore holders`);
   say(`${totals.looks} first looks after a pause or a jump, ${totals.looksLost} said lost`);
   say(`${totals.timedOut} holds had been ended by a timer when another was let in`);
   say(`${totals.turnedAway} late writes turned away by their token`);

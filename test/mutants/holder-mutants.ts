@@ -129,4 +129,50 @@ export const holderMutants: readonly Mutant[] = [
     caughtBy: ['V10', 'V9'],
     hunts,
   },
+  {
+    id: 'H12',
+    what: 'a semaphore admits one waiter too many',
+    edits: [
+      edit(
+        'src/client/lock/mode.ts',
+        'sameMode.length >= capacity)',
+        'sameMode.length >= capacity + Number(capacity > 1))',
+      ),
+    ],
+    caughtBy: ['F8'],
+    hunts,
+  },
+  {
+    id: 'H13',
+    what: 'a full semaphore admits a new request at once',
+    edits: [edit('src/client/lock/queue-wire.ts', 'count(2) <= capacity', 'count(2) <= capacity + 1')],
+    caughtBy: ['F8'],
+    hunts,
+  },
+  {
+    id: 'H14',
+    what: 'a reader does not wait for an earlier writer',
+    edits: [
+      edit(
+        'src/client/lock/mode.ts',
+        'if (otherMode !== undefined)',
+        'if (otherMode !== undefined && Number.isFinite(capacity))',
+      ),
+    ],
+    caughtBy: ['F9'],
+    hunts,
+  },
+  {
+    id: 'H15',
+    what: 'a writer ignores earlier readers',
+    edits: [
+      edit(
+        'src/client/lock/queue-wire.ts',
+        'sameMode: ranges.flat()',
+        'sameMode: ranges.flat().filter(({ key }) => !textOf(key).includes("shared:"))',
+      ),
+    ],
+    caughtBy: ['F3'],
+    hunts,
+  },
 ];

@@ -22,6 +22,7 @@ export class Checks {
   readonly looks = { all: 0, lost: 0 };
   /** Holds whose time was over while their process ran: their signal had aborted by a timer. */
   timedOut = 0;
+  sharedHolds = 0;
 
   constructor(truth: Truth, store: Store, nowMs: () => number) {
     this.#truth = truth;
@@ -34,7 +35,7 @@ export class Checks {
     const changed = this.#truth.look(members);
     for (const contender of this.contenders) {
       const { hold } = contender;
-      if (hold === undefined || hold.token === this.#truth.owner || !contender.running) continue;
+      if (hold === undefined || this.#truth.owns(hold.token) || !contender.running) continue;
       // The timers of a process that goes on run in the instant in which it does.
       if (this.#nowMs() > contender.excusedUntilMs) this.#mustKnow(contender, hold);
       if (changed) this.#mustNotBelieve(contender, hold);
@@ -43,10 +44,23 @@ export class Checks {
 
   /** A contender was told that it holds; it has not looked yet. */
   acquired(contender: Contender, hold: Hold): void {
-    const { owner } = this.#truth;
-    if (hold.token === owner || !hold.held()) return;
+    if (hold.sharing !== undefined) this.#mustBeCompatible(contender, hold);
+    if (this.#truth.owns(hold.token) || !hold.held()) return;
     if (contender.plan.look === 'naive') this.overlaps++;
-    else throw this.#violation('F3', contender, hold, 'was told that it holds');
+    else throw this.#violation(invariantOf(hold), contender, hold, 'was told that it holds');
+  }
+
+  /** Compares what the current owners requested, so that a key with the wrong mode is detected too. */
+  #mustBeCompatible(contender: Contender, hold: Hold): void {
+    if (!hold.held()) return;
+    const others = this.contenders.flatMap((other) =>
+      other.hold && this.#truth.owns(other.hold.token) ? [other.hold] : [],
+    );
+    if (others.length > 0) this.sharedHolds++;
+    if (others.some(({ sharing }) => sharing !== hold.sharing))
+      throw this.#violation('F9', contender, hold, 'holds beside a holder of another mode');
+    if (typeof hold.sharing === 'number' && others.length >= hold.sharing)
+      throw this.#violation('F8', contender, hold, `is holder ${others.length + 1} of ${hold.sharing}`);
   }
 
   /** The process goes on, or its wall clock jumped, `lostMs` after it ran last by the clock that went further. Before anything runs. */
@@ -60,18 +74,18 @@ export class Checks {
     if (!believes && hold.held()) throw this.#violation('F7', contender, hold, `said lost by ${look}, then held`);
     if (believes && lostMs >= hold.ttlMs)
       throw this.#violation('F7', contender, hold, `says held by ${look} after ${lostMs.toFixed(3)} ms`);
-    if (believes && hold.token !== this.#truth.owner)
-      throw this.#violation('F7', contender, hold, `says held by ${look}`);
+    if (believes && !this.#truth.owns(hold.token)) throw this.#violation('F7', contender, hold, `says held by ${look}`);
   }
 
   /** A write leaves, after the contender looked in its way. */
   writes(contender: Contender, hold: Hold, delayMs: number): void {
-    const stale = hold.token !== this.#truth.owner;
+    const stale = !this.#truth.owns(hold.token);
     const { look } = contender.plan;
     // Who waits for a timer is told a moment after the process goes on.
     const owed = look !== 'naive' && !(look === 'timer' && this.#nowMs() <= contender.excusedUntilMs);
     if (stale && owed) throw this.#violation('F7', contender, hold, 'writes, having looked');
-    this.#store.write(hold.token, delayMs, stale);
+    // Only exclusive holders can be fenced by the greatest token.
+    if (hold.sharing === undefined) this.#store.write(hold.token, delayMs, stale);
   }
 
   /** At the end. */
@@ -100,10 +114,14 @@ export class Checks {
   }
 
   #violation(invariant: string, contender: Contender, hold: Hold, what: string): Violation {
-    const { owner } = this.#truth;
     const text = `${contender.name} (${contender.plan.look}, ttl ${hold.ttlMs} ms) with token ${hold.token} ${what}`;
-    return new Violation(invariant, this.#nowMs(), `${text}; owner: ${owner ?? 'nobody'}`);
+    return new Violation(invariant, this.#nowMs(), `${text}; owners: ${this.#truth.owners.join() || 'none'}`);
   }
+}
+
+function invariantOf({ sharing }: Hold): string {
+  if (sharing === undefined) return 'F3';
+  return sharing === 'read' ? 'F9' : 'F8';
 }
 
 /** What the hold says when it is looked at in that way. */

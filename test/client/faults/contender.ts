@@ -22,6 +22,7 @@ export class Contender {
   readonly process: ClientProcess;
   readonly #clock: Clock;
   readonly #kind: Kind;
+  readonly #limit: number | undefined;
   readonly #prng: Prng;
   readonly #checks: Checks;
   readonly #stop = new AbortController();
@@ -38,12 +39,13 @@ export class Contender {
   constructor(
     name: string,
     plan: ContenderPlan,
-    parts: { process: ClientProcess; kind: Kind; prng: Prng; checks: Checks },
+    parts: { process: ClientProcess; kind: Kind; limit: number | undefined; prng: Prng; checks: Checks },
   ) {
     this.name = name;
     this.plan = plan;
     this.process = parts.process;
     this.#kind = parts.kind;
+    this.#limit = parts.limit;
     this.#clock = parts.process.clock;
     this.#prng = parts.prng;
     this.#checks = parts.checks;
@@ -89,7 +91,7 @@ export class Contender {
 
   #acquire(): Promise<Hold | undefined> {
     const { client, plan } = this;
-    const wish: Wish = { client, clock: this.#clock, ttlMs: plan.ttlMs, stop: this.#stop.signal };
+    const wish: Wish = { client, clock: this.#clock, ttlMs: plan.ttlMs, stop: this.#stop.signal, limit: this.#limit };
     return plan.look === 'naive' ? naiveHold(wish) : waysToHold[this.#kind](wish);
   }
 

@@ -1,10 +1,14 @@
 /** Something held by a client's process, as its user sees it, and the ways to come by it. */
-import type { Client, Held } from '../../../src/client/client.ts';
+import type { Client, Held, LockOptions } from '../../../src/client/client.ts';
 import { type Clock, sleep } from '../../../src/client/clock.ts';
 import type { Lease } from '../../../src/client/lease/lease.ts';
 import type { Kind } from './plan.ts';
 
+/** What was requested: a read lock, or a semaphore with this limit. Undefined for exclusive holds. */
+export type Sharing = 'read' | number | undefined;
+
 export interface Hold {
+  readonly sharing?: Sharing;
   readonly token: bigint;
   /** What the cluster counts, in ms. */
   readonly ttlMs: number;
@@ -28,6 +32,7 @@ export interface Wish {
   readonly clock: Clock;
   readonly ttlMs: number;
   readonly stop: AbortSignal;
+  readonly limit?: number | undefined;
 }
 
 /** By a key that is created if it is not there, under a lease: what one does who has no locks. Undefined: told to stop. */
@@ -53,20 +58,36 @@ async function bareHold({ client, clock, ttlMs, stop }: Wish): Promise<Hold | un
   return undefined;
 }
 
+function acquire(client: Client, sharing: Sharing, options: LockOptions): Promise<Held> {
+  if (typeof sharing === 'number') return client.semaphore(name, { ...options, limit: sharing });
+  return sharing === 'read' ? client.readLock(name, options) : client.lock(name, options);
+}
+
+function tryAcquire(client: Client, sharing: Sharing, options: LockOptions): Promise<Held | undefined> {
+  if (typeof sharing === 'number') return client.trySemaphore(name, { ...options, limit: sharing });
+  return sharing === 'read' ? client.tryReadLock(name, options) : client.tryLock(name, options);
+}
+
+/** A shared hold or, with probability `exclusiveShare`, an exclusive one on the same name. */
+async function mixedHold(wish: Wish, usual: Sharing, exclusiveShare: number): Promise<Hold> {
+  const sharing = wish.clock.random() < exclusiveShare ? undefined : usual;
+  return Object.assign(await lockHold(wish, sharing), { sharing });
+}
+
 /** By a lock: tried with a lease of its own, or waited for under a session of the client's own or one that is brought. */
-async function lockHold({ client, clock, ttlMs, stop }: Wish): Promise<Hold | undefined> {
+async function lockHold({ client, clock, ttlMs, stop }: Wish, sharing?: Sharing): Promise<Hold> {
   const drawn = clock.random();
   if (drawn < 0.3) {
-    const held = await client.tryLock(name, { ttl: ttlMs, signal: stop });
+    const held = await tryAcquire(client, sharing, { ttl: ttlMs, signal: stop });
     if (held !== undefined) return heldHold(held, ttlMs, () => held.release());
   }
   if (drawn < 0.5) {
-    const held = await client.lock(name, { ttl: ttlMs, signal: stop });
+    const held = await acquire(client, sharing, { ttl: ttlMs, signal: stop });
     return heldHold(held, ttlMs, () => held.release());
   }
   const session = await client.session({ ttl: ttlMs, signal: stop });
   try {
-    const held = await client.lock(name, { session, signal: stop });
+    const held = await acquire(client, sharing, { session, signal: stop });
     return heldHold(held, ttlMs, async (way) => {
       if (way < 0.7) await held.release().finally(() => session.close());
       else await session.close();
@@ -93,6 +114,8 @@ export const waysToHold: Readonly<Record<Kind, (wish: Wish) => Promise<Hold | un
   bare: bareHold,
   lock: lockHold,
   election: electionHold,
+  semaphore: (wish) => mixedHold(wish, wish.limit, 0.05),
+  'read-write': (wish) => mixedHold(wish, 'read', 0.3),
 };
 
 function heldHold(held: Held, ttlMs: number, release: (way: number) => Promise<void>): Hold {

@@ -5,8 +5,9 @@
 import { Prng } from '../../../src/base/prng.ts';
 import type { ResumeOrder, Way } from '../../../src/testing/test-cluster.ts';
 
-/** What is competed for: a key that is created if absent under a lease, a lock, an election. */
-export type Kind = 'bare' | 'lock' | 'election';
+/** What contenders compete for. `bare` is a key that is created under a lease if it is absent. */
+export const kinds = ['bare', 'lock', 'election', 'semaphore', 'read-write'] as const;
+export type Kind = (typeof kinds)[number];
 
 /**
  * How a holder looks before each write. `timer`: at a signal that it read once, which only a timer can abort. `naive`: not at all; it
@@ -35,6 +36,8 @@ export type Fault = { readonly atMs: number; readonly forMs: number } & (
 export interface Plan {
   readonly seed: bigint;
   readonly kind: Kind;
+  /** The limit, if the kind is `semaphore`. */
+  readonly limit?: number;
   readonly members: 1 | 3;
   readonly memberDrifts: readonly number[];
   readonly contenders: readonly ContenderPlan[];
@@ -53,7 +56,17 @@ export interface DrawOptions {
   readonly naive?: boolean | undefined;
 }
 
-export function drawPlan(seed: bigint, { kind, naive = false }: DrawOptions = {}): Plan {
+export function drawPlan(seed: bigint, { kind: only, naive = false }: DrawOptions = {}): Plan {
+  const prng = new Prng(seed, 'mode');
+  const drawn = prng.chance(0.4) ? prng.pick<Kind>(['semaphore', 'read-write']) : undefined;
+  const kind = naive ? undefined : (only ?? drawn);
+  const limit = prng.pick([1, 2, 2, 3]);
+  if (kind === 'semaphore') return { ...drawRound(seed, { kind }, limit), limit };
+  return drawRound(seed, { kind, naive }, kind === 'read-write' ? 2 : 0);
+}
+
+/** `extra` contenders keep a queue behind a lock that has several holders. */
+function drawRound(seed: bigint, { kind, naive = false }: DrawOptions, extra: number): Plan {
   const prng = new Prng(seed, 'plan');
   if (!naive && prng.chance(0.08)) return drawLimits(seed, prng, kind);
   const members = prng.chance(0.2) ? 3 : 1;
@@ -61,7 +74,7 @@ export function drawPlan(seed: bigint, { kind, naive = false }: DrawOptions = {}
   const drifted = (): number => drift * (prng.chance(0.5) ? prng.pick([-1, 1]) : 2 * prng.unit() - 1);
   const drawnKind = prng.pick<Kind>(['lock', 'lock', 'bare', 'bare', 'election']);
   const looks: readonly Look[] = naive ? ['naive'] : ['held', 'guard', 'signal', 'timer'];
-  const contenders = Array.from({ length: prng.between(2, 4) }, () => ({
+  const contenders = Array.from({ length: prng.between(2, 4) + extra }, () => ({
     ttlMs: 1_000 * prng.pick([2, 2, 2, 2, 3, 3, 4, 6, 10]),
     drift: drifted(),
     look: prng.pick(looks),

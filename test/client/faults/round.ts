@@ -17,6 +17,8 @@ export interface RoundReport {
   readonly simulatedMs: number;
   readonly faults: Readonly<Record<string, number>>;
   readonly holds: number;
+  /** Holds that began beside another holder, as readers and semaphores allow. */
+  readonly sharedHolds: number;
   readonly writes: number;
   /** Changes of owner. */
   readonly changes: number;
@@ -54,7 +56,13 @@ export async function runRound(plan: Plan): Promise<RoundReport> {
   for (const [i, contenderPlan] of plan.contenders.entries()) {
     const process = cluster.process({ drift: contenderPlan.drift });
     const prng = new Prng(seed, `contender ${i}`);
-    const contender = new Contender(`c${i}`, contenderPlan, { process, kind: plan.kind, prng, checks });
+    const contender = new Contender(`c${i}`, contenderPlan, {
+      process,
+      kind: plan.kind,
+      limit: plan.limit,
+      prng,
+      checks,
+    });
     checks.contenders.push(contender);
     running.push(contender.run());
   }
@@ -75,6 +83,7 @@ export async function runRound(plan: Plan): Promise<RoundReport> {
     simulatedMs: nowMs(),
     faults: strikes.counts,
     holds: sum(({ holds }) => holds),
+    sharedHolds: checks.sharedHolds,
     writes: sum(({ writes }) => writes),
     changes: truth.changes,
     looks: checks.looks.all,
@@ -91,11 +100,12 @@ export async function runRound(plan: Plan): Promise<RoundReport> {
 async function mustBeFree(cluster: TestCluster, { kind, contenders }: Plan, truth: Truth): Promise<void> {
   const { clock } = cluster;
   const client = cluster.client();
+  const exclusive = kind === 'semaphore' || kind === 'read-write' ? 'lock' : kind;
   const tokens = [...truth.tokens];
   const wish = { client, clock, ttlMs: 2_000, stop: new AbortController().signal };
   const within = Math.max(...contenders.map(({ ttlMs }) => ttlMs)) * 1.01 + 15_000;
   const nowMs = (): number => clock.monotonicMs();
-  const hold = await owed(cluster.until(waysToHold[kind](wish), { within }), 'V9', nowMs, 'the lock is not free');
+  const hold = await owed(cluster.until(waysToHold[exclusive](wish), { within }), 'V9', nowMs, 'the lock is not free');
   const greater = tokens.find((token) => hold !== undefined && token >= hold.token);
   if (greater !== undefined) throw new Violation('F1', nowMs(), `token ${hold?.token} after ${greater}`);
   await cluster.until(hold?.release(0) ?? Promise.resolve());

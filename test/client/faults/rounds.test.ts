@@ -20,6 +20,16 @@ test('whoever runs and believes is the only one who was let in', { timeout: 120_
   expect(totals.holds).toBeGreaterThan(totals.rounds);
 });
 
+test.each(['semaphore', 'read-write'] as const)(
+  '%s rounds have concurrent holders, within the rules',
+  { tags: ['slow'] },
+  async (kind) => {
+    let sharedHolds = 0;
+    for (const seed of [1n, 2n, 3n]) sharedHolds += (await runRound(drawPlan(seed, { kind }))).sharedHolds;
+    expect(sharedHolds).toBeGreaterThan(0);
+  },
+);
+
 test('the same seed is the same round', async () => {
   const [one, other] = [await runRound(drawPlan(0x2an)), await runRound(drawPlan(0x2an))];
   expect(other.fingerprint).toBe(one.fingerprint);

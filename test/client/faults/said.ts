@@ -27,6 +27,7 @@ export class Totals {
   readonly kinds: Record<string, number> = {};
   readonly faults: Record<string, number> = {};
   holds = 0;
+  sharedHolds = 0;
   writes = 0;
   changes = 0;
   looks = 0;
@@ -43,6 +44,7 @@ export class Totals {
     for (const [fault, count] of Object.entries(report.faults)) this.faults[fault] = (this.faults[fault] ?? 0) + count;
     this.simulatedMs += report.simulatedMs;
     this.holds += report.holds;
+    this.sharedHolds += report.sharedHolds;
     this.writes += report.writes;
     this.changes += report.changes;
     this.looks += report.looks;

@@ -156,7 +156,7 @@ export class Strikes {
 
   #whom(whom: Whom): Contender | undefined {
     const { contenders } = this.#checks;
-    const { owner } = this.#truth;
+    const [owner] = this.#truth.owners;
     const found = whom === 'owner' ? contenders.find(({ hold }) => hold?.token === owner) : contenders[whom];
     return found?.dead === true ? undefined : found;
   }

@@ -1,6 +1,6 @@
 /**
- * Who owns the lock, as the cluster has it: the oldest key of the queue in the newest state that any member has applied. Looked at after
- * every step of virtual time, so that the moment at which another one is let in is the moment at which this changes.
+ * The owners of the lock in the newest state that any member has applied. It is read after every step of virtual time, and derived from
+ * the documented key layout without the library's code.
  */
 
 import type { Range } from '../../../src/state/command.ts';
@@ -8,9 +8,9 @@ import { rangeOf } from '../../../src/state/range.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
 
 export class Truth {
-  readonly #oldest: Range;
+  readonly #queue: Range;
   #revision = 0;
-  #owner: bigint | undefined;
+  #owners: readonly bigint[] = [];
   /** Every token that ever owned. */
   readonly tokens = new Set<bigint>();
   /** How often it changed. */
@@ -19,29 +19,42 @@ export class Truth {
   constructor(prefix: string) {
     const rangeEnd = Buffer.from(prefix);
     rangeEnd[rangeEnd.length - 1] = (rangeEnd.at(-1) ?? 0) + 1;
-    const oldestFirst = { sortOrder: 'ascend', sortTarget: 'create', limit: 1 } as const;
-    this.#oldest = { ...rangeOf(Buffer.from(prefix), rangeEnd), ...oldestFirst, keysOnly: true };
+    const oldestFirst = { sortOrder: 'ascend', sortTarget: 'create' } as const;
+    this.#queue = { ...rangeOf(Buffer.from(prefix), rangeEnd), ...oldestFirst, keysOnly: true };
   }
 
-  /** Its token: the create revision of its key. */
-  get owner(): bigint | undefined {
-    return this.#owner;
+  /** Their tokens, oldest first. */
+  get owners(): readonly bigint[] {
+    return this.#owners;
   }
 
-  /** True: somebody else owns it than at the last look, or nobody. */
+  owns(token: bigint): boolean {
+    return this.#owners.includes(token);
+  }
+
+  /** Returns whether the owners have changed since the last call. */
   look(members: readonly TestMember[]): boolean {
     let newest: TestMember['node'];
     for (const { node } of members)
       if (node !== undefined && node.machine.revision > (newest?.machine.revision ?? this.#revision)) newest = node;
     if (newest === undefined) return false;
     this.#revision = newest.machine.revision;
-    const found = newest.machine.range(this.#oldest);
-    const kv = found.type === 'range' ? found.kvs[0] : undefined;
-    const token = kv === undefined ? undefined : BigInt(kv.createRevision);
-    if (token === this.#owner) return false;
-    this.#owner = token;
-    if (token !== undefined) this.tokens.add(token);
+    const found = newest.machine.range(this.#queue);
+    const kvs = found.type === 'range' ? found.kvs : [];
+    const count = ownerCount(kvs.map(({ key }) => Buffer.from(key).toString()));
+    const owners = kvs.slice(0, count).map(({ createRevision }) => BigInt(createRevision));
+    if (owners.join() === this.#owners.join()) return false;
+    this.#owners = owners;
+    for (const token of owners) this.tokens.add(token);
     this.changes++;
     return true;
   }
+}
+
+/** How many of the oldest keys own the lock. */
+function ownerCount(keys: readonly string[]): number {
+  const [tag, limit = 'Infinity'] = /\/(?:shared|limit:(\d+)):/.exec(keys[0] ?? '') ?? [];
+  if (tag === undefined) return 1;
+  const firstOther = keys.findIndex((key) => !key.includes(tag));
+  return Math.min(Number(limit), firstOther < 0 ? keys.length : firstOther);
 }
