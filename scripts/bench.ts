@@ -13,6 +13,7 @@ import { roadArguments, roadHelp } from './bench/road-arguments.ts';
 import { measureRoads } from './bench/roads.ts';
 import { stepsArguments, stepsHelp } from './bench/steps/arguments.ts';
 import { steps } from './bench/steps/steps.ts';
+import { waiters, waitersArguments, waitersHelp } from './bench/waiters.ts';
 import { Lacking } from './compat/client.ts';
 import { NoEtcd } from './etcd/program.ts';
 
@@ -22,6 +23,7 @@ try {
   else if (args[0] === 'late') await run(lateArguments(args.slice(1)), lateHelp, checked(late));
   else if (args[0] === 'steps') await run(stepsArguments(args.slice(1)), stepsHelp, checked(steps));
   else if (args[0] === 'lists') await run(listsArguments(args.slice(1)), listsHelp, checked(lists));
+  else if (args[0] === 'waiters') await run(waitersArguments(args.slice(1)), waitersHelp, waiters);
   else await run(roadArguments(args), roadHelp, measureRoads);
 } catch (error) {
   if (!(error instanceof NoEtcd || error instanceof Lacking || error instanceof NotPrepared)) throw error;

@@ -58,6 +58,7 @@ export const roadHelp = `Usage: npm run bench -- [road…] [flags]
        npm run bench -- late [case…] [flags]         how late leases end, whatever happens to the leader; the same
        npm run bench -- lists [flags]                clients that list much, and others beside them; the same
        npm run bench -- steps [flags]                how long large requests hold the members; the same
+       npm run bench -- waiters [flags]              requests per hand-off of a lock with many waiters; the same
 
 Starts members as processes on free loopback ports, each road on fresh ones, and prints what it measured. Roads:
 

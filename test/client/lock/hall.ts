@@ -21,7 +21,7 @@ export class Hall {
   readonly #clients: Client[] = [];
   readonly #own: Client;
 
-  private constructor(target: ClientTarget) {
+  constructor(target: ClientTarget) {
     this.target = target;
     this.#line = lineTo(target.endpoints[0] as string);
     this.#own = new Client({ endpoints: target.endpoints });

@@ -304,10 +304,9 @@ describe('who gives up', () => {
     const waiting = client.lock('nobody', { ttl: '20s', signal: stop.signal });
     await asked.opened;
     await new Promise((resolve) => setImmediate(resolve));
-    const startMs = performance.now();
     stop.abort();
-    await expect(waiting).rejects.toMatchObject({ code: 'cancelled' });
-    expect(performance.now() - startMs).toBeLessThan(2_000);
+    const nextTurn = new Promise((resolve) => setImmediate(resolve));
+    await expect(Promise.race([waiting, nextTurn])).rejects.toMatchObject({ code: 'cancelled' });
   });
 
   test.each(['applied', 'not applied', 'applied later'] as const)(
