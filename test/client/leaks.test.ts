@@ -27,9 +27,11 @@ async function run(endpoints: readonly string[], many: number, ...more: string[]
 
 function expectNothingLeft(said: Said): void {
   expect(said.unhandled).toEqual([]);
-  expect(said.resourcesAfter).toEqual(said.resourcesBefore);
-  expect(said.handlesAfter).toBe(said.handlesBefore);
-  expect(said.timersAfter).toBe(said.timersBefore);
+  // Work that was pending at the start, such as the module loader's, may have finished since.
+  for (const [kind, count] of Object.entries(said.resourcesAfter))
+    expect(count, kind).toBeLessThanOrEqual(said.resourcesBefore[kind] ?? 0);
+  expect(said.handlesAfter).toBeLessThanOrEqual(said.handlesBefore);
+  expect(said.timersAfter).toBeLessThanOrEqual(said.timersBefore);
   expect(
     Object.values(said.listeners).every((count) => count === 0),
     JSON.stringify(said.listeners),

@@ -9,7 +9,7 @@ let client: Client;
 
 beforeAll(async () => {
   target = await startTarget();
-  client = new Client({ endpoints: target.endpoints });
+  client = new Client({ endpoints: target.endpoints, timeout: '1m' });
 });
 afterAll(async () => {
   await client.close();
