@@ -1,5 +1,5 @@
 /**
- * The pages for users against the library: every example of `docs/CLIENT.md` and `README.md` compiles as a file of its
+ * The pages for users against the library: every example of `docs/CLIENT.md`, `docs/LOCKS.md` and `README.md` compiles as a file of its
  * own, and those of the guide are run on a test cluster, where they print what the page says (`// prints …`). Those
  * marked `no-run` need what a test has not: certificates, a service.
  */
@@ -32,7 +32,7 @@ function examplesOf(path: string): readonly Example[] {
   return found;
 }
 
-const examples = examplesOf('docs/CLIENT.md');
+const examples = ['docs/CLIENT.md', 'docs/LOCKS.md'].flatMap(examplesOf);
 
 /** What examples find around them. */
 const around = `import type { Client as AnyClient } from 'leasehold/client';
@@ -46,10 +46,26 @@ declare global {
 }
 `;
 
-test('every example compiles', () => {
+/** Uses of `Credentials` that compiled with a release. */
+const releasedPrograms = `import { Client, type ClientOptions, type Credentials } from 'leasehold/client';
+// 0.1.0
+const userOf = (c: Credentials): string => c.user.trim();
+const userIn = (options: ClientOptions): string | undefined => options.auth?.user;
+interface Mine extends Credentials { readonly team: string }
+const mine: Mine = { user: 'u', password: 'p', team: 't' };
+new Client({ endpoints: [], auth: mine });
+// 0.2.0
+const auth: Credentials = { token: 't' };
+const secretOf = (c: Credentials): string => ('token' in c ? c.token : c.password);
+new Client({ endpoints: [], auth });
+// @ts-expect-error
+const misspelled: Credentials = { username: 'u', password: 'p' };
+`;
+
+test('every example compiles, and so do programs for earlier releases', () => {
   const { config } = ts.readConfigFile(`${root}tsconfig.json`, ts.sys.readFile);
   const { options } = ts.parseJsonConfigFileContent({ ...config, include: [], files: ['a.ts'] }, ts.sys, root);
-  const all = [...examples, ...examplesOf('README.md')];
+  const all = [...examples, ...examplesOf('README.md'), { code: releasedPrograms }];
   const sources = new Map(all.map(({ code }, i) => [`${root}example-${i}.ts`, `${code}\nexport {};\n`]));
   sources.set(`${root}around.ts`, around);
   const strict = { ...options, incremental: false, noUnusedLocals: false };
