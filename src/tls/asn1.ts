@@ -1,6 +1,6 @@
 /**
  * Loads the ASN.1 packages on first use. Only creating certificates and reading CRLs needs them, and loading them would slow down every
- * start. The bundler does not follow this `require`, so they also stay outside the bundled programs.
+ * start. The bundler does not follow `createRequire`, so they also stay outside the bundled programs.
  */
 import { createRequire } from 'node:module';
 import type * as Schema from '@peculiar/asn1-schema';
@@ -13,11 +13,21 @@ interface Asn1Packages {
   readonly x509: typeof X509;
 }
 
-let loaded: Asn1Packages | undefined;
+const loaded = new Map<string, unknown>();
 
-export function asn1Packages(): Asn1Packages {
-  if (loaded !== undefined) return loaded;
-  const load = createRequire(import.meta.url);
-  loaded = { asn1: load('asn1js'), schema: load('@peculiar/asn1-schema'), x509: load('@peculiar/asn1-x509') };
-  return loaded;
+function load<T>(name: string): T {
+  if (!loaded.has(name)) loaded.set(name, createRequire(import.meta.url)(name));
+  return loaded.get(name) as T;
 }
+
+export const asn1Packages: Asn1Packages = {
+  get asn1() {
+    return load<typeof Asn1>('asn1js');
+  },
+  get schema() {
+    return load<typeof Schema>('@peculiar/asn1-schema');
+  },
+  get x509() {
+    return load<typeof X509>('@peculiar/asn1-x509');
+  },
+};

@@ -53,13 +53,13 @@ const algorithms: ReadonlyMap<string, { readonly oid: string; readonly hash: str
 
 /** A new root CA. */
 export function newAuthority(name: string, days: number, nowMs: number): KeyPair {
-  const { keyCertSign, cRLSign } = asn1Packages().x509.KeyUsageFlags;
+  const { keyCertSign, cRLSign } = asn1Packages.x509.KeyUsageFlags;
   return issue(name, constraints(true, keyCertSign | cRLSign), days, nowMs);
 }
 
 /** A certificate signed by the first certificate of `ca`. Throws if the type of the CA's key is not supported. */
 export function newCertificate(ca: KeyPair, { purpose, name, hosts, days }: CertificateOrder, nowMs: number): KeyPair {
-  const { x509 } = asn1Packages();
+  const { x509 } = asn1Packages;
   const usages = [x509.id_kp_clientAuth, ...(purpose === 'host' ? [x509.id_kp_serverAuth] : [])];
   const extensions = [
     ...constraints(false, x509.KeyUsageFlags.digitalSignature),
@@ -71,14 +71,14 @@ export function newCertificate(ca: KeyPair, { purpose, name, hosts, days }: Cert
 
 /** A self-signed certificate, for connections that are encrypted but not authenticated. */
 export function selfSigned(name: string, hosts: readonly string[], days: number, nowMs: number): KeyPair {
-  const { digitalSignature, keyCertSign, cRLSign } = asn1Packages().x509.KeyUsageFlags;
+  const { digitalSignature, keyCertSign, cRLSign } = asn1Packages.x509.KeyUsageFlags;
   const extensions = [...constraints(true, digitalSignature | keyCertSign | cRLSign), ...alternativeNames(hosts)];
   return issue(name, extensions, days, nowMs);
 }
 
 /** Without `ca`, the certificate is self-signed. */
 function issue(name: string, extensions: readonly Extension[], days: number, nowMs: number, ca?: Issuer): KeyPair {
-  const { schema, x509 } = asn1Packages();
+  const { schema, x509 } = asn1Packages;
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const publicKeyInfo = publicKey.export({ type: 'spki', format: 'der' });
   const keyId = new x509.SubjectKeyIdentifier(createHash('sha1').update(publicKeyInfo).digest());
@@ -110,7 +110,7 @@ function issue(name: string, extensions: readonly Extension[], days: number, now
 
 /** Verifiers find the CA by its exact subject and key identifier, so both are copied from its certificate. */
 function issuerOf({ cert, key }: KeyPair): Issuer {
-  const { schema, x509 } = asn1Packages();
+  const { schema, x509 } = asn1Packages;
   const { tbsCertificate } = schema.AsnConvert.parse(new X509Certificate(cert).raw, x509.Certificate);
   const issuer = { name: tbsCertificate.subject, key: createPrivateKey(key) };
   const keyId = tbsCertificate.extensions?.find(({ extnID }) => extnID === x509.id_ce_subjectKeyIdentifier);
@@ -124,7 +124,7 @@ function algorithmOf(key: KeyObject): {
   readonly signatureAlgorithm: AlgorithmIdentifier;
   readonly hash: string | null;
 } {
-  const { x509 } = asn1Packages();
+  const { x509 } = asn1Packages;
   const type = key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? '';
   const found = algorithms.get(type);
   if (found === undefined)
@@ -137,14 +137,14 @@ function algorithmOf(key: KeyObject): {
 }
 
 function subjectOf(commonName: string): Name {
-  const { x509 } = asn1Packages();
+  const { x509 } = asn1Packages;
   const value = new x509.AttributeValue({ utf8String: commonName });
   const attribute = new x509.AttributeTypeAndValue({ type: commonNameOid, value });
   return new x509.Name([new x509.RelativeDistinguishedName([attribute])]);
 }
 
 function constraints(isCa: boolean, keyUsage: number): readonly Extension[] {
-  const { x509 } = asn1Packages();
+  const { x509 } = asn1Packages;
   return [
     extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: isCa }), true),
     extension(x509.id_ce_keyUsage, new x509.KeyUsage(keyUsage), true),
@@ -152,13 +152,13 @@ function constraints(isCa: boolean, keyUsage: number): readonly Extension[] {
 }
 
 function alternativeNames(hosts: readonly string[]): readonly Extension[] {
-  const { x509 } = asn1Packages();
+  const { x509 } = asn1Packages;
   if (hosts.length === 0) return [];
   return [extension(x509.id_ce_subjectAltName, new x509.SubjectAlternativeName(hosts.map(generalName)))];
 }
 
 function generalName(host: string): GeneralName {
-  const { x509 } = asn1Packages();
+  const { x509 } = asn1Packages;
   if (isIP(host) === 0) return new x509.GeneralName({ dNSName: host });
   if (isIP(host) === 4) return new x509.GeneralName({ iPAddress: host });
   // The package misreads a zone and the dotted form (::ffff:1.2.3.4). The URL parser rewrites the latter in hexadecimal.
@@ -166,10 +166,10 @@ function generalName(host: string): GeneralName {
 }
 
 function extension(extnID: string, value: object, critical = false): Extension {
-  const { schema, x509 } = asn1Packages();
+  const { schema, x509 } = asn1Packages;
   return new x509.Extension({ extnID, critical, extnValue: new schema.OctetString(encode(value)) });
 }
 
 function encode(value: object): Buffer {
-  return Buffer.from(asn1Packages().schema.AsnConvert.serialize(value));
+  return Buffer.from(asn1Packages.schema.AsnConvert.serialize(value));
 }

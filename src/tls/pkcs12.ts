@@ -26,7 +26,7 @@ const ids = {
 
 /** `name`: what the browser shows. */
 export function pkcs12({ cert, key }: KeyPair, name: string, password: string): Buffer {
-  const { asn1 } = asn1Packages();
+  const { asn1 } = asn1Packages;
   const certificate = new X509Certificate(cert).raw;
   const privateKey = createPrivateKey(key).export({ type: 'pkcs8', format: 'der' });
   const attributes = set(
@@ -43,7 +43,7 @@ export function pkcs12({ cert, key }: KeyPair, name: string, password: string): 
 }
 
 function macData(content: Buffer, password: string): AsnType {
-  const { asn1 } = asn1Packages();
+  const { asn1 } = asn1Packages;
   const salt = randomBytes(saltBytes);
   const mac = createHmac('sha1', derived(password, salt, 3, hashBytes))
     .update(content)
@@ -52,7 +52,7 @@ function macData(content: Buffer, password: string): AsnType {
 }
 
 function encryptedData(content: Buffer, password: string): AsnType {
-  const { asn1 } = asn1Packages();
+  const { asn1 } = asn1Packages;
   const { algorithm, bytes } = encrypted(content, password);
   const ciphertext = new asn1.Primitive({ idBlock: contextTag, valueHex: bytes });
   return typed(ids.encryptedData, sequence(integer(0), sequence(objectId(ids.data), algorithm, ciphertext)));
@@ -95,12 +95,11 @@ function utf16(text: string): Buffer {
 /** The ASN.1 tag `[0]`. */
 const contextTag = { tagClass: 3, tagNumber: 0 };
 
-const sequence = (...value: AsnType[]): AsnType => new (asn1Packages().asn1.Sequence)({ value });
-const set = (...value: AsnType[]): AsnType => new (asn1Packages().asn1.Set)({ value });
-const explicit = (...value: AsnType[]): AsnType =>
-  new (asn1Packages().asn1.Constructed)({ idBlock: contextTag, value });
-const objectId = (value: string): AsnType => new (asn1Packages().asn1.ObjectIdentifier)({ value });
-const integer = (value: number): AsnType => new (asn1Packages().asn1.Integer)({ value });
-const octets = (valueHex: Buffer): AsnType => new (asn1Packages().asn1.OctetString)({ valueHex });
+const sequence = (...value: AsnType[]): AsnType => new asn1Packages.asn1.Sequence({ value });
+const set = (...value: AsnType[]): AsnType => new asn1Packages.asn1.Set({ value });
+const explicit = (...value: AsnType[]): AsnType => new asn1Packages.asn1.Constructed({ idBlock: contextTag, value });
+const objectId = (value: string): AsnType => new asn1Packages.asn1.ObjectIdentifier({ value });
+const integer = (value: number): AsnType => new asn1Packages.asn1.Integer({ value });
+const octets = (valueHex: Buffer): AsnType => new asn1Packages.asn1.OctetString({ valueHex });
 const typed = (type: string, content: AsnType): AsnType => sequence(objectId(type), explicit(content));
 const encode = (value: AsnType): Buffer => Buffer.from(value.toBER());

@@ -8,7 +8,7 @@ import { asn1Packages } from './asn1.ts';
 
 const sequenceTag = 0x30;
 /** Entries decoded before the event loop runs again, so that a large CRL does not delay heartbeats. */
-const entriesPerStep = 32;
+const entriesPerStep = 128;
 
 /** The serial numbers of all CRLs in a PEM or DER file. Rejects with a `PemError` unless all of them can be read. */
 export async function revokedSerials(source: PemSource): Promise<ReadonlySet<bigint>> {
@@ -38,24 +38,28 @@ export function parseSerial(hex: string): bigint {
   return hex.startsWith('-') ? -BigInt(`0x${hex.slice(1)}`) : BigInt(`0x${hex}`);
 }
 
-function serialOf({ encoded }: Element): bigint {
-  const { schema, x509 } = asn1Packages();
-  const bytes = Buffer.from(schema.AsnConvert.parse(encoded, x509.RevokedCertificate).userCertificate);
+function serialOf(entry: Element): bigint {
+  const [first] = split(entry.content);
+  const serial = decode(first);
+  if (!(serial instanceof asn1Packages.asn1.Integer)) throw new Error('an entry has no serial number');
+  const bytes = Buffer.from(serial.valueBlock.valueHexView);
   return BigInt.asIntN(8 * bytes.length, parseSerial(bytes.toString('hex')));
 }
 
 /** RFC 5280, section 5.1: an optional version, the algorithm, the issuer, one or two times, and then the entries, if any. */
 function entriesOf(list: Element): Iterable<Element> {
-  const { schema, x509 } = asn1Packages();
   const isSequence = ({ encoded }: Element): boolean => encoded[0] === sequenceTag;
   const [body] = split(list.content);
   const fields = body === undefined ? [] : [...split(body.content)];
   const [, , thisUpdate, ...rest] = fields.slice(fields.findIndex(isSequence));
-  if (thisUpdate === undefined) throw new Error('required fields are missing');
-  // Throws for a certificate or a request, which begin like a CRL.
-  schema.AsnConvert.parse(thisUpdate.encoded, x509.Time);
+  // A certificate begins like a CRL, but has no time here. GeneralizedTime is a subclass of UTCTime.
+  if (!(decode(thisUpdate) instanceof asn1Packages.asn1.UTCTime)) throw new Error('the data is not a CRL');
   const entries = rest.find(isSequence);
   return entries === undefined ? [] : split(entries.content);
+}
+
+function decode(element: Element | undefined): unknown {
+  return element && asn1Packages.asn1.fromBER(element.encoded).result;
 }
 
 interface Element {

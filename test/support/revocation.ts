@@ -10,8 +10,8 @@ export function revocation(...revoked: readonly KeyPair[]): Buffer {
   return revocationOfSerials(parsed.map(({ tbsCertificate }) => tbsCertificate.serialNumber));
 }
 
-export function revocationOfSerials(serials: readonly ArrayBuffer[]): Buffer {
-  const time = new x509.Time(new Date('2020-01-01'));
+export function revocationOfSerials(serials: readonly ArrayBuffer[], date = '2020-01-01'): Buffer {
+  const time = new x509.Time(new Date(date));
   const algorithm = new x509.AlgorithmIdentifier({ algorithm: '1.2.840.10045.4.3.2' });
   const entries = serials.map(
     (userCertificate) => new x509.RevokedCertificate({ userCertificate, revocationDate: time }),

@@ -134,6 +134,7 @@ describe("a member's own certificate", () => {
     ['has expired', issue('a', root, { days: [-9, -1] })],
     ['is not valid yet', issue('a', root, { days: [1, 90] })],
     ['is not issued by a trusted CA', issue('a', intermediate)],
+    ['is not issued by a trusted CA (CERT_SIGNATURE_FAILURE)', issue('a', issue('root', undefined, { isCa: true }))],
     ['does not match --peer-cert-allowed-cn', issue('b', root)],
   ])('that %s is a warning', async (cause, pair) => {
     const { warnings } = await start(...cluster, ca, '--peer-cert-allowed-cn=a', ...flags('peer-', pair));

@@ -46,7 +46,7 @@ const der = Buffer.from(crl.replace(/-----.*-----/g, ''), 'base64');
 const serials = async (data: string | Buffer) => [...(await revokedSerials({ name: 'file', data }))];
 
 test('all CRLs of a file are read, in PEM and in DER', async () => {
-  const second = revocationOfSerials([Uint8Array.of(0, 0xff).buffer, Uint8Array.of(0xfe).buffer]);
+  const second = revocationOfSerials([Uint8Array.of(0, 0xff).buffer, Uint8Array.of(0xfe).buffer], '2050-01-01');
   const expected = [0x729d6dda0ce1438382caf2603b4e3bcan, 255n, -2n];
   expect(await serials(crl + ca.cert + crlPem(revocation()) + crlPem(second))).toEqual(expected);
   expect(await serials(Buffer.concat([der, revocation(), second]))).toEqual(expected);

@@ -109,6 +109,7 @@ test.each(['TLSv1.2', 'TLSv1.3'] as const)('a rejected client learns the reason 
     [issue('app', root), 'not issued by a trusted CA'],
     [issue('app', intermediate, { only: 'serverAuth' }), 'extendedKeyUsage clientAuth'],
     [issue('other', intermediate), 'no allowed common name'],
+    [issue('app', issue('intermediate', root, { isCa: true })), 'not issued by a trusted CA'],
     [revoked, 'revoked'],
   ] as const)
     await expect(connect(endpoint, { ca, ...pair })).rejects.toThrow(reason);
@@ -139,6 +140,39 @@ test('a watch reports a rejected certificate through onCertificateError', async 
   });
   expect(message).toContain(`no connection to ${endpoints[0]}: the server rejected the client certificate`);
 });
+
+test.each(['get a', '--user=a:b get a', 'endpoint health', 'watch a', 'lease keep-alive 1'])(
+  'leasectl %s prints a certificate error without waiting for a timeout',
+  async (line) => {
+    const flags = [`--endpoints=${await serve()}`, `--cacert=${save(ca)}`, '--command-timeout=10m'];
+    const printed: string[] = [];
+    const interrupt = new AbortController();
+    const err = (text: string) => {
+      printed.push(text);
+      interrupt.abort();
+    };
+    await leasectl([...flags, ...line.split(' ')], {
+      env: {},
+      sink: { out: () => {}, err },
+      interrupted: interrupt.signal,
+      input: async () => new Uint8Array(),
+    });
+    expect(printed[0]).toContain('the server requires a client certificate; set --cert and --key');
+  },
+);
+
+test.each([{}, { auth: { user: 'a', password: 'b' } }])(
+  'timeouts name the certificate error, with %j',
+  async (options) => {
+    const errors: string[] = [];
+    const tls = { ca, ...expired, onCertificateError: (message: string) => errors.push(message) };
+    await using client = new Client({ endpoints: [await serve()], tls, timeout: 50, ...options });
+    await expect(client.get('a')).rejects.toThrow();
+    await expect.poll(() => errors.length, { timeout: 30_000 }).toBe(1);
+    await expect(client.get('a')).rejects.toThrow('expired');
+    await expect(client.keepAliveOnce(1n)).rejects.toThrow('expired');
+  },
+);
 
 test('a client reports an alert, and its own expiry if the server gives no reason', async () => {
   const server = createServer({ ...host, ca, requestCert: true }).listen(0, '127.0.0.1');
