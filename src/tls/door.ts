@@ -67,8 +67,8 @@ export class TlsDoor {
       requestCert: settings.asksForCertificate,
       // `Admission` rejects instead, and gives the reason.
       rejectUnauthorized: false,
-      // Clients of gRPC offer h2 alone. Browsers and curl offer http/1.1 too, and want pages, so that comes first.
-      ALPNProtocols: ['http/1.1', 'h2', 'http/1.0'],
+      // Proxies offer both and need h2 for gRPC. JSON and pages are served over either.
+      ALPNProtocols: ['h2', 'http/1.1', 'http/1.0'],
     });
     this.#server.on('secureConnection', (secure: TLSSocket) => this.#afterHandshake(secure));
     this.#server.on('tlsClientError', (error: Error, secure: TLSSocket) =>
@@ -176,7 +176,7 @@ export class TlsDoor {
 
   /** Closes the connection, after sending `response` if there is one. Clients retry, so the log is rate-limited. */
   #refuse(secure: TLSSocket, why: string, response?: string): void {
-    const address = secure.remoteAddress;
+    const address = secure.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, '');
     secure.on('error', () => secure.destroy());
     if (response === undefined) secure.destroy();
     else secure.end(response, () => secure.destroy());

@@ -114,7 +114,9 @@ test('others stay out, and the log says why', async () => {
 test.each([
   { offered: ['h2'], chosen: 'h2' },
   { offered: ['http/1.0'], chosen: 'http/1.0' },
-  { offered: ['h2', 'http/1.1'], chosen: 'http/1.1' },
+  { offered: ['http/1.1'], chosen: 'http/1.1' },
+  { offered: ['h2', 'http/1.1'], chosen: 'h2' },
+  { offered: ['http/1.1', 'h2'], chosen: 'h2' },
 ])('a client that offers $offered gets $chosen, and the suite that Go prefers', async ({ offered, chosen }) => {
   await start();
   const socket = connect({ host: '127.0.0.1', port: fixture.port, ca: ca.cert, ...client, ALPNProtocols: offered });
