@@ -1,7 +1,8 @@
 /**
- * Who held a key, or the lock of that name, one after the other, as its history tells. A lock is a queue of keys `NAME/…`: the oldest owns
- * it, the others wait.
+ * Reconstructs from a key's history who held it, or the lock of that name. A lock is a queue of keys `NAME/…`. The oldest keys hold it as
+ * far as their mode allows, and the others wait.
  */
+import { lockModeOf } from './lock-mode.ts';
 
 type DeletionCause = 'deleted' | 'expired' | 'revoked';
 
@@ -58,6 +59,9 @@ export class HoldingReader {
   #pastCount = 0;
   /** In the order in which they were made. */
   readonly #live = new Map<string, Held>();
+  /** The two parts of the queue. */
+  readonly #holders = new Set<string>();
+  readonly #waiters = new Map<string, Held>();
 
   constructor(name: string, pastMax: number) {
     this.#name = name;
@@ -75,10 +79,12 @@ export class HoldingReader {
     if (before?.from !== undefined)
       this.#over({ key, lease: before.lease, from: before.from, to: revision, cause: type === 0 ? 'replaced' : cause });
     // A new lease does not change its place in the queue.
-    if (type === 0)
-      this.#live.set(key, { lease, createRevision, from: before?.from === undefined ? undefined : revision });
-    else this.#live.delete(key);
-    this.#callNext(revision);
+    if (type === 0) {
+      const entry = { lease, createRevision, from: before?.from === undefined ? undefined : revision };
+      this.#live.set(key, entry);
+      if (key !== this.#name && entry.from === undefined) this.#waiters.set(key, entry);
+    } else for (const keys of [this.#live, this.#holders, this.#waiters]) keys.delete(key);
+    this.#admit(revision);
   }
 
   get holdings(): Holdings {
@@ -86,7 +92,7 @@ export class HoldingReader {
     const present = live.flatMap(({ key, lease, from }) =>
       from === undefined ? [] : [{ key, lease, from, to: undefined }],
     );
-    const waiting = live.filter(({ from }) => from === undefined).map(({ key }) => key);
+    const waiting = [...this.#waiters.keys()];
     return { past: this.#past.slice(-this.#pastMax), pastCount: this.#pastCount, present, waiting };
   }
 
@@ -96,14 +102,17 @@ export class HoldingReader {
     if (this.#past.length > 2 * this.#pastMax) this.#past = this.#past.slice(-this.#pastMax);
   }
 
-  /** The key itself, and the first of the queue, hold from now on if they did not. */
-  #callNext(revision: bigint): void {
+  /** Admits the key itself, and waiters in order for as long as they can share the lock with its holders. */
+  #admit(revision: bigint): void {
     const own = this.#live.get(this.#name);
     if (own !== undefined) own.from ??= revision;
-    for (const [key, each] of this.#live) {
-      if (key === this.#name) continue;
-      each.from ??= revision;
-      return;
+    for (const [key, waiter] of this.#waiters) {
+      const [holder = key] = this.#holders;
+      const { capacity } = lockModeOf(this.#name, key);
+      if (this.#holders.size >= capacity || lockModeOf(this.#name, holder).capacity !== capacity) return;
+      waiter.from = revision;
+      this.#waiters.delete(key);
+      this.#holders.add(key);
     }
   }
 }

@@ -1,11 +1,16 @@
 /** Finds out whether a name is a lease, a key or a lock, and makes all lines about it. The caller knows how to ask members. */
 import { type Account, accountOf, type Witness } from './account.ts';
 import type { Holding, Holdings } from './holdings.ts';
+import { lockModeOf } from './lock-mode.ts';
 import { because, type Clock } from './sentence.ts';
 import { clockText, holderRows, type Row, storyOf } from './story.ts';
 
 /** Former holders that are shown. */
 const pastMax = 3;
+/** Current holders whose leases are explained. Each takes a request to every member. */
+const explainedMax = 10;
+/** Waiters that are listed by key. */
+const waitersMax = 10;
 /** As leases are printed: up to 16 hexadecimal digits, by the library with `0x`. */
 const leaseText = /^(?:0x)?([0-9a-f]{1,16})$/i;
 
@@ -41,9 +46,9 @@ export async function inquire<W extends Witness>(name: string, sources: Sources<
     return { type: 'lease', told: lease, rows: lease.rows };
   const { past, pastCount, present, waiting } = await sources.pastOf(name, pastMax);
   const holders = await Promise.all(
-    [...past, ...present].map(async (holding) => ({
+    [...past, ...present].map(async (holding, at) => ({
       holding,
-      told: holding.lease === 0n ? undefined : await tell(sources, holding.lease),
+      told: holding.lease === 0n || at >= past.length + explainedMax ? undefined : await tell(sources, holding.lease),
     })),
   );
   if (holders.length === 0) {
@@ -54,8 +59,23 @@ export async function inquire<W extends Witness>(name: string, sources: Sources<
   }
   const rows = holders.flatMap(({ holding, told }) => holderRows(holding, told?.account, told?.rows));
   if (pastCount > past.length) rows.unshift([name, `${pastCount - past.length} earlier holders are not shown`]);
-  if (waiting.length > 0) rows.push(['  waiting', `${waiting.length}, next ${waiting[0]}`]);
-  return { type: 'key', holders, waiting, rows };
+  return { type: 'key', holders, waiting, rows: [...rows, ...modeRows(name, present), ...waiterRows(waiting)] };
+}
+
+/** Summarizes a read lock or a semaphore. */
+function modeRows(name: string, present: readonly Holding[]): readonly Row[] {
+  const holders = present.filter(({ key }) => key !== name);
+  const { kind, capacity } = lockModeOf(name, holders[0]?.key ?? name);
+  if (kind === 'semaphore') return [[name, `semaphore, ${holders.length} of ${capacity} permits held`]];
+  return kind === 'shared'
+    ? [[name, `read lock, ${holders.length} ${holders.length === 1 ? 'reader' : 'readers'}`]]
+    : [];
+}
+
+function waiterRows(waiting: readonly string[]): readonly Row[] {
+  return waiting
+    .slice(0, waitersMax)
+    .map((key, at) => (at === 0 ? ['  waiting', `${waiting.length}, next ${key}`] : ['  then', key]));
 }
 
 async function tell<W extends Witness>(sources: Sources<W>, lease: bigint): Promise<Told<W>> {

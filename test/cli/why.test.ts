@@ -259,3 +259,22 @@ test('a freeze is named if it put the end off, and the renewal before it still c
   ]);
   expect(lines(frozen(told(1, steady), [3, 60_000n, 0n]))).toEqual([]);
 });
+
+test.each([
+  ['+shared:a +shared:b +c +shared:d', 'shared:a@1 shared:b@2', 'c shared:d'],
+  ['+shared:a +shared:b +c +shared:d -shared:b -shared:a', 'c@6', 'shared:d'],
+  ['+shared:a +b +shared:c -b', 'shared:a@1 shared:c@4', ''],
+  ['+a +shared:b +shared:c -a', 'shared:b@4 shared:c@4', ''],
+  ['+limit:2:a +limit:2:b +limit:2:c +limit:2:d -limit:2:b', 'limit:2:a@1 limit:2:c@5', 'limit:2:d'],
+  ['+limit:2:a +shared:b +limit:2:c', 'limit:2:a@1', 'shared:b limit:2:c'],
+])('holders and waiters after the puts and deletes %s', (history, holders, waiters) => {
+  const reader = new HoldingReader('q', 3);
+  for (const [at, step] of history.split(' ').entries()) {
+    const revision = BigInt(at + 1);
+    const kv = { key: Buffer.from(`q/${step.slice(1)}`), lease: 1n, createRevision: revision, modRevision: revision };
+    reader.take({ type: step[0] === '+' ? 0 : 1, kv });
+  }
+  const { present, waiting } = reader.holdings;
+  expect(present.map(({ key, from }) => `${key.slice(2)}@${from}`).join(' ')).toBe(holders);
+  expect(waiting.map((key) => key.slice(2)).join(' ')).toBe(waiters);
+});
