@@ -62,10 +62,13 @@ test('a bundle of the client is one file that runs by itself', async () => {
   expect(run.stdout).toBe('unavailable\n');
 });
 
-test('the built package is imported by its name', () => {
-  const text = `import { Client, LeaseError } from 'leasehold/client';
-    import { msgpack } from 'leasehold/client/msgpack';
-    console.log(typeof Client, typeof LeaseError, typeof msgpack);`;
-  const run = spawnSync(process.execPath, ['--input-type=module', '-e', text], { encoding: 'utf8', cwd: root });
-  expect(run.stdout).toBe('function function function\n');
+test.each([
+  ['leasehold/client', '../../src/client/client.ts'],
+  ['leasehold/client/msgpack', '../../src/client/msgpack.ts'],
+  ['leasehold/client/testing', '../../src/testing/test-cluster.ts'],
+])('require and import of %s return the same objects for all exports', async (name, source) => {
+  const text = `const required = require('${name}');
+    import('${name}').then((imported) => console.log(Object.keys(imported).filter((key) => imported[key] && imported[key] === required[key]).join()));`;
+  const run = spawnSync(process.execPath, ['-e', text], { encoding: 'utf8', cwd: root });
+  expect(run.stdout).toBe(`${Object.keys(await import(source)).sort()}\n`);
 });

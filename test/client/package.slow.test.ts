@@ -1,0 +1,142 @@
+/** The packed library in an application outside the checkout: Node, default Jest, TypeScript, and esbuild bundles. */
+import { execFileSync, execSync, spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type ClientTarget, startTarget } from './target.ts';
+
+const root = fileURLToPath(new URL('../../', import.meta.url));
+const home = mkdtempSync(join(tmpdir(), 'leasehold-package-'));
+const app = join(home, 'app');
+let target: ClientTarget;
+
+/** Unpacks the tarball, and copies the locked production dependencies so that no registry is needed. */
+function install() {
+  const installed = join(app, 'node_modules', 'leasehold');
+  mkdirSync(installed, { recursive: true });
+  const { version, packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
+  execSync(`npm pack --ignore-scripts --silent --pack-destination "${home}"`, { cwd: root, stdio: 'pipe' });
+  execFileSync('tar', ['-xzf', `../../../leasehold-${version}.tgz`, '--strip-components=1'], { cwd: installed });
+  for (const [path, { dev, optional, devOptional }] of Object.entries(packages))
+    if (path !== '' && !dev && !optional && !devOptional)
+      cpSync(join(root, path), join(app, path), { recursive: true, dereference: true });
+  write('package.json', '{ "name": "app" }');
+}
+
+beforeAll(async () => {
+  install();
+  target = await startTarget();
+}, 180_000);
+afterAll(async () => {
+  await target?.stop();
+  rmSync(home, { recursive: true, force: true });
+});
+
+/** Installs Jest beside the application, where the application cannot resolve its packages. */
+function installJest() {
+  const cwd = join(home, 'jest');
+  mkdirSync(cwd);
+  execSync('npm install jest@30.5.2 --prefix . --prefer-offline --ignore-scripts --no-audit --no-fund', {
+    cwd,
+    stdio: 'pipe',
+  });
+  return join(cwd, 'node_modules/jest/bin/jest.js');
+}
+
+function write(name, text) {
+  writeFileSync(join(app, name), text);
+}
+
+/** Runs Node in the application, expects success, and returns the standard output. */
+function node(...args) {
+  const env = { ...process.env, NODE_PATH: '', ENDPOINT: target.endpoints[0] };
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, {
+    cwd: app,
+    env,
+    encoding: 'utf8',
+    timeout: 120_000,
+  });
+  expect(status, stdout + stderr).toBe(0);
+  return stdout;
+}
+
+const imports = `import { Client, LeaseError } from 'leasehold/client';
+  import { msgpack } from 'leasehold/client/msgpack';
+  import { TestCluster } from 'leasehold/client/testing';`;
+const requires = imports.replace(/import (.*) from (.*);/g, 'const $1 = require($2);');
+
+/** Uses all three entry points, with a real member and with the test cluster. It is valid JavaScript and TypeScript. */
+const scenario = `async function scenario() {
+  const client = new Client({ endpoints: [String(process.env.ENDPOINT)] });
+  await client.lock('job', () => client.put(Buffer.from('key'), { n: 7 }, { codec: msgpack() }));
+  const stored = await client.get(new TextEncoder().encode('key'), { codec: msgpack() });
+  await client.close();
+  const cluster = await TestCluster.start();
+  const simulated = cluster.client();
+  const error = await cluster.until(() => simulated.lock('job', () => simulated.revoke(BigInt(1))).catch((error) => error));
+  await cluster.stop();
+  return JSON.stringify([stored?.value, simulated instanceof Client, error instanceof LeaseError && error.code, 'require' in globalThis]);
+}`;
+const expected = '[{"n":7},true,"lease_not_found",false]';
+const program = `${imports}\n${scenario}\nscenario().then(console.log);`;
+
+test('an ES module imports it', () => {
+  write('main.mjs', program);
+  expect(node('main.mjs')).toBe(`${expected}\n`);
+});
+
+test('Jest loads it without configuration', { timeout: 180_000 }, () => {
+  write(
+    'app.test.js',
+    `${requires}\n${scenario}\ntest('scenario', async () => expect(await scenario()).toBe('${expected}'), 60000);`,
+  );
+  const report = node(installJest(), '--json', `--cacheDirectory=${join(home, 'cache')}`);
+  expect(JSON.parse(report).numPassedTests).toBe(1);
+});
+
+const tsc = (...args) =>
+  node(join(root, 'node_modules/typescript/bin/tsc'), '--strict', '--target', 'es2022', '--lib', 'es2022', ...args);
+
+test('TypeScript compiles it to CommonJS with moduleResolution node', { timeout: 180_000 }, () => {
+  write('classic.ts', `${program}\n// @ts-expect-error\nconst wrong = () => new Client({ endpoints: 1 });`);
+  tsc('--module', 'commonjs', '--moduleResolution', 'node', 'classic.ts');
+  expect(node('classic.js')).toBe(`${expected}\n`);
+});
+
+test('CommonJS and ES modules share its types under module node16', { timeout: 180_000 }, () => {
+  write('make.cts', `${imports}\nexport const required = Client;`);
+  write(
+    'use.mts',
+    `${imports}\nimport { required } from './make.cjs';\nconst same: typeof Client = required;\nconsole.log(same === Client);`,
+  );
+  tsc('--module', 'node16', '--skipLibCheck', 'use.mts');
+  expect(node('use.mjs')).toBe('true\n');
+});
+
+test.each([
+  ['cjs', 'cjs', false],
+  ['esm', 'mjs', false],
+  ['esm', 'min.mjs', true],
+])('an esbuild bundle (%s, .%s) runs without node_modules', async (format, extension, minify) => {
+  const outfile = join(home, `bundle.${extension}`);
+  const stdin = { contents: program, resolveDir: app };
+  const { warnings } = await build({
+    stdin,
+    absWorkingDir: app,
+    bundle: true,
+    platform: 'node',
+    format,
+    minify,
+    outfile,
+  });
+  expect(warnings).toEqual([]);
+  expect(node(outfile)).toBe(`${expected}\n`);
+});
+
+test('the installed leasectl finds its lock supervisor', () => {
+  const leasectl = ['node_modules/leasehold/dist/bin/leasectl.js', `--endpoints=${target.endpoints[0]}`];
+  expect(node(...leasectl, 'lock', 'job', '--', process.execPath, '-p', '"ran"')).toBe('ran\n');
+});
