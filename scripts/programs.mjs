@@ -88,6 +88,7 @@ await Promise.all([
   build({ ...ofPrograms, entryPoints: tools }),
   build({ ...ofMember, entryPoints: { leasehold } }),
   build({ ...ofMember, entryPoints: { 'image-thread': 'src/disk/image-thread.ts' }, sourcemap: false }),
+  build({ ...ofPrograms, entryPoints: { 'lock-supervisor': 'src/cli/lock/supervisor-process.ts' }, sourcemap: false }),
   buildLibrary(common, [protoTexts()]),
 ]);
 giveConstants(join(dist, 'programs', 'image-thread.cjs'));

@@ -1,5 +1,6 @@
 /** Runs a user's program with the tool's standard streams: under a lock, or for an event. */
-import { spawn } from 'node:child_process';
+import { type SpawnOptions, spawn } from 'node:child_process';
+import { onAbort } from '../client/abort.ts';
 
 /** How a program failed: Go's text and the matching exit code. */
 export interface ChildFailure {
@@ -19,24 +20,46 @@ const signalNames: Readonly<Record<string, string>> = {
   SIGTERM: 'terminated',
 };
 
-/** Runs a program to its end. Returns undefined if it exits with 0. `stop` asks it to end. */
-export function runChild(
-  [program = '', ...args]: readonly string[],
-  env: Readonly<Record<string, string | undefined>>,
-  stop: AbortSignal,
-): Promise<ChildFailure | undefined> {
-  return new Promise((resolve) => {
-    const child = spawn(program, args, { env, stdio: 'inherit' });
-    const end = (): void => void child.kill('SIGTERM');
-    stop.addEventListener('abort', end);
-    child.on('error', (error: NodeJS.ErrnoException) => {
-      const missing = error.code === 'ENOENT' ? 'executable file not found in $PATH' : error.message;
-      resolve({ text: `exec: ${JSON.stringify(program)}: ${missing}`, code: 1 });
+interface Child {
+  /** Undefined if the program could not be started. */
+  readonly pid: number | undefined;
+  /** Resolves to undefined if the program exits with 0. Never rejects. */
+  readonly ended: Promise<ChildFailure | undefined>;
+  terminate(): void;
+}
+
+export function startChild([program = '', ...args]: readonly string[], options: SpawnOptions): Child {
+  try {
+    const child = spawn(program, args, { ...options, stdio: 'inherit' });
+    const ended = new Promise<ChildFailure | undefined>((resolve) => {
+      child.on('error', (error) => resolve(startFailure(program, error)));
+      child.on('exit', (code, signal) => resolve(exitFailure(code, signal)));
     });
-    child.on('exit', (code, signal) => {
-      stop.removeEventListener('abort', end);
-      if (signal !== null) resolve({ text: `signal: ${signalNames[signal] ?? signal}`, code: 255 });
-      else resolve(code === 0 || code === null ? undefined : { text: `exit status ${code}`, code });
-    });
-  });
+    return { pid: child.pid, ended, terminate: () => void child.kill('SIGTERM') };
+  } catch (error) {
+    // Node throws some errors instead of emitting them, such as ENOTDIR.
+    return { pid: undefined, ended: Promise.resolve(startFailure(program, error as Error)), terminate: () => {} };
+  }
+}
+
+/** Runs a program until it exits. `stop` sends it SIGTERM. */
+export function runChild(program: readonly string[], env: NodeJS.ProcessEnv, stop: AbortSignal): Child['ended'] {
+  const { ended, terminate } = startChild(program, { env });
+  return ended.finally(onAbort(stop, terminate));
+}
+
+const startErrors: Readonly<Record<string, string>> = {
+  ENOENT: 'executable file not found in $PATH',
+  EACCES: 'permission denied',
+  ENOTDIR: 'not a directory',
+  EINVAL: 'not an executable file; run a batch file with "cmd /c"',
+};
+
+function startFailure(program: string, { code = '', message }: NodeJS.ErrnoException): ChildFailure {
+  return { text: `exec: ${JSON.stringify(program)}: ${startErrors[code] ?? message}`, code: 1 };
+}
+
+function exitFailure(code: number | null, signal: NodeJS.Signals | null): ChildFailure | undefined {
+  if (signal !== null) return { text: `signal: ${signalNames[signal] ?? signal}`, code: 255 };
+  return code === 0 || code === null ? undefined : { text: `exit status ${code}`, code };
 }

@@ -36,6 +36,8 @@ export interface Context {
   secret(prompt: string): Promise<string>;
   /** Fires when the user interrupts the command. */
   readonly interrupted: AbortSignal;
+  /** From now on, every stop signal fires `interrupted` instead of ending the process: also SIGHUP, SIGQUIT and repeated signals. */
+  trapStopSignals(): void;
   /** Whether stderr is a terminal. */
   readonly isTerminal: boolean;
   /** Present size of the terminal on stdout; undefined if that is none. */

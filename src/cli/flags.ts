@@ -3,10 +3,11 @@
  * lists in several parts, and `--` before arguments that are not flags. Checks values by kind, whatever their source.
  */
 import { nearestName, parseDurationMs, parseSwitch } from '../base/argv.ts';
-import { badUsage, type Exit } from './exit.ts';
+import { badUsage } from './exit.ts';
 import { parseInt64, quoteGo } from './go-text.ts';
 
-type FlagKind = 'text' | 'switch' | 'number' | 'duration' | 'list';
+/** `seconds` accepts a whole number, as in etcdctl, or a duration. */
+type FlagKind = 'text' | 'switch' | 'number' | 'duration' | 'seconds' | 'list';
 
 /** A flag of one command or of all. */
 export interface Flag {
@@ -58,7 +59,7 @@ export function readLine(argv: readonly string[], known: readonly Flag[]): Comma
       continue;
     }
     for (let rest: string | undefined = word; rest !== undefined; ) {
-      const { flag, value, more } = typed(rest, known);
+      const { flag, value, more } = typed(rest, known) ?? rejectFlag(rest, known, args);
       rest = more;
       if (value !== undefined) set(flag, value);
       else if (flag.kind === 'switch') set(flag, 'true');
@@ -79,7 +80,7 @@ interface Typed {
   readonly more?: string | undefined;
 }
 
-function typed(word: string, known: readonly Flag[]): Typed {
+function typed(word: string, known: readonly Flag[]): Typed | undefined {
   const equals = word.indexOf('=');
   const name = word.slice(word.startsWith('--') ? 2 : 1, equals < 0 ? undefined : equals);
   const value = equals < 0 ? undefined : word.slice(equals + 1);
@@ -87,16 +88,24 @@ function typed(word: string, known: readonly Flag[]): Typed {
   const exact = known.find((flag) => (isShort && name.length === 1 ? flag.short === name : flag.name === name));
   if (exact !== undefined) return { flag: exact, value };
   const first = isShort ? known.find(({ short }) => short !== undefined && name.startsWith(short)) : undefined;
-  if (first === undefined) throw unknownFlag(name, known);
+  if (first === undefined) return undefined;
   return first.kind === 'switch' ? { flag: first, more: `-${word.slice(2)}` } : { flag: first, value: word.slice(2) };
 }
 
-function unknownFlag(name: string, known: readonly Flag[]): Exit {
+/** `args` are the arguments before the unknown flag. */
+function rejectFlag(word: string, known: readonly Flag[], args: readonly string[]): never {
+  const [flag = ''] = word.split('=');
+  const [command, lock, ...program] = args;
+  if (command === 'lock' && program.length > 0)
+    throw badUsage(
+      `unknown flag: ${flag} (put -- before the command: lock ${lock} -- ${program.join(' ')} ${flag} ...)`,
+    );
+  const name = flag.replace(/^--?/, '');
   const nearest = nearestName(
     name,
-    known.filter(({ summary }) => summary !== '').map((flag) => flag.name),
+    known.filter(({ summary }) => summary !== '').map((each) => each.name),
   );
-  return badUsage(`unknown flag: --${name}${nearest === undefined ? '' : ` (did you mean --${nearest}?)`}`);
+  throw badUsage(`unknown flag: --${name}${nearest === undefined ? '' : ` (did you mean --${nearest}?)`}`);
 }
 
 /** Throws an `Exit` if the flag does not accept the text. */
@@ -106,10 +115,17 @@ export function checkFlag({ name, kind }: Flag, text: string): void {
   throw badUsage(`invalid argument ${quoteGo(Buffer.from(text))} for "--${name}" flag: ${mistake}`);
 }
 
+/** The value of a checked `seconds` flag. A duration is rounded up. */
+export function parseSeconds(text: string): bigint {
+  const ms = parseDurationMs(text);
+  return BigInt(ms === undefined ? text : Math.ceil(ms / 1_000));
+}
+
 function mistakeIn(kind: FlagKind, text: string): string | undefined {
   if (kind === 'switch' && parseSwitch(text) === undefined) return 'use true or false';
   if (kind === 'duration' && parseDurationMs(text) === undefined) return 'use a duration such as 5s or 300ms';
-  if (kind !== 'number') return undefined;
+  const needsNumber = kind === 'number' || (kind === 'seconds' && parseDurationMs(text) === undefined);
+  if (!needsNumber) return undefined;
   const parsed = parseInt64(text, 10);
   return parsed.ok ? undefined : parsed.why;
 }

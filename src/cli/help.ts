@@ -101,6 +101,7 @@ const words: Readonly<Record<Flag['kind'], string>> = {
   text: ' TEXT',
   number: ' N',
   duration: ' TIME',
+  seconds: ' TIME',
   list: ' LIST',
 };
 

@@ -30,6 +30,8 @@ export interface World {
   readonly env: Environment;
   readonly sink: Sink;
   readonly interrupted: AbortSignal;
+  /** As in `Context`. */
+  trapStopSignals?(): void;
   /** All of standard input. */
   input(): Promise<Uint8Array>;
   /** Lines of standard input, as they arrive; by default taken from `input`. */
@@ -167,6 +169,7 @@ function contextOf({ command, flags, args, behindDashes }: Found, world: World, 
     lines: () => world.lines?.() ?? linesOf(world.input()),
     secret,
     interrupted,
+    trapStopSignals: () => world.trapStopSignals?.(),
     isTerminal: world.terminals?.err === true,
     screenSize: world.screenSize,
     style: styleOf(isColoured(world), world.columns),

@@ -2,47 +2,62 @@
  * `leasectl lock` and `leasectl elect`, with the arguments, output and exit codes of etcdctl. The library queues, waits and keeps the
  * session. Closing the session releases what the command holds.
  */
-import type { Client, Session } from '../client/client.ts';
+import { onAbort } from '../client/abort.ts';
+import type { Client, Held, Session } from '../client/client.ts';
 import { LeaseError } from '../client/errors.ts';
 import type { RangeResponse } from '../client/wire/messages.ts';
-import { runChild } from './child.ts';
 import type { Command, Context } from './context.ts';
 import { badArgs, Exit, exitCodes } from './exit.ts';
-import { switchFlag, valueFlag } from './flags.ts';
+import { parseSeconds, switchFlag, valueFlag } from './flags.ts';
+import { acquire, lockRequest } from './lock/acquire.ts';
+import { runJob } from './lock/job.ts';
+import { lossReason } from './lock/loss.ts';
 import { rangeAnswer } from './output/keys.ts';
+
+/** Time allowed for connecting, however short `--wait` is. */
+const connectMsMin = 2_000;
+/** Timeout for revoking a lease that is about to expire anyway. */
+const releaseMsMin = 500;
 
 const lock: Command = {
   name: 'lock',
   usage: '<name> [--] [command args...]',
   summary: 'Take a lock, and hold it for a command or until interrupted',
-  about: `The command finds ETCD_LOCK_KEY, ETCD_LOCK_REV and LEASEHOLD_LOCK_TOKEN in its environment. The token grows with
-every holder: what the lock protects can refuse one that is smaller than the greatest it has seen. The exit code is
-the command's.`,
-  examples: ['lock backup -- ./backup.sh  # one at a time, wherever it is started', 'lock deploy  # until Ctrl-C'],
-  flags: [valueFlag('ttl', '10', 'Seconds that the lock outlives a holder who is gone without a word', 'number')],
+  about: `If the lock is lost or leasectl is told to stop, the command and all its descendants get SIGTERM, and SIGKILL after
+--grace. The lock is released after they have exited. The command's environment contains ETCD_LOCK_KEY, ETCD_LOCK_REV and the
+fencing token LEASEHOLD_LOCK_TOKEN. The exit code is the command's, never 0 if the lock was lost, and ${exitCodes.lockBusy} if --no-wait or
+--wait gave up. See docs/LOCK_COMMAND.md.`,
+  examples: [
+    'lock backup -- ./backup.sh  # one at a time, on any host',
+    'lock --no-wait report -- ./report.sh  # skip it if it is running',
+    'lock --limit=3 encode -- ./encode.sh  # at most three at a time',
+    'lock deploy  # until Ctrl-C',
+  ],
+  flags: [
+    valueFlag('ttl', '10', 'How long the lock outlives a failed holder: seconds, or a duration', 'seconds'),
+    switchFlag('no-wait', `Exit with ${exitCodes.lockBusy} if the lock is busy`),
+    valueFlag('wait', '0', `Exit with ${exitCodes.lockBusy} if the lock is not acquired within this time`, 'duration'),
+    switchFlag('shared', 'Take a read lock, which other readers can hold at the same time'),
+    valueFlag('limit', '0', 'Take a semaphore with at most N holders', 'number'),
+    valueFlag('grace', '5s', 'Time between SIGTERM and SIGKILL', 'duration'),
+    switchFlag('leave-background', 'Release when the command exits, even if its background processes still run'),
+  ],
   endsItself: true,
   async run(context) {
     const [name, ...program] = context.args;
     if (name === undefined) throw badArgs('lock takes a lock name argument and an optional command to execute');
-    await withSession(context, async (client, session) => {
-      const held = await waited(session, client.lock(name, { session, signal: context.interrupted }));
+    const request = lockRequest(name, context.values);
+    const startMs = performance.now();
+    await withSession(context, request.waitMs, async (client, session) => {
+      const options = { session, signal: context.interrupted };
+      const held = await waited(session, acquire(client, request, options, performance.now() - startMs));
       const own = await keyOf(context, held.key);
       if (own.kvs[0]?.createRevision !== held.token) throw new Exit(exitCodes.error, 'lock lost on init');
-      if (program.length === 0) {
-        context.output.show(rangeAnswer(own));
-        await untilOver(context, session, 'session expired');
-        return;
-      }
-      const env = {
-        ETCD_LOCK_KEY: Buffer.from(held.key).toString(),
-        ETCD_LOCK_REV: String(held.revision),
-        // The fencing token: writes under the lock compare it with the key's create revision.
-        LEASEHOLD_LOCK_TOKEN: String(held.token),
-      };
-      const over = AbortSignal.any([context.interrupted, session.signal]);
-      const failure = await runChild(program, { ...context.env, ...env }, over);
-      if (failure !== undefined) throw new Exit(failure.code, failure.text);
-      if (isLost(context, session)) throw new Exit(exitCodes.error, 'session expired');
+      if (program.length > 0) return await runJob(context, { client, session, held }, program);
+      context.output.show(rangeAnswer(own));
+      if ((await hold(context, held)) === 'interrupted') return;
+      context.sink.err(`lock lost: ${await lossReason({ client, session, held })}\n`);
+      throw new Exit(exitCodes.error, 'session expired');
     });
   },
 };
@@ -54,7 +69,7 @@ const elect: Command = {
   examples: ['elect scheduler host-7  # prints when it leads', 'elect -l scheduler'],
   flags: [
     switchFlag('listen', 'Print each leader', 'l'),
-    valueFlag('ttl', '60', 'Seconds that a leader is one after being gone without a word', 'number'),
+    valueFlag('ttl', '60', 'How long leadership outlives a failed leader: seconds, or a duration', 'seconds'),
   ],
   endsItself: true,
   async run(context) {
@@ -70,12 +85,12 @@ const elect: Command = {
 };
 
 async function campaign(context: Context, name: string, proposal: string): Promise<void> {
-  await withSession(context, async (client, session) => {
+  await withSession(context, undefined, async (client, session) => {
     const terms = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
     const { value: term } = await waited(session, terms.next());
     if (term === undefined) throw new Exit(exitCodes.error, 'context canceled');
     context.output.show(rangeAnswer(await keyOf(context, term.key)));
-    await untilOver(context, session, 'elect: session expired');
+    if ((await hold(context, term)) === 'lost') throw new Exit(exitCodes.error, 'elect: session expired');
   });
 }
 
@@ -97,17 +112,25 @@ function keyOf(context: Context, key: Uint8Array): Promise<RangeResponse> {
   return context.call('range', { key }, 'read');
 }
 
-/** Runs `step` with a session that is closed afterwards. */
-async function withSession(context: Context, step: (client: Client, session: Session) => Promise<void>): Promise<void> {
+/** Runs `step` with a session, and closes it afterwards. `waitMs` replaces the command timeout for creating the session. */
+async function withSession(
+  context: Context,
+  waitMs: number | undefined,
+  step: (client: Client, session: Session) => Promise<void>,
+): Promise<void> {
+  const { values, interrupted } = context;
   const client = await context.client();
-  const seconds = context.values.number('ttl');
-  const session = await client.session({ ttl: `${seconds > 0n ? seconds : 60n}s`, signal: context.interrupted });
+  context.trapStopSignals();
+  const seconds = parseSeconds(values.text('ttl'));
+  const timeout = waitMs ? Math.max(connectMsMin, Math.ceil(waitMs)) : undefined;
+  const session = await client.session({ ttl: `${seconds > 0n ? seconds : 60n}s`, signal: interrupted, timeout });
   // Scripts read the lease from the key's name.
   session.nameAsEtcd();
   try {
     await step(client, session);
   } finally {
-    await session.close();
+    const usefulMs = Math.min(values.ms('command-timeout'), session.lease.remaining);
+    await session.close({ timeout: Math.max(releaseMsMin, Math.ceil(usefulMs)) });
   }
 }
 
@@ -123,15 +146,12 @@ async function waited<T>(session: Session, turn: Promise<T>): Promise<T> {
   }
 }
 
-/** Resolves when the user interrupts; throws `lost` if the session ends before. */
-async function untilOver(context: Context, session: Session, lost: string): Promise<void> {
-  const over = AbortSignal.any([context.interrupted, session.signal]);
-  if (!over.aborted) await new Promise((resolve) => over.addEventListener('abort', resolve));
-  if (isLost(context, session)) throw new Exit(exitCodes.error, lost);
-}
-
-function isLost({ interrupted }: Context, session: Session): boolean {
-  return !interrupted.aborted && !session.held();
+/** Waits until the user interrupts, or the lock or leadership is lost. */
+function hold({ interrupted }: Context, held: Held): Promise<'interrupted' | 'lost'> {
+  return new Promise((resolve) => {
+    onAbort(interrupted, () => resolve('interrupted'));
+    onAbort(held.signal, () => resolve(interrupted.aborted ? 'interrupted' : 'lost'));
+  });
 }
 
 /** All commands that hold something while they run. */

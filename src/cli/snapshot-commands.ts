@@ -2,9 +2,10 @@
  * `leasectl snapshot save` and `snapshot status`. A snapshot is written under a temporary name, and renamed once it is synced and its hash
  * is correct, so that the final name always stands for a complete file.
  */
-import { open, rename, rm } from 'node:fs/promises';
+import { open, rm } from 'node:fs/promises';
 import { LeaseError } from '../client/errors.ts';
 import { answersOf } from '../client/transport/server-stream.ts';
+import { renamePath } from '../platform/files.ts';
 import { type Command, type Context, onlyArgument } from './context.ts';
 import { errorText, tooLate } from './errors.ts';
 import { Exit, exitCodes } from './exit.ts';
@@ -31,7 +32,7 @@ const save: Command = {
     try {
       version = await receive(context, part);
       checkHash(part, file);
-      await rename(part, file);
+      await renamePath(part, file);
     } catch (error) {
       await rm(part, { force: true });
       if (error instanceof Exit) throw error;

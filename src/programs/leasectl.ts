@@ -5,16 +5,13 @@
 import { isatty } from 'node:tty';
 import { exitCodes } from '../cli/exit.ts';
 import { leasectl } from '../cli/leasectl.ts';
+import { stopSignals } from '../platform/process-tree.ts';
 
 const interrupt = new AbortController();
-let received: 'SIGINT' | 'SIGTERM' | undefined;
-for (const signal of ['SIGINT', 'SIGTERM'] as const)
-  process.once(signal, () => {
-    received = signal;
-    interrupt.abort();
-  });
+let received: NodeJS.Signals | undefined;
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, onSignal);
 // A reader that closes early (`| head`) is no error.
-process.stdout.on('error', () => process.exit(0));
+process.stdout.on('error', () => process.exit());
 
 /** Node opens standard input on first access, which most commands avoid. */
 const canAsk = isatty(0);
@@ -27,6 +24,7 @@ async function main(): Promise<void> {
     env: process.env,
     sink: { out: (text) => void process.stdout.write(text), err: (text) => void process.stderr.write(text) },
     interrupted: interrupt.signal,
+    trapStopSignals,
     terminals: { out: isatty(1), err: isatty(2) },
     ...(isatty(1) ? { columns: process.stdout.columns, screenSize } : {}),
     input: async () => {
@@ -39,14 +37,26 @@ async function main(): Promise<void> {
     ...(canAsk ? { secret } : {}),
   });
   process.exitCode = code;
-  // The handler is gone, so the signal now has its default effect.
-  if (received !== undefined && code === exitCodes.interrupted) process.kill(process.pid, received);
+  // Without a handler, the signal has its default effect.
+  if (received !== undefined && code === exitCodes.interrupted && process.listenerCount(received) === 0)
+    process.kill(process.pid, received);
   // An interrupted command may still wait for standard input, which would keep the process alive.
   if (received !== undefined) process.exit();
   if (readsLines) process.stdin.destroy();
   // A connection that is still opened to a vanished host would keep it alive for two minutes.
   for (const stream of [process.stdout, process.stderr]) await new Promise((done) => stream.write('', done));
   setTimeout(() => process.exit(), closingMs).unref();
+}
+
+function onSignal(signal: NodeJS.Signals): void {
+  received = signal;
+  interrupt.abort();
+}
+
+function trapStopSignals(): void {
+  for (const signal of stopSignals) process.on(signal, onSignal);
+  // Writes fail after a terminal hangs up. That must not prevent the cleanup.
+  process.stderr.on('error', () => {});
 }
 
 function screenSize(): { readonly columns: number; readonly rows: number } {

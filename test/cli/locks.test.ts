@@ -2,9 +2,6 @@
  * `leasectl lock` and `leasectl elect`, against a member of ours and, where there is one, a real etcd: the outputs, texts and exit
  * codes are those of etcdctl 3.4.23.
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { leasectl } from '../../src/cli/leasectl.ts';
@@ -16,11 +13,9 @@ import { tool } from './run-tool.ts';
 
 let fixture: Fixture;
 let etcd: RealEtcd | undefined;
-let folder: string;
 const channels: grpc.Client[] = [];
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'leasectl-lock-'));
   fixture = await Fixture.start();
   if (etcdInstalled) etcd = await RealEtcd.start();
 });
@@ -28,7 +23,6 @@ afterAll(async () => {
   for (const channel of channels) channel.close();
   await fixture.stop();
   etcd?.stop();
-  rmSync(folder, { recursive: true, force: true });
   expect(fixture.bugs).toEqual([]);
 });
 
@@ -73,6 +67,11 @@ describe('what is said before any member is asked', () => {
     ['elect a', 128, 'no proposal argument but -l not set'],
     ['elect a b -l', 128, 'proposal given but -l is set'],
     ['put a b --ttl=0s', 128, '--ttl needs more than 0s; without it the key stays'],
+    ['lock a --no-wait --wait=1s', 128, '--no-wait and --wait cannot be combined; use one of them'],
+    ['lock a --shared --limit=2', 128, '--shared and --limit cannot be combined; use one of them'],
+    ['lock a --limit=0', 128, '--limit is the maximum number of holders and must be at least 1'],
+    ['lock a sh -c true', 1, 'unknown flag: -c (put -- before the command: lock a -- sh -c ...)'],
+    ['lock a ls -l', 1, 'unknown flag: -l (put -- before the command: lock a -- ls -l ...)'],
     ['lock a -w table', 4, 'table not supported as output format'],
     ['lock --ttl=abc a', 1, 'invalid argument "abc" for "--ttl" flag: strconv.ParseInt: parsing "abc": invalid syntax'],
   ])('leasectl %s', async (line, code, text) => {
@@ -128,26 +127,64 @@ describe.each(sides)('against %s', (_name, endpointOf) => {
     await holder.interrupt();
   });
 
-  test('a program runs under the lock and knows the token; its end is the end of the lock', async () => {
-    const file = join(folder, 'env');
-    const script = `echo "$ETCD_LOCK_KEY $ETCD_LOCK_REV $LEASEHOLD_LOCK_TOKEN" > ${file}`;
-    const run = await tool([`--endpoints=${endpoint}`, 'lock', 'job', '--', 'sh', '-c', script], {
-      PATH: process.env['PATH'] ?? '',
-    });
-    expect(run).toEqual({ code: 0, out: '', err: '' });
-    expect(readFileSync(file, 'utf8')).toMatch(/^job\/[0-9a-f]+ (\d+) \1\n$/);
-    expect(await keys('job')).toBe(0);
+  test.each([
+    ['--shared', 'read lock, 2 readers', []],
+    ['--limit=2', 'semaphore, 2 of 2 permits held', ['--limit=2']],
+  ])('%s admits two holders, and why lists them and the waiter', async (flag, summary, waiterFlags) => {
+    const holders = [[flag], [flag, '--no-wait']].map((flags) => new Running(endpoint, ['lock', 'pool', ...flags]));
+    for (const holder of holders) await holder.printed(/^pool/);
+    const waiter = new Running(endpoint, ['lock', 'pool', '--wait=1m', ...waiterFlags]);
+    await expect.poll(() => keys('pool'), { timeout: 10_000 }).toBe(3);
+    expect(await new Running(endpoint, ['lock', 'pool', flag, '--no-wait']).ended).toBe(75);
+    const { out } = await tool([`--endpoints=${endpoint}`, 'why', 'pool']);
+    expect(out.match(/^\S+(?= +holds it)/gm).sort()).toEqual(holders.map((holder) => holder.out.trim()).sort());
+    expect(out).toContain(summary);
+    expect(waiter.out).toBe('');
+    for (const holder of holders) await holder.interrupt();
+    await waiter.printed(/^pool/);
+    expect(out).toContain(`1, next ${waiter.out.trim()}`);
+    await waiter.interrupt();
+  });
+
+  test('a different limit is an error that names both limits', async () => {
+    const holder = new Running(endpoint, ['lock', 'pool', '--limit=17']);
+    await holder.printed(/^pool/);
+    const other = new Running(endpoint, ['lock', 'pool', '--limit=23']);
+    expect(await other.ended).toBe(1);
+    expect(other.err).toMatch(/17.*23|23.*17/);
+    await holder.interrupt();
   });
 
   test.each([
-    [['sh', '-c', 'exit 7'], 'exit status 7', 7],
-    [['no-such-program'], 'exec: "no-such-program": executable file not found in $PATH', 1],
-  ])('a program that fails: %j', async (program, text, code) => {
-    const run = await tool([`--endpoints=${endpoint}`, 'lock', 'job', '--', ...program], {
-      PATH: process.env['PATH'] ?? '',
-    });
-    expect(run).toEqual({ code, out: '', err: `Error: ${text}\n` });
-    expect(await keys('job')).toBe(0);
+    ['--no-wait', 'is busy'],
+    ['--wait=0', 'is busy'],
+    ['--wait=300ms', 'was not acquired within 0.3s'],
+  ])('%s exits with 75 if the lock is busy, and leaves no key or lease', async (flag, text) => {
+    const holder = new Running(endpoint, ['lock', 'door', '--wait=1ms']);
+    await holder.printed(/^door/);
+    const other = new Running(endpoint, ['lock', 'door', flag]);
+    expect(await other.ended).toBe(75);
+    expect(other.err).toContain(`Error: lock "door" ${text}`);
+    expect([await keys('door'), await leases()]).toEqual([1, 1]);
+    await holder.interrupt();
+  });
+
+  test.each(['90', '1m30s', '89.2s'])('--ttl=%s grants 90 seconds', async (ttl) => {
+    const holder = new Running(endpoint, ['lock', 'door', `--ttl=${ttl}`]);
+    await holder.printed(/^door/);
+    const { out } = await tool([`--endpoints=${endpoint}`, 'lease', 'timetolive', idOf(holder.out).toString(16)]);
+    expect(out).toContain('granted with TTL(90s)');
+    await holder.interrupt();
+  });
+
+  test.each([
+    [['lock', 'door'], 'lock lost: its key was deleted\nError: session expired\n'],
+    [['elect', 'door', 'me'], 'Error: elect: session expired\n'],
+  ])('%j fails when its key is deleted', async (argv, err) => {
+    const holder = new Running(endpoint, argv);
+    await holder.printed(/^door/);
+    await tool([`--endpoints=${endpoint}`, 'del', '--prefix', 'door/']);
+    expect([await holder.ended, holder.err]).toEqual([1, err]);
   });
 
   test('the session dies: the lock is said to be lost', async () => {
@@ -156,7 +193,7 @@ describe.each(sides)('against %s', (_name, endpointOf) => {
     const id = int64Of(idOf(holder.out));
     await plainCall(client, 'Lease/LeaseRevoke', { ID: id });
     expect(await holder.ended).toBe(1);
-    expect(holder.err).toBe('Error: session expired\n');
+    expect(holder.err).toBe('lock lost: its lease was revoked\nError: session expired\n');
   });
 
   test('an election: a leader, a candidate, an observer', async () => {

@@ -36,7 +36,7 @@ const names = readdirSync(fileURLToPath(new URL('../../examples', import.meta.ur
   .map((file) => file.slice(0, -3));
 
 test('each tells how it is run, on the sources and on the built package', async () => {
-  expect(names).toEqual(['cron-leader', 'fenced-lock', 'graceful-shutdown', 'service-discovery']);
+  expect(names).toEqual(['cron-leader', 'fenced-lock', 'graceful-shutdown', 'service-discovery', 'three-workers']);
   const told = async (name: string, library: Library): Promise<void> => {
     const example = run(name, ['--help'], library);
     expect(await example.ended(), example.lines.join('\n')).toBe(0);
@@ -144,4 +144,23 @@ test('graceful-shutdown: the job is finished, and nothing of the worker is left,
   expect(await staying.ended()).toBe(0);
   expect(await client.count({ all: true })).toBe(0);
   expect(await client.leases()).toEqual([]);
+});
+
+test('three-workers: three workers run and the others wait', async () => {
+  const example = run('three-workers', ['--workers', '5', '--work', '600000', ...endpoints], 'built');
+  await example.line(/started/, 2);
+  await expect.poll(() => client.count({ prefix: 'encoders/' }), { timeout: 30_000 }).toBe(5);
+  expect(example.lines.filter((line) => /started/.test(line))).toHaveLength(3);
+});
+
+test('three-workers: permits held by another process count toward the limit', async () => {
+  for (let i = 0; i < 2; i++) await client.semaphore('encoders', { limit: 3 });
+  const example = run('three-workers', ['--workers', '3', '--work', '50', ...endpoints], 'built');
+  expect(await example.ended()).toBe(0);
+  expect(
+    example.lines
+      .join()
+      .match(/started|finished/g)
+      .join(' '),
+  ).toBe('started finished started finished started finished');
 });

@@ -1,0 +1,132 @@
+/** Runs a command under a lock, and keeps its supervisor informed about the lease, the lock and signals. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { onAbort } from '../../client/abort.ts';
+import { treeSpawnOptions } from '../../platform/process-tree.ts';
+import { type ChildFailure, startChild } from '../child.ts';
+import type { Context } from '../context.ts';
+import { Exit, exitCodes } from '../exit.ts';
+import { type Deadline, deadlineIn, expiryGraceMs, killMarginMs, msUntil } from './deadline.ts';
+import { type Holder, lossReason, notRenewed } from './loss.ts';
+import type { JobEvent, JobState } from './supervision.ts';
+import { Supervisor } from './supervisor.ts';
+
+/** How often the supervisor receives the current deadline. */
+const updateMs = 100;
+const shownPidsMax = 10;
+
+/** Settles when the command's process tree has exited. Throws an `Exit` if the command failed or the lock was lost. */
+export async function runJob(context: Context, holder: Holder, program: readonly string[]): Promise<void> {
+  const supervisor = await Supervisor.start();
+  try {
+    await new Job(context, holder, supervisor).run(program);
+  } finally {
+    supervisor.close();
+  }
+}
+
+class Job {
+  readonly #context: Context;
+  readonly #holder: Holder;
+  readonly #supervisor: Supervisor;
+  #state: JobState;
+  /** Set when the lock is lost; resolves when the reason has been printed. */
+  #loss: Promise<void> | undefined;
+
+  constructor(context: Context, holder: Holder, supervisor: Supervisor) {
+    this.#context = context;
+    this.#holder = holder;
+    this.#supervisor = supervisor;
+    const graceMs = context.values.ms('grace');
+    this.#state = {
+      tree: { name: crypto.randomUUID(), owner: process.pid },
+      deadline: this.#deadline(),
+      graceMs,
+      expiryGraceMs: expiryGraceMs(holder.session.ttl, graceMs),
+      leaveBackground: context.values.isOn('leave-background'),
+    };
+  }
+
+  async run(program: readonly string[]): Promise<void> {
+    const { tree } = this.#state;
+    const options = treeSpawnOptions(tree.name, this.#environment());
+    await this.#untilSafeToStart();
+    // If leasectl is killed before it can send the PID, the supervisor finds the command by the tree's name.
+    this.#update({});
+    const startedMs = Date.now();
+    const { pid, ended } = startChild(program, options);
+    this.#update({ tree: { ...tree, root: pid, startedMs } });
+    const failure = await this.#supervise(ended);
+    if (this.#loss !== undefined) {
+      await this.#loss;
+      throw new Exit(failure?.code ?? exitCodes.error, `lock lost (${failure?.text ?? 'exit status 0'})`);
+    }
+    if (failure !== undefined) throw new Exit(failure.code, failure.text);
+  }
+
+  #environment(): NodeJS.ProcessEnv {
+    const { key, revision, token } = this.#holder.held;
+    return {
+      ...this.#context.env,
+      ETCD_LOCK_KEY: Buffer.from(key).toString(),
+      ETCD_LOCK_REV: String(revision),
+      LEASEHOLD_LOCK_TOKEN: String(token),
+    };
+  }
+
+  /** A lock that is acquired just after an outage may need a renewal first, or its command would be stopped at once. */
+  async #untilSafeToStart(): Promise<void> {
+    while (this.#holder.held.held()) {
+      if (this.#context.interrupted.aborted) throw new Exit(exitCodes.error, 'context canceled');
+      if (msUntil(this.#deadline()) > this.#state.expiryGraceMs + updateMs) return;
+      await sleep(updateMs);
+    }
+    throw new Exit(exitCodes.error, `lock lost: ${await lossReason(this.#holder)}; the command was not run`);
+  }
+
+  async #supervise(ended: Promise<ChildFailure | undefined>): Promise<ChildFailure | undefined> {
+    const done = this.#supervisor.watch((event) => this.#report(event));
+    const timer = setInterval(() => this.#update({}), updateMs);
+    const subscriptions = [
+      onAbort(this.#context.interrupted, () => this.#update({ stop: 'interrupted' })),
+      onAbort(this.#holder.held.signal, () => {
+        this.#update({ stop: 'lost' });
+        this.#reportLoss(() => lossReason(this.#holder));
+      }),
+    ];
+    const failure = await ended;
+    this.#update({ exited: true });
+    await done;
+    clearInterval(timer);
+    for (const unsubscribe of subscriptions) unsubscribe();
+    return failure;
+  }
+
+  /** Once the lock is lost, the deadline no longer changes. */
+  #update(change: Partial<JobState>): void {
+    const renewed = this.#holder.held.held() ? { deadline: this.#deadline() } : {};
+    this.#state = { ...this.#state, ...renewed, ...change };
+    this.#supervisor.update(this.#state);
+  }
+
+  #deadline(): Deadline {
+    const { lease } = this.#holder.session;
+    return deadlineIn(() => lease.remaining - killMarginMs(lease.ttl));
+  }
+
+  #report({ type, pids }: JobEvent): void {
+    const list = `PID ${pids.slice(0, shownPidsMax).join(', ')}${pids.length > shownPidsMax ? ', ...' : ''}`;
+    if (type === 'expiring') this.#reportLoss(async () => notRenewed);
+    if (type === 'killed') this.#print(`killing the command's remaining processes (${list})`);
+    if (type === 'unkillable') this.#print(`waiting for processes that could not be killed (${list})`);
+    if (type === 'background')
+      this.#print(`holding the lock until the command's background processes exit (${list}); see --leave-background`);
+  }
+
+  #reportLoss(reason: () => Promise<string>): void {
+    this.#loss ??= reason().then((text) => this.#print(`lock lost: ${text}; stopping the command`));
+  }
+
+  #print(text: string): void {
+    this.#context.sink.err(`${text}\n`);
+  }
+}

@@ -1,0 +1,125 @@
+/** Monitors the process tree of a command that runs under a lock, stops it when required, and reports when it has exited. */
+import { openTree } from '../../platform/process-tree.ts';
+import type { ProcessTree, TreeId } from '../../platform/process-tree-contract.ts';
+import { type Deadline, monotonicMs, msUntil } from './deadline.ts';
+
+/** Everything that the supervisor needs to know. Each update replaces the previous one. */
+export interface JobState {
+  readonly tree: TreeId;
+  /** When to send SIGKILL. Each renewal of the lease postpones it. */
+  readonly deadline: Deadline;
+  /** Time between SIGTERM and SIGKILL. */
+  readonly graceMs: number;
+  /** How long before the deadline to send SIGTERM. */
+  readonly expiryGraceMs: number;
+  /** Whether background processes may outlive a command that exits by itself. */
+  readonly leaveBackground: boolean;
+  /** Why the tree must stop, if it must. */
+  readonly stop?: 'interrupted' | 'lost';
+  /** Whether the command's own process has exited. */
+  readonly exited?: true;
+}
+
+/** Each type is reported at most once. */
+export interface JobEvent {
+  readonly type: 'expiring' | 'background' | 'killed' | 'unkillable' | 'done';
+  readonly pids: readonly number[];
+}
+
+/** Scans are frequent after a change, and slow down from there. */
+const scanMsMin = 10;
+const scanMsMax = 1_000;
+/** A shorter wait for processes is not reported. */
+const quietMs = 1_000;
+
+export class Supervision {
+  readonly #listener: (event: JobEvent) => void;
+  readonly #reported = new Set<JobEvent['type']>();
+  readonly #tree: ProcessTree;
+  #state: JobState;
+  #phase: 'running' | 'terminating' | 'killing' | 'done' = 'running';
+  #changedMs = monotonicMs();
+  #graceEndMs = Number.POSITIVE_INFINITY;
+  #wasEmpty = false;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(state: JobState, listener: (event: JobEvent) => void, tree: ProcessTree = openTree(state.tree)) {
+    this.#state = state;
+    this.#listener = listener;
+    this.#tree = tree;
+    this.#schedule(0);
+  }
+
+  update(state: JobState): void {
+    const changed = state.stop !== this.#state.stop || state.exited !== this.#state.exited;
+    this.#state = state;
+    if (!changed || this.#phase === 'done') return;
+    this.#changedMs = monotonicMs();
+    this.#schedule(0);
+  }
+
+  #schedule(delayMs: number): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#step(), Math.max(0, delayMs));
+  }
+
+  #step(): void {
+    const members = this.#tree.scan();
+    const pids = members.map(({ pid }) => pid);
+    if (this.#phase === 'running' && this.#msUntilNextPhase() <= 0) this.#terminate(pids);
+    if (this.#phase === 'terminating' && this.#msUntilNextPhase() <= 0) this.#enter('killing');
+    if (this.#phase === 'killing' && pids.length > 0) this.#kill(pids);
+    const attached = members.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
+    const background = this.#state.leaveBackground ? [] : attached;
+    this.#waitFor(this.#phase === 'running' ? background : pids);
+  }
+
+  #waitFor(pids: readonly number[]): void {
+    const exited = this.#state.exited === true;
+    const isEmpty = exited && pids.length === 0;
+    // A scan is not atomic: it misses a child whose parent forks and exits meanwhile. The next scan finds that child.
+    if (isEmpty && this.#wasEmpty) {
+      this.#enter('done');
+      this.#report('done', []);
+      return;
+    }
+    this.#wasEmpty = isEmpty;
+    const waitedMs = monotonicMs() - this.#changedMs;
+    if (this.#phase === 'running' && exited && !isEmpty && waitedMs >= quietMs) this.#report('background', pids);
+    const scanMs = isEmpty ? scanMsMin : Math.max(scanMsMin, waitedMs / 2);
+    this.#schedule(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase()));
+  }
+
+  #msUntilNextPhase(): number {
+    const { stop, deadline, expiryGraceMs } = this.#state;
+    if (this.#phase === 'running') return stop === undefined ? msUntil(deadline) - expiryGraceMs : 0;
+    if (this.#phase === 'terminating') return Math.min(msUntil(deadline), this.#graceEndMs - monotonicMs());
+    return Number.POSITIVE_INFINITY;
+  }
+
+  #terminate(pids: readonly number[]): void {
+    const { stop, graceMs, deadline } = this.#state;
+    // Windows has no SIGTERM. Waiting helps there only after Ctrl-C, which the console also sends to the command.
+    const isGraceful = msUntil(deadline) > 0 && (this.#tree.terminate !== undefined || stop === 'interrupted');
+    if (isGraceful) this.#tree.terminate?.();
+    this.#enter(isGraceful ? 'terminating' : 'killing');
+    this.#graceEndMs = monotonicMs() + graceMs;
+    if (stop === undefined) this.#report('expiring', pids);
+  }
+
+  #kill(pids: readonly number[]): void {
+    this.#tree.kill();
+    this.#report(monotonicMs() - this.#changedMs < quietMs ? 'killed' : 'unkillable', pids);
+  }
+
+  #enter(phase: 'terminating' | 'killing' | 'done'): void {
+    this.#phase = phase;
+    this.#changedMs = monotonicMs();
+  }
+
+  #report(type: JobEvent['type'], pids: readonly number[]): void {
+    if (this.#reported.has(type)) return;
+    this.#reported.add(type);
+    this.#listener({ type, pids });
+  }
+}

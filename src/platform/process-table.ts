@@ -1,0 +1,66 @@
+/** Lists the running processes of a Unix system: from `/proc` on Linux, and from `ps` elsewhere. Zombies are left out. */
+import { execFileSync } from 'node:child_process';
+import { readdirSync } from 'node:fs';
+import { readKernelFile } from './proc.ts';
+
+export interface ProcessInfo {
+  readonly pid: number;
+  readonly parent: number;
+  readonly group: number;
+  /** The session ID. `ps` on macOS does not report it, so the process group is used instead. */
+  readonly session: number;
+  /** Start time in an unspecified unit. It distinguishes processes that had the same PID. */
+  readonly started: number;
+  /** Text that contains the initial environment, if this user may read it. */
+  environment(): string;
+}
+
+export function readProcessTable(): readonly ProcessInfo[] {
+  return process.platform === 'linux' ? readProc() : readPs();
+}
+
+function readProc(): readonly ProcessInfo[] {
+  return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? (readProcEntry(name) ?? []) : []));
+}
+
+function readProcEntry(pid: string): ProcessInfo | undefined {
+  const stat = readKernelFile(`/proc/${pid}/stat`);
+  // The fields of proc_pid_stat(5) after the program's name, which may contain spaces and parentheses.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const [state, parent, group, session] = fields;
+  const [threads, , started] = fields.slice(17);
+  // A process also has state Z if only its main thread has exited.
+  if (started === undefined || (state === 'Z' && Number(threads) <= 1)) return undefined;
+  return {
+    pid: Number(pid),
+    parent: Number(parent),
+    group: Number(group),
+    session: Number(session),
+    started: Number(started),
+    environment: () => readKernelFile(`/proc/${pid}/environ`),
+  };
+}
+
+/** The option that appends the environment to the command. The BSDs use `-e`. */
+const environmentOptions: Partial<Record<NodeJS.Platform, string>> = { darwin: '-E', linux: 'e' };
+const psColumns: readonly string[] = ['pid', 'ppid', 'pgid', 'stat', 'lstart', 'command'];
+const psRow = /^ *(\d+) +(\d+) +(\d+) +[^Z\s]\S* +(\w+ +\w+ +\d+ [\d:]+ \d+) (.*)$/gm;
+
+export function readPs(): readonly ProcessInfo[] {
+  const columns = psColumns.flatMap((column) => ['-o', `${column}=`]);
+  const output = execFileSync('/bin/ps', ['-A', '-ww', ...columns, environmentOptions[process.platform] ?? '-e'], {
+    env: { LC_ALL: 'C', TZ: 'UTC' },
+    encoding: 'latin1',
+    stdio: ['ignore', 'pipe', 'ignore'],
+    maxBuffer: 2 ** 28,
+    timeout: 5_000,
+  });
+  return [...output.matchAll(psRow)].map(([, pid, parent, group, started, command = '']) => ({
+    pid: Number(pid),
+    parent: Number(parent),
+    group: Number(group),
+    session: Number(group),
+    started: Date.parse(`${started} UTC`),
+    environment: () => command,
+  }));
+}

@@ -1,0 +1,38 @@
+/** What the Unix and Windows implementations of a process tree have in common. */
+
+/** Identifies a tree, also to another process. */
+export interface TreeId {
+  /** A random name. */
+  readonly name: string;
+  /** The process that starts the command. It is not part of the tree. */
+  readonly owner: number;
+  /** The command's PID; undefined until it has started. */
+  readonly root?: number | undefined;
+  /** The wall-clock time just before the command started. */
+  readonly startedMs?: number;
+}
+
+export interface TreeMember {
+  readonly pid: number;
+  /** Whether it has left the command's session. */
+  readonly isDaemon: boolean;
+}
+
+/** A command and all its descendants. */
+export interface ProcessTree {
+  /** Finds the processes that are running now. */
+  scan(): readonly TreeMember[];
+  /** Asks the processes of the last scan to exit. Windows has no way to do that. */
+  terminate?(): void;
+  /** Kills the processes of the last scan. */
+  kill(): void;
+}
+
+/** Sends a signal, and returns whether the target exists. Signal 0 only checks. */
+export function signalPid(pid: number, signal: NodeJS.Signals | 0): boolean {
+  try {
+    return process.kill(pid, signal);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EPERM';
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * A process tree on Unix. A process group is not enough: a command on a terminal must stay in its caller's group, and programs such as
+ * `timeout` and `setsid` leave theirs. A process belongs to the tree if its parent does, if a member created its session, if its
+ * environment contains the tree's name, or if an earlier scan found it.
+ */
+import { type ProcessInfo, readProcessTable } from './process-table.ts';
+import { type ProcessTree, signalPid, type TreeId, type TreeMember } from './process-tree-contract.ts';
+
+export class UnixProcessTree implements ProcessTree {
+  readonly #id: TreeId;
+  readonly #readTable: typeof readProcessTable;
+  #owner: ProcessInfo | undefined;
+  /** Members by PID, the oldest first. Before the first scan, only the PID of the command is known. */
+  #members = new Map<number, Partial<ProcessInfo>>();
+  /** Sessions that members created. An empty one is dropped, because its ID can be reused. */
+  #sessions = new Set<number>();
+
+  constructor(id: TreeId, readTable: typeof readProcessTable = readProcessTable) {
+    this.#id = id;
+    this.#readTable = readTable;
+    if (id.root === undefined) return;
+    this.#members.set(id.root, {});
+    this.#sessions.add(id.root);
+  }
+
+  scan(): readonly TreeMember[] {
+    try {
+      this.#update(this.#readTable());
+    } catch {
+      // For example, `ps` cannot start at the process limit. The known members can still be stopped.
+      for (const pid of this.#members.keys()) if (!signalPid(pid, 0)) this.#members.delete(pid);
+    }
+    const attached = [undefined, this.#id.root, this.#owner?.session];
+    return [...this.#members].map(([pid, { session }]) => ({ pid, isDaemon: !attached.includes(session) }));
+  }
+
+  terminate(): void {
+    this.#signal('SIGTERM');
+    // A stopped process handles the signal only once it continues.
+    this.#signal('SIGCONT');
+  }
+
+  kill(): void {
+    this.#signal('SIGKILL');
+  }
+
+  /** Signals each process once. Whole groups are preferred, because that also reaches children created since the scan. */
+  #signal(signal: NodeJS.Signals): void {
+    const targets = [...this.#members].map(([pid, { group = 0, session = 0 }]) =>
+      group > 1 && this.#sessions.has(session) ? -group : pid,
+    );
+    for (const target of new Set(targets)) signalPid(target, signal);
+  }
+
+  #update(table: readonly ProcessInfo[]): void {
+    this.#owner ??= table.find(({ pid }) => pid === this.#id.owner);
+    const candidates = table.toSorted((a, b) => a.started - b.started);
+    const found = new Set(candidates.filter((each) => this.#isMember(each)));
+    // The iteration includes the processes that it adds.
+    for (const { pid } of found)
+      for (const each of candidates) if (each.parent === pid || each.session === pid) found.add(each);
+    const members = candidates.filter((each) => found.has(each));
+    const inOwnSession = members.filter(({ pid, session }) => pid === session || this.#sessions.has(session));
+    this.#sessions = new Set(inOwnSession.map(({ session }) => session));
+    this.#members = new Map(members.map((each) => [each.pid, each]));
+  }
+
+  #isMember({ pid, session, started, environment }: ProcessInfo): boolean {
+    const known = this.#members.get(pid);
+    if (known !== undefined && (known.started ?? started) === started) return true;
+    if (this.#sessions.has(session)) return true;
+    // Reading an environment is slow, and a process that is older than the owner cannot have inherited the name.
+    return started >= (this.#owner?.started ?? 0) && environment().includes(this.#id.name);
+  }
+}

@@ -1,0 +1,142 @@
+/** `leasectl lock` with shell scripts on Linux: signals, partitions, terminals, and the cron example. */
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { beforeEach, expect, test } from 'vitest';
+import { leasectlPath, until, useCluster } from './harness.ts';
+
+const host = useCluster();
+let env = {};
+
+beforeEach((ctx) => {
+  if (process.platform !== 'linux') ctx.skip('needs the setsid, timeout and pgrep of Linux');
+  writeFileSync(host.path('worker'), `trap 'echo TERM >> $1' TERM; while echo $2 >> $1; do sleep 0.05; done`);
+  writeFileSync(host.path('leasectl'), `#!/bin/sh\nexec '${process.execPath}' '${leasectlPath}' "$@"`, { mode: 0o755 });
+  env = { PATH: `${host.path('')}:${process.env.PATH}`, LEASECTL_ENDPOINTS: host.cluster.endpoints[0] };
+});
+
+/** Holds the lock with workers that survive SIGTERM: a daemon, an orphan with an empty environment, and one in another process group. */
+async function hold(name, ttl = 600, endpoints = undefined) {
+  const script = `(setsid sh worker $0 a &); (env -i sh worker $0 b &); timeout 100 sh worker $0 c; echo finished`;
+  const run = host.lock([name, `--ttl=${ttl}`, '--grace=500ms', '--', 'sh', '-c', script, name], endpoints);
+  await until(() => ['a', 'b', 'c'].every((worker) => host.read(name).includes(worker)));
+  return run;
+}
+
+/** Takes the lock next, and checks that no worker writes between then and `finish`. */
+async function expectNoOverlap(name, finish) {
+  const log = await host.client.lock(name, () => host.read(name));
+  await finish();
+  expect(host.read(name)).toBe(log);
+  expect(log).toContain('TERM');
+}
+
+const pause = () => new Promise((resolve) => setTimeout(resolve, 300));
+
+test.each(['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'])(
+  '%s, also repeated, stops the tree before the release',
+  async (signal) => {
+    const run = await hold(signal);
+    run.child.kill(signal);
+    await until(() => host.read(signal).includes('TERM'));
+    run.child.kill(signal);
+    await expectNoOverlap(signal, () => run.closed);
+    expect([await run.closed, run.out]).toEqual([255, '']);
+    expect(run.err).not.toContain('lock lost');
+  },
+);
+
+test('a revoked lease is a failure even if the command exits with 0', async () => {
+  const run = host.lock([
+    'revoked',
+    '--',
+    'sh',
+    '-c',
+    'trap "exit 0" TERM; echo $ETCD_LOCK_KEY; while sleep 0.1; do :; done',
+  ]);
+  await until(() => run.out);
+  await host.client.revoke(BigInt(`0x${run.out.split('/')[1]}`));
+  expect(await run.closed).toBe(1);
+  expect(run.err).toContain('lock lost: its lease was revoked');
+});
+
+test('a holder that is cut off stops the tree before its lease expires', async () => {
+  const { proxies, endpoints } = await host.proxies();
+  const run = await hold('cut', 4, endpoints);
+  proxies[0].stall();
+  await expectNoOverlap('cut', () => run.closed);
+  expect(run.err).toContain('lock lost: its lease was not renewed in time');
+});
+
+test('an unreachable cluster is not reported as a busy lock', async () => {
+  const { proxies, endpoints } = await host.proxies();
+  proxies[0].cut();
+  const runs = ['--no-wait', '--wait=1s'].map((flag) =>
+    host.lock(['down', flag, '--command-timeout=1s', 'true'], endpoints),
+  );
+  expect(await Promise.all(runs.map(({ closed }) => closed))).toEqual([1, 1]);
+});
+
+test('leasectl takes over if the supervisor is killed', async () => {
+  const run = await hold('alone');
+  process.kill(Number(execFileSync('pgrep', ['-P', String(run.child.pid), '-f', 'lock-supervisor'])), 'SIGKILL');
+  run.child.kill('SIGTERM');
+  await expectNoOverlap('alone', () => run.closed);
+});
+
+/** An interactive shell in a terminal of its own tmux server. */
+function terminal(ctx) {
+  if (spawnSync('tmux', ['-V']).status !== 0) ctx.skip('tmux is not installed');
+  const socket = host.path(`tmux${ctx.task.id}`);
+  const tmux = (...args) =>
+    execFileSync('tmux', ['-S', socket, '-f', '/dev/null', ...args], { env, cwd: host.path(''), encoding: 'utf8' });
+  tmux('new-session', '-d', '-x', '200', '-y', '50', 'env', 'HISTFILE=', 'bash', '--norc');
+  ctx.onTestFinished(() => void spawnSync('tmux', ['-S', socket, 'kill-server']));
+  return {
+    type: (...keys) => tmux('send-keys', ...keys),
+    shows: (text) => expect.poll(() => tmux('capture-pane', '-p'), { timeout: 30_000 }).toContain(text),
+    close: () => tmux('kill-server'),
+  };
+}
+
+test('in a terminal, the command reads /dev/tty, and Ctrl-C stops its tree', async (ctx) => {
+  const { type, shows } = terminal(ctx);
+  const script = 'echo ask$((1+1)); read word </dev/tty; (sh worker tty $word &); sleep 100';
+  type(`leasectl lock --grace=500ms tty -- sh -c '${script}' </dev/null; echo code=$?`, 'Enter');
+  await shows('ask2');
+  type('typed', 'Enter');
+  await until(() => host.read('tty').includes('typed'));
+  type('C-c');
+  await expectNoOverlap('tty', () => shows('code=255').then(pause));
+});
+
+test('in a terminal, a job that stays suspended is stopped before its lease expires', async (ctx) => {
+  const { type, shows } = terminal(ctx);
+  type('leasectl lock --ttl=4 suspended -- sh worker suspended a 2>&1 | sed s/^/piped:/', 'Enter');
+  await until(() => host.read('suspended'));
+  type('C-z');
+  await expectNoOverlap('suspended', async () => {
+    type('fg', 'Enter');
+    await shows('piped:Error: lock lost');
+  });
+});
+
+test('closing the terminal stops the tree and releases the lock', async (ctx) => {
+  const { type, close } = terminal(ctx);
+  type('leasectl lock --ttl=600 --grace=500ms hangup -- nohup sh worker hangup a', 'Enter');
+  await until(() => host.read('hangup'));
+  close();
+  await expectNoOverlap('hangup', pause);
+});
+
+test('examples/cron-once.sh runs a job once per period, and again after a failure', async () => {
+  const script = fileURLToPath(new URL('../../../examples/cron-once.sh', import.meta.url));
+  const cron = (PERIOD, job = 'echo $PERIOD >> runs') =>
+    promisify(execFile)(script, ['report', 'sh', '-c', job], { env: { ...env, PERIOD }, cwd: host.path('') });
+  await Promise.all([cron('monday'), cron('monday'), cron('monday')]);
+  await cron('monday');
+  await expect(cron('tuesday', 'exit 3')).rejects.toMatchObject({ code: 3 });
+  await cron('tuesday');
+  expect(host.read('runs')).toBe('monday\ntuesday\n');
+});
