@@ -34,7 +34,7 @@ export interface Context {
   lines(): AsyncIterator<string>;
   /** Asks for a secret without echoing it. */
   secret(prompt: string): Promise<string>;
-  /** Fires when the user interrupts the command. */
+  /** Fires when the user interrupts the command. Its reason is the name of the signal. */
   readonly interrupted: AbortSignal;
   /** From now on, every stop signal fires `interrupted` instead of ending the process: also SIGHUP, SIGQUIT and repeated signals. */
   trapStopSignals(): void;

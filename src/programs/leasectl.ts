@@ -50,7 +50,7 @@ async function main(): Promise<void> {
 
 function onSignal(signal: NodeJS.Signals): void {
   received = signal;
-  interrupt.abort();
+  interrupt.abort(signal);
 }
 
 function trapStopSignals(): void {

@@ -8,7 +8,7 @@ import { leasectl } from '../../src/cli/leasectl.ts';
 import { int64Of } from '../../src/wire/int64.ts';
 import { plainCall } from '../services/plain-call.ts';
 import { Fixture, until, WireClient } from '../services/wire-client.ts';
-import { etcdInstalled, RealEtcd } from '../support/real-etcd.ts';
+import { RealEtcd } from '../support/real-etcd.ts';
 import { tool } from './run-tool.ts';
 
 let fixture: Fixture;
@@ -17,7 +17,6 @@ const channels: grpc.Client[] = [];
 
 beforeAll(async () => {
   fixture = await Fixture.start();
-  if (etcdInstalled) etcd = await RealEtcd.start();
 });
 afterAll(async () => {
   for (const channel of channels) channel.close();
@@ -80,12 +79,15 @@ describe('what is said before any member is asked', () => {
   });
 });
 
-const sides: readonly (readonly [string, () => string])[] = [
-  ['a member of ours', () => `127.0.0.1:${fixture.port}`],
-  ...(etcdInstalled ? [['a real etcd', () => etcd?.address ?? ''] as const] : []),
-];
+async function etcdEndpoint() {
+  etcd ??= await RealEtcd.start();
+  return etcd.address;
+}
 
-describe.each(sides)('against %s', (_name, endpointOf) => {
+describe('against leasehold', () => lockTests(() => `127.0.0.1:${fixture.port}`));
+describe('against etcd', { tags: ['etcd'] }, () => lockTests(etcdEndpoint));
+
+function lockTests(endpointOf) {
   let endpoint: string;
   let client: WireClient;
   const keys = async (name: string): Promise<number> => {
@@ -96,8 +98,8 @@ describe.each(sides)('against %s', (_name, endpointOf) => {
     const answer = await plainCall(client, 'Lease/LeaseLeases', {});
     return 'code' in answer ? -1 : ((answer['leases'] as readonly unknown[] | undefined)?.length ?? 0);
   };
-  beforeAll(() => {
-    endpoint = endpointOf();
+  beforeAll(async () => {
+    endpoint = await endpointOf();
     const channel = new grpc.Client(endpoint, grpc.credentials.createInsecure());
     channels.push(channel);
     client = new WireClient(channel);
@@ -210,15 +212,16 @@ describe.each(sides)('against %s', (_name, endpointOf) => {
     expect(await observer.interrupt()).toBe(0);
     expect(await keys('chair')).toBe(0);
   });
-});
+}
 
 /** The lease whose key was printed. */
 function idOf(printed: string): bigint {
   return BigInt(`0x${/\/([0-9a-f]+)/.exec(printed)?.[1] ?? '0'}`);
 }
 
-test.skipIf(!etcdInstalled)('etcd cannot freeze leases nor say why one ended, and the tool says so', async () => {
-  const ask = (...argv: string[]) => tool([`--endpoints=${etcd?.address}`, ...argv]);
+test('etcd cannot freeze leases nor say why one ended, and the tool says so', { tags: ['etcd'] }, async () => {
+  const endpoint = await etcdEndpoint();
+  const ask = (...argv: string[]) => tool([`--endpoints=${endpoint}`, ...argv]);
   expect((await ask('lease', 'freeze', '5m')).err).toMatch(
     /^Error: leases can be frozen once all members run leasehold/,
   );

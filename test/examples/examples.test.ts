@@ -1,4 +1,8 @@
-/** The examples, run as their users run them, against a cluster. */
+/**
+ * Runs the examples as processes against a cluster.
+ * @module-tag slow
+ * @module-tag posix
+ */
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';

@@ -55,7 +55,7 @@ class Job {
     const startedMs = Date.now();
     const { pid, ended } = startChild(program, options);
     this.#update({ tree: { ...tree, root: pid, startedMs } });
-    const failure = await this.#supervise(ended);
+    const failure = await this.#supervise(ended, options.detached === false);
     if (this.#loss !== undefined) {
       await this.#loss;
       throw new Exit(failure?.code ?? exitCodes.error, `lock lost (${failure?.text ?? 'exit status 0'})`);
@@ -83,17 +83,30 @@ class Job {
     throw new Exit(exitCodes.error, `lock lost: ${await lossReason(this.#holder)}; the command was not run`);
   }
 
-  async #supervise(ended: Promise<ChildFailure | undefined>): Promise<ChildFailure | undefined> {
+  async #supervise(
+    ended: Promise<ChildFailure | undefined>,
+    sharesTerminal: boolean,
+  ): Promise<ChildFailure | undefined> {
+    const { interrupted } = this.#context;
+    const stop = (): void => this.#update({ stop: 'interrupted' });
+    let delayedStop: NodeJS.Timeout | undefined;
     const done = this.#supervisor.watch((event) => this.#report(event));
     const timer = setInterval(() => this.#update({}), updateMs);
     const subscriptions = [
-      onAbort(this.#context.interrupted, () => this.#update({ stop: 'interrupted' })),
+      onAbort(interrupted, () => {
+        // The terminal sends Ctrl-C to the command too. An immediate SIGTERM would end the cleanup that it has just begun.
+        const isCleaningUp = sharesTerminal && interrupted.reason === 'SIGINT' && !this.#state.exited;
+        if (isCleaningUp) delayedStop = setTimeout(stop, this.#state.graceMs / 2);
+        else stop();
+      }),
       onAbort(this.#holder.held.signal, () => {
         this.#update({ stop: 'lost' });
         this.#reportLoss(() => lossReason(this.#holder));
       }),
     ];
     const failure = await ended;
+    clearTimeout(delayedStop);
+    if (interrupted.aborted) stop();
     this.#update({ exited: true });
     await done;
     clearInterval(timer);

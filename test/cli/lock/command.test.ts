@@ -66,7 +66,7 @@ test('killing leasectl kills a detached grandchild while the lock is still held'
   expect(await host.client.count({ prefix: 'killed/' })).toBe(1);
 });
 
-test('the lock is held until background processes exit', async (ctx) => {
+test('the lock is held until background processes exit', { tags: ['slow'] }, async (ctx) => {
   needProcessTable(ctx);
   const run = host.lock(['waits', ...node(`${startWorker('waits')}.unref()`)]);
   await until(() => run.err.includes('background processes') && host.read('waits'));

@@ -1,6 +1,8 @@
 /**
  * Twenty `leasectl lock` processes compete for one lock while holders and members fail. Their grandchildren append the fencing token to a
  * shared log, so a token that follows a greater one is an overlap. LOCK_ROUNDS repeats the list of faults.
+ * @module-tag slow
+ * @module-tag posix
  */
 import { writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
@@ -35,8 +37,7 @@ const faults = [
   finish,
 ];
 
-test('twenty contenders never overlap', { timeout: rounds * 240_000 }, async (ctx) => {
-  if (process.platform === 'win32') ctx.skip('needs a POSIX shell and signals');
+test('twenty contenders never overlap', { timeout: rounds * 240_000 }, async () => {
   writeFileSync(host.path('worker'), worker);
   writeFileSync(host.path('job'), job);
   const all = [];

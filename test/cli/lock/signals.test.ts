@@ -1,4 +1,8 @@
-/** `leasectl lock` with shell scripts on Linux: signals, partitions, terminals, and the cron example. */
+/**
+ * `leasectl lock` with shell scripts on Linux: signals, partitions, terminals, and the cron example.
+ * @module-tag slow
+ * @module-tag linux
+ */
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -9,8 +13,7 @@ import { leasectlPath, until, useCluster } from './harness.ts';
 const host = useCluster();
 let env = {};
 
-beforeEach((ctx) => {
-  if (process.platform !== 'linux') ctx.skip('needs the setsid, timeout and pgrep of Linux');
+beforeEach(() => {
   writeFileSync(host.path('worker'), `trap 'echo TERM >> $1' TERM; while echo $2 >> $1; do sleep 0.05; done`);
   writeFileSync(host.path('leasectl'), `#!/bin/sh\nexec '${process.execPath}' '${leasectlPath}' "$@"`, { mode: 0o755 });
   env = { PATH: `${host.path('')}:${process.env.PATH}`, LEASECTL_ENDPOINTS: host.cluster.endpoints[0] };
@@ -109,6 +112,15 @@ test('in a terminal, the command reads /dev/tty, and Ctrl-C stops its tree', asy
   await until(() => host.read('tty').includes('typed'));
   type('C-c');
   await expectNoOverlap('tty', () => shows('code=255').then(pause));
+});
+
+test("in a terminal, Ctrl-C lets the command's own handler finish", async (ctx) => {
+  const { type, shows } = terminal(ctx);
+  const script = 'trap "sleep 0.3 && exit 5" INT; echo ready$((1+1)); while sleep 0.1; do :; done';
+  type(`leasectl lock --grace=1m handler -- sh -c '${script}'; echo code=$?`, 'Enter');
+  await shows('ready2');
+  type('C-c');
+  await shows('code=5');
 });
 
 test('in a terminal, a job that stays suspended is stopped before its lease expires', async (ctx) => {

@@ -1,4 +1,7 @@
-/** The packed library in an application outside the checkout: Node, default Jest, TypeScript, and esbuild bundles. */
+/**
+ * The packed library in an application outside the checkout: Node, default Jest, TypeScript, and esbuild bundles.
+ * @module-tag slow
+ */
 import { execFileSync, execSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
