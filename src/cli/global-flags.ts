@@ -38,6 +38,10 @@ export const globalFlags: readonly Flag[] = [
   valueFlag('auth-jwt-token', '', 'A token to show instead of a user'),
   { ...valueFlag('discovery-srv', '', 'Domain whose SRV records name the endpoints'), short: 'd' },
   valueFlag('discovery-srv-name', '', 'Service that is looked for there, if it has a name of its own'),
+  {
+    ...switchFlag('insecure-discovery', 'False: use only TLS SRV records, and require the domain in certificates'),
+    fallback: 'true',
+  },
   { ...switchFlag('help', 'Help for a command'), short: 'h' },
 ];
 
@@ -45,7 +49,6 @@ export const globalFlags: readonly Flag[] = [
 const ignoredFlags: readonly Flag[] = [
   ...['max-request-bytes', 'max-recv-bytes'].map((name) => valueFlag(name, '0', '', 'number')),
   switchFlag('debug', ''),
-  { ...switchFlag('insecure-discovery', ''), fallback: 'true' },
 ];
 
 /** All flags that every command accepts. */

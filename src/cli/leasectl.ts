@@ -22,7 +22,7 @@ import { type Environment, everywhere, Values } from './global-flags.ts';
 import { commandHelp, familyHelp, overview } from './help.ts';
 import { Output, type Sink } from './output/answer.ts';
 import { type Style, styleOf } from './style.ts';
-import { tlsOf } from './tls.ts';
+import { printReason, tlsOf, withCertificateErrors } from './tls.ts';
 import { completed } from './tool-commands.ts';
 
 /** The tool's environment. */
@@ -67,7 +67,7 @@ export async function leasectl(argv: readonly string[], world: World): Promise<n
   } catch (error) {
     if (!(error instanceof Exit || error instanceof LeaseError)) throw error;
     const reason = error instanceof LeaseError ? reasonOf(error) : undefined;
-    if (reason !== undefined) sink.err(`${reason}\n`);
+    if (reason !== undefined) printReason(sink, reason);
     const text = error instanceof LeaseError ? errorText(error) : error.message;
     if (text !== '') sink.err(`Error: ${text}\n`);
     if (error instanceof Exit) return error.code;
@@ -134,7 +134,8 @@ function contextOf({ command, flags, args, behindDashes }: Found, world: World, 
   const open = async (endpoints: readonly string[], as?: Caller): Promise<Client> => {
     // Refuses a format that cannot print the answer, before any call.
     void context.output;
-    const client = new Client(clientOptions(values, endpoints, as ?? { auth: await who(), tls: tlsOf(values) }));
+    const options = clientOptions(values, endpoints, as ?? { auth: await who(), tls: tlsOf(values) });
+    const client = new Client(withCertificateErrors(options, sink));
     clients.push(client);
     return client;
   };
