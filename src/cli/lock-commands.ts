@@ -9,9 +9,9 @@ import type { RangeResponse } from '../client/wire/messages.ts';
 import type { Command, Context } from './context.ts';
 import { badArgs, Exit, exitCodes } from './exit.ts';
 import { parseSeconds, switchFlag, valueFlag } from './flags.ts';
-import { acquire, lockRequest } from './lock/acquire.ts';
+import { acquire, type LockRequest, lockRequest } from './lock/acquire.ts';
 import { runJob } from './lock/job.ts';
-import { lossReason } from './lock/loss.ts';
+import { type Holder, lossReason } from './lock/loss.ts';
 import { rangeAnswer } from './output/keys.ts';
 
 /** Time allowed for connecting, however short `--wait` is. */
@@ -46,21 +46,40 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/LOCK_CO
   async run(context) {
     const [name, ...program] = context.args;
     if (name === undefined) throw badArgs('lock takes a lock name argument and an optional command to execute');
-    const request = lockRequest(name, context.values);
-    const startMs = performance.now();
-    await withSession(context, request.waitMs, async (client, session) => {
-      const options = { session, signal: context.interrupted };
-      const held = await waited(session, acquire(client, request, options, performance.now() - startMs));
+    await withLock(context, lockRequest(name, context.values), async (holder) => {
+      const { held } = holder;
       const own = await keyOf(context, held.key);
       if (own.kvs[0]?.createRevision !== held.token) throw new Exit(exitCodes.error, 'lock lost on init');
-      if (program.length > 0) return await runJob(context, { client, session, held }, program);
+      if (program.length > 0) return await runJob(context, holder, program);
       context.output.show(rangeAnswer(own));
       if ((await hold(context, held)) === 'interrupted') return;
-      context.sink.err(`lock lost: ${await lossReason({ client, session, held })}\n`);
+      context.sink.err(`lock lost: ${await lossReason(holder)}\n`);
       throw new Exit(exitCodes.error, 'session expired');
     });
   },
 };
+
+/** Runs `step` once under the lock. While `--wait` has time left, a waiter whose lease runs out queues again with a new one. */
+async function withLock(
+  context: Context,
+  request: LockRequest,
+  step: (holder: Holder) => Promise<void>,
+): Promise<void> {
+  const endMs = performance.now() + (request.waitMs ?? 0);
+  const leftMs = (): number => Math.max(0, Math.ceil(endMs - performance.now()));
+  let held: Held | undefined;
+  while (held === undefined)
+    await withSession(context, leftMs(), async (client, session) => {
+      try {
+        held = await waited(session, acquire(client, request, { session, signal: context.interrupted }, leftMs()));
+      } catch (error) {
+        const { lost } = session.lease;
+        if ((lost === 'unreachable' || lost === 'expired') && leftMs() > 0) return;
+        throw error;
+      }
+      await step({ client, session, held });
+    });
+}
 
 const elect: Command = {
   name: 'elect',
@@ -85,7 +104,7 @@ const elect: Command = {
 };
 
 async function campaign(context: Context, name: string, proposal: string): Promise<void> {
-  await withSession(context, undefined, async (client, session) => {
+  await withSession(context, 0, async (client, session) => {
     const terms = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
     const { value: term } = await waited(session, terms.next());
     if (term === undefined) throw new Exit(exitCodes.error, 'context canceled');
@@ -112,17 +131,17 @@ function keyOf(context: Context, key: Uint8Array): Promise<RangeResponse> {
   return context.call('range', { key }, 'read');
 }
 
-/** Runs `step` with a session, and closes it afterwards. `waitMs` replaces the command timeout for creating the session. */
+/** Runs `step` with a session, and closes it afterwards. A positive `waitMs` replaces the command timeout for creating the session. */
 async function withSession(
   context: Context,
-  waitMs: number | undefined,
+  waitMs: number,
   step: (client: Client, session: Session) => Promise<void>,
 ): Promise<void> {
   const { values, interrupted } = context;
   const client = await context.client();
   context.trapStopSignals();
   const seconds = parseSeconds(values.text('ttl'));
-  const timeout = waitMs ? Math.max(connectMsMin, Math.ceil(waitMs)) : undefined;
+  const timeout = waitMs > 0 ? Math.max(connectMsMin, waitMs) : undefined;
   const session = await client.session({ ttl: `${seconds > 0n ? seconds : 60n}s`, signal: interrupted, timeout });
   // Scripts read the lease from the key's name.
   session.nameAsEtcd();

@@ -29,19 +29,18 @@ function kindOf(values: Values): LockRequest['kind'] {
   return limit;
 }
 
-/** `elapsedMs` of the wait have already passed. Throws an `Exit` with the code `lockBusy` if the rest is not enough. */
+/** `leftMs` is what remains of a limited wait. Throws an `Exit` with the code `lockBusy` if that is not enough. */
 export async function acquire(
   client: Client,
   request: LockRequest,
   options: LockOptions,
-  elapsedMs: number,
+  leftMs: number,
 ): Promise<Held> {
   const { name, waitMs } = request;
   if (waitMs === undefined) return await waitFor(client, request, options);
-  const timeout = Math.ceil(waitMs - elapsedMs);
-  const held = await (timeout < waitMsMin
+  const held = await (leftMs < waitMsMin
     ? tryOnce(client, request, options)
-    : waitFor(client, request, { ...options, timeout }).catch(ignoreTimeout));
+    : waitFor(client, request, { ...options, timeout: leftMs }).catch(ignoreTimeout));
   if (held !== undefined) return held;
   const problem = waitMs === 0 ? 'is busy' : `was not acquired within ${waitMs / 1_000}s`;
   throw new Exit(

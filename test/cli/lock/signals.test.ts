@@ -81,6 +81,19 @@ test('an unreachable cluster is not reported as a busy lock', async () => {
   expect(await Promise.all(runs.map(({ closed }) => closed))).toEqual([1, 1]);
 });
 
+test('--wait outlasts an outage in which the lease of the waiter expires', async () => {
+  const held = await host.client.lock('patient', { ttl: '10m' });
+  const { proxies, endpoints } = await host.proxies();
+  const run = host.lock(['patient', '--wait=5m', '--ttl=4', 'echo', 'ran'], endpoints);
+  const queued = (count) => until(async () => (await host.client.count({ prefix: 'patient/' })) === count);
+  await queued(2);
+  proxies[0].cut();
+  await queued(1);
+  proxies[0].heal();
+  await held.release();
+  expect([await run.closed, run.out, run.err]).toEqual([0, 'ran\n', '']);
+});
+
 test('leasectl takes over if the supervisor is killed', async () => {
   const run = await hold('alone');
   process.kill(Number(execFileSync('pgrep', ['-P', String(run.child.pid), '-f', 'lock-supervisor'])), 'SIGKILL');
