@@ -59,7 +59,7 @@ export function readLine(argv: readonly string[], known: readonly Flag[]): Comma
       continue;
     }
     for (let rest: string | undefined = word; rest !== undefined; ) {
-      const { flag, value, more } = typed(rest, known) ?? rejectFlag(rest, known, args);
+      const { flag, value, more }: Typed = typed(rest, known) ?? rejectFlag(rest, known, args);
       rest = more;
       if (value !== undefined) set(flag, value);
       else if (flag.kind === 'switch') set(flag, 'true');
