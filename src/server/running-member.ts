@@ -157,6 +157,7 @@ export class RunningMember {
         report: () => ownReport(this.#member, metrics),
         removed: () => {
           if (!this.#stopping) log.warn(`this member was removed from its cluster; its data stay in ${config.dataDir}`);
+          this.#member.isRemoved = true;
           this.#endWith(0);
         },
         enqueue: (input) => {

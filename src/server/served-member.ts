@@ -62,6 +62,7 @@ export class ServedMember implements Member {
   readonly lostLeases: LostLeases;
   readonly startedMs: number;
   isPublished = false;
+  isRemoved = false;
   readonly #node: Node;
   readonly #clusterId: bigint;
   readonly #requestTimeoutMs: number;

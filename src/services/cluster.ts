@@ -4,7 +4,7 @@
 
 import { randomBytes } from 'node:crypto';
 import type { MemberChange } from '../store/member-change.ts';
-import { refusalError } from '../wire/errors.ts';
+import { refusalError, UnavailableError } from '../wire/errors.ts';
 import { bigintOf, type Int, int64Of } from '../wire/int64.ts';
 import { wire } from '../wire/messages.ts';
 import type { CallContext } from '../wire/transport.ts';
@@ -37,6 +37,17 @@ export function clusterService(member: Member): Served {
     if (!outcome.ok) throw refusalError(outcome.refusal);
     return list();
   };
+  const remove = async (id: Int, ctx: CallContext) => {
+    try {
+      return await change('remove', id, ctx);
+    } catch (error) {
+      // A member never applies its own removal: the leader stops replicating to it, and it learns the result from a peer.
+      const isSelf = (other: Int): boolean => BigInt.asUintN(64, bigintOf(other)) === member.header().memberId;
+      if (!(error instanceof UnavailableError && member.isRemoved && isSelf(id))) throw error;
+      const { header, members } = list();
+      return { header, members: members.filter(({ ID }) => !isSelf(ID)) };
+    }
+  };
   return {
     '/etcdserverpb.Cluster/MemberList': unary(wire.MemberListRequest, wire.MemberListResponse, async (message, ctx) => {
       if (message.linearizable) await member.barrier(ctx);
@@ -50,7 +61,7 @@ export function clusterService(member: Member): Served {
       return { ...answer, member: { ID, name: '', peerURLs, clientURLs: [], isLearner } };
     }),
     '/etcdserverpb.Cluster/MemberRemove': unary(wire.MemberRemoveRequest, wire.MemberRemoveResponse, ({ ID }, ctx) =>
-      change('remove', ID, ctx),
+      remove(ID, ctx),
     ),
     '/etcdserverpb.Cluster/MemberUpdate': unary(
       wire.MemberUpdateRequest,

@@ -170,6 +170,8 @@ export interface Member {
   readonly startedMs: number;
   /** It has seen, since its start, that the member list has its name and client URLs. */
   readonly isPublished: boolean;
+  /** Another member has reported that this one was removed from the cluster. */
+  readonly isRemoved: boolean;
   /** Undefined if it does not lead. */
   readonly leadingTerm: number | undefined;
   /** Error for clients while this member's state must not be shown (D6); otherwise undefined. */

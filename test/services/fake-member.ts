@@ -51,6 +51,7 @@ export class FakeMember implements Member {
   isLearner = false;
   startedMs = this.clock.nowMs();
   isPublished = true;
+  isRemoved = false;
   leadingTerm: number | undefined;
   nowMs = 0;
   frozenLeftMs = 0;
