@@ -67,6 +67,7 @@ export class RunningMember {
   readonly #nodeMetrics: NodeMetrics;
   readonly #member: ServedMember;
   readonly #memberNews: MemberNews;
+  readonly #logins: Logins;
   readonly #portOptions: ClientPortOptions;
   readonly #listeners: Listening[] = [];
   readonly #timers: NodeJS.Timeout[] = [];
@@ -136,6 +137,8 @@ export class RunningMember {
     readTurns.rightOfWay.callsWait = () => this.#node.callsWait;
     this.#every(200, lostNews(this.#member, log.part('lease')));
     const onBug = (error: unknown): void => this.#fatal(error instanceof Error ? error : new Error(String(error)));
+    this.#logins = new Logins(this.#member, { ...config, tokenKeys: parts.doors.tokenKeys });
+    this.#every(this.#logins.syncIntervalMs, () => void this.#logins.syncTokenActivity());
     this.#portOptions = {
       member: this.#member,
       metrics,
@@ -143,7 +146,7 @@ export class RunningMember {
       onBug,
       streamsPerConnection: config.streamsMax,
       progressIntervalMs: config.watchProgressMs,
-      logins: new Logins(this.#member, { ...config, tokenKeys: parts.doors.tokenKeys }),
+      logins: this.#logins,
     };
     peerPort.start(
       { ...booted, machine },
@@ -154,7 +157,7 @@ export class RunningMember {
         membersForJoiner: () => new Promise((resolve) => tellMembers(this.#node, config.electionMs, resolve)),
         listNumber: () =>
           Math.max(listNumberOf(decodeMembership(this.#node.machine.configuration)), listNumberOf(booted.membership)),
-        report: () => ownReport(this.#member, metrics),
+        report: () => ownReport(this.#member, metrics, this.#logins.tokenActivity()),
         removed: () => {
           if (!this.#stopping) log.warn(`this member was removed from its cluster; its data stay in ${config.dataDir}`);
           this.#member.isRemoved = true;
@@ -225,6 +228,7 @@ export class RunningMember {
 
   #ready(): void {
     this.#member.isPublished = true;
+    void this.#logins.syncTokenActivity();
     // etcd's words, which scripts wait for.
     this.#parts.log.info('ready to serve client requests');
     this.#parts.ready();

@@ -1,20 +1,44 @@
 /**
- * Finds out who calls, once users count, and refuses whom a method is not for (`needs.ts`). Looks at the token in the metadata, then at the
- * name in the client's certificate, if the transport vouches for it. What callers may do with which keys is judged where these are read or
- * written.
+ * Authenticates each call by its token or, without one, by its client certificate, and checks the access level of the method (`needs.ts`).
+ * Key permissions are checked where the keys are read or written. Errors have the form that etcd gives them for each service, because
+ * clients log in again only when they recognize that form.
  */
 import { assert } from '../base/assert.ts';
 import type { AccessMetrics } from '../ops/access-metrics.ts';
 import type { Denial } from '../state/auth/caller.ts';
-import { type RpcError, rpcError } from '../wire/errors.ts';
-import { answerOf, type CallContext, type Method, type ServiceTable } from '../wire/transport.ts';
+import { type RpcError, rpcError, unknownError } from '../wire/errors.ts';
+import { deliver } from '../wire/framed-messages.ts';
+import {
+  answerOf,
+  type BidiStream,
+  type CallContext,
+  type Incoming,
+  type Method,
+  type ServiceTable,
+  type Unary,
+} from '../wire/transport.ts';
 import { Before } from '../wire/waiter.ts';
 import type { Logins } from './auth/logins.ts';
 import { guarded } from './guarded.ts';
 import type { Member } from './member.ts';
-import { type Need, needs } from './needs.ts';
+import { needs } from './needs.ts';
+import { refuseWatchers } from './refused-watch.ts';
 
-/** The table with the callers of every method known and judged. */
+type AuthError = 'userEmpty' | 'badAuthToken' | 'permissionDenied';
+/** The member cannot check credentials at the moment. */
+type NotReady = 'noLeader' | 'catchingUp';
+
+interface MethodGuard {
+  readonly name: string;
+  readonly rootOnly: boolean;
+  readonly member: Member;
+  readonly logins: Logins;
+  readonly metrics: AccessMetrics;
+}
+
+const metricReasons = { userEmpty: 'no_user', badAuthToken: 'bad_token', permissionDenied: 'not_permitted' } as const;
+
+/** The table with authentication in front of every method that needs it. */
 export function guardCallers(
   table: ServiceTable,
   member: Member,
@@ -25,61 +49,113 @@ export function guardCallers(
     Object.entries(table).map(([name, method]) => {
       const need = needs.get(name);
       assert(need !== undefined, 'A1: every method says what its callers need');
-      return [name, judged(name, method, need, member, logins, metrics)];
+      const guard = { name, rootOnly: need === 'root', member, logins, metrics };
+      return [name, need === 'nothing' ? method : guardMethod(method, guard)];
     }),
   );
 }
 
-function judged(
-  name: string,
-  method: Method,
-  need: Need,
-  member: Member,
-  logins: Logins,
-  metrics: AccessMetrics,
-): Method {
-  if (need === 'nothing') return method;
-  const refusal = (ctx: CallContext): RpcError | undefined => {
-    // Without a state nobody knows whether users count. The status tells no more than the metrics, and shows what is wrong.
-    if (member.withheld === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return rpcError('noLeader');
-    const stranger = logins.strangerAt(ctx);
-    if (stranger !== undefined) metrics.withoutUser(stranger);
-    return callerRefusal(member, logins, ctx, need === 'root');
+function guardMethod(method: Method, guard: MethodGuard): Method {
+  if (method.kind === 'unary') return { kind: 'unary', call: guardUnary(method.call, guard) };
+  if (method.kind === 'bidi') return { kind: 'bidi', call: guardBidi(method.call, guard) };
+  return guarded(method, { refusal: (ctx) => optionalError(admit(guard, ctx)) });
+}
+
+function guardUnary(call: Unary, guard: MethodGuard): Unary {
+  const { name, member, logins } = guard;
+  const hasUnknownCodes = /^\/v3(lock|election)pb\./.test(name);
+  const checked: Unary = (request, ctx, reply) => {
+    const error = admit(guard, ctx);
+    if (error === undefined) call(request, ctx, reply);
+    else reply.failed(hasUnknownCodes && isAuthError(error) ? unknownError(rpcError(error)) : rpcError(error));
   };
-  const guardedMethod = guarded(method, { refusal });
-  if (guardedMethod.kind !== 'unary') return guardedMethod;
-  const { call } = guardedMethod;
-  return {
-    kind: 'unary',
-    call: (request, ctx, reply) => {
-      // A new password may have been applied elsewhere first.
-      const waits = member.state.permits.enabled && logins.isAhead(ctx);
-      if (waits) member.barrierFor(new Before(reply, () => answerOf(call, request, ctx)), ctx);
-      else call(request, ctx, reply);
-    },
+  return (request, ctx, reply) => {
+    // Another member may have applied a new password first.
+    const waits = member.state.permits.enabled && logins.isAhead(ctx);
+    if (waits) member.barrierFor(new Before(reply, () => answerOf(checked, request, ctx)), ctx);
+    else checked(request, ctx, reply);
   };
 }
 
-/** Notes who calls. Why this is nobody who may; `forRoot`: only root may. */
+function guardBidi(call: BidiStream, guard: MethodGuard): BidiStream {
+  const { name, member, logins, metrics } = guard;
+  return (incoming, outgoing, ctx) => {
+    const error = admit(guard, ctx);
+    if (error === undefined) {
+      const refresh = logins.tokenRefresher(ctx);
+      call(refresh === undefined ? incoming : beforeEachRequest(incoming, refresh), outgoing, ctx);
+    } else if (name === '/etcdserverpb.Watch/Watch' && isAuthError(error)) {
+      metrics.refused(metricReasons[error]);
+      refuseWatchers(member, error, incoming, outgoing);
+    } else outgoing.fail(rpcError(error));
+  };
+}
+
+function beforeEachRequest(incoming: Incoming, action: () => void): Incoming {
+  return {
+    listen: (sink) => {
+      const messageIn = (bytes: Uint8Array, from: number, to: number): void => {
+        action();
+        deliver(sink, bytes, from, to);
+      };
+      incoming.listen({ message: (bytes) => messageIn(bytes, 0, bytes.length), messageIn, end: () => sink.end() });
+    },
+    pause: () => incoming.pause(),
+    resume: () => incoming.resume(),
+  };
+}
+
+function admit(
+  { name, rootOnly, member, logins, metrics }: MethodGuard,
+  ctx: CallContext,
+): AuthError | NotReady | undefined {
+  // A member without a state does not know whether authentication is enabled. Status reveals no more than the metrics, and shows the fault.
+  if (member.withheld === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
+  const address = logins.anonymousAddress(ctx);
+  if (address !== undefined) metrics.withoutUser(address);
+  return authenticate(member, logins, ctx, rootOnly);
+}
+
+function authenticate(
+  member: Member,
+  logins: Logins,
+  ctx: CallContext,
+  rootOnly: boolean,
+): AuthError | NotReady | undefined {
+  const { permits } = member.state;
+  if (!permits.enabled) return undefined;
+  if (logins.isAhead(ctx)) return 'catchingUp';
+  const caller = logins.callerOf(ctx);
+  if (typeof caller === 'string') return caller;
+  ctx.caller = caller;
+  const denial = rootOnly ? permits.rootDenial(caller) : permits.callerDenial(caller);
+  return denial === undefined ? undefined : authErrorOf(denial);
+}
+
+function isAuthError(error: AuthError | NotReady): error is AuthError {
+  return error in metricReasons;
+}
+
+function optionalError(error: AuthError | NotReady | undefined): RpcError | undefined {
+  return error === undefined ? undefined : rpcError(error);
+}
+
+/** Sets `ctx.caller`, or returns the error for a caller that is not admitted. */
 export function callerRefusal(
   member: Member,
   logins: Logins,
   ctx: CallContext,
-  forRoot: boolean,
+  rootOnly: boolean,
 ): RpcError | undefined {
-  const { permits } = member.state;
-  if (!permits.enabled) return undefined;
-  if (logins.isAhead(ctx)) return rpcError('catchingUp');
-  const caller = logins.callerOf(ctx);
-  if (caller === 'badAuthToken' || caller === 'permissionDenied') return rpcError(caller);
-  ctx.caller = caller;
-  const denial = forRoot ? permits.rootDenial(caller) : permits.callerDenial(caller);
-  if (denial === undefined) return undefined;
-  // A token for a former password, or of a user who is gone.
-  return rpcError(denial === 'authOldRevision' ? 'badAuthToken' : denial);
+  return optionalError(authenticate(member, logins, ctx, rootOnly));
 }
 
-/** Throws the refusal of a caller who may not read or write. */
+/** A token for a former password or a deleted user is reported as invalid. */
+export function authErrorOf(denial: Denial): AuthError {
+  return denial === 'authOldRevision' ? 'badAuthToken' : denial;
+}
+
+/** Throws the error for a denied read or write. */
 export function mustPass(denial: Denial | undefined): void {
-  if (denial !== undefined) throw rpcError(denial);
+  if (denial !== undefined) throw rpcError(authErrorOf(denial));
 }

@@ -14,6 +14,7 @@ import { rpcError, unavailableError } from '../wire/errors.ts';
 import type { IdTaker } from '../wire/keep-alive-codec.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext, Incoming, Method, Outgoing, Sink } from '../wire/transport.ts';
+import { authErrorOf } from './callers.ts';
 import type { HeaderField, Headers } from './header.ts';
 import { type LeaseCaller, leaseCallerOf } from './lease-callers.ts';
 import type { LeaseObserver } from './lease-wire.ts';
@@ -167,7 +168,7 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
     const judged = (denial: Denial | undefined): void => {
       if (this.#over) return;
       if (denial === undefined) this.#renew(renewal);
-      else this.#outgoing.fail(rpcError(denial));
+      else this.#outgoing.fail(rpcError(authErrorOf(denial)));
     };
     const first = judging.next();
     if (first.done === true) judged(first.value);

@@ -2,6 +2,7 @@
  * The members side by side, for people who look (`proto/leasehold/v1/cluster.proto`). Each tells of itself; the one that is asked asks the
  * others, at most once a second however many people look.
  */
+import { emptyBytes } from '../base/bytes.ts';
 import type { Metrics } from '../ops/metrics.ts';
 import type { RecentLine } from '../ops/recent-lines.ts';
 import { leaseholdVersion } from '../ops/version.ts';
@@ -48,6 +49,7 @@ interface MemberReport extends Totals {
   readonly soonest: readonly Int[];
   readonly history: readonly Totals[];
   readonly frozenLeftMs: Int;
+  readonly tokenActivity: Uint8Array;
 }
 interface MemberLook {
   readonly id: Int;
@@ -86,10 +88,14 @@ export function lookService(member: Member, metrics: Metrics): Served {
 }
 
 /** What this member tells the others of itself. */
-export async function ownReport(member: Member, metrics: Metrics): Promise<Uint8Array> {
+export async function ownReport(
+  member: Member,
+  metrics: Metrics,
+  tokenActivity: Uint8Array = emptyBytes,
+): Promise<Uint8Array> {
   const hasMany = member.status().isLeader && member.state.lessor.count > candidatesMax;
   const soonest = hasMany ? await readTurns.work(member.readingSoonest(soonestMax), 'members') : [];
-  return lookWire.MemberReport.encode({ ...reportOf(member, metrics), soonest: soonest.map(int64Of) });
+  return lookWire.MemberReport.encode({ ...reportOf(member, metrics), soonest: soonest.map(int64Of), tokenActivity });
 }
 
 function looks(member: Member, metrics: Metrics): Promise<readonly Sparse<MemberLook>[]> {
@@ -97,8 +103,8 @@ function looks(member: Member, metrics: Metrics): Promise<readonly Sparse<Member
   return Promise.all(
     member.members().map(async ({ id, name, clientUrls, isLearner }) => {
       const report = id === memberId ? reportOf(member, metrics) : await otherReport(member, id);
-      // Ids of leases are only for those who may read their keys.
-      const shown = report === undefined ? {} : { report: { ...report, soonest: [] } };
+      // Lease ids and token ids are for members only.
+      const shown = report === undefined ? {} : { report: { ...report, soonest: [], tokenActivity: emptyBytes } };
       return { id: int64Of(id), name, clientUrls, isLearner, ...shown };
     }),
   );

@@ -43,7 +43,7 @@ export class ObserveStream {
       await this.#member.barrier(ctx);
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error;
-      this.#fail(unavailableError(error.why));
+      this.#fail(unknownError(unavailableError(error.why)));
     }
     this.#flush();
   }
@@ -63,12 +63,12 @@ export class ObserveStream {
       const { state } = this.#member;
       const denial = state.permits.readDenial(this.#ctx.caller, this.#asked);
       if (denial !== undefined) {
-        this.#fail(rpcError(denial));
+        this.#fail(denial === 'permissionDenied' ? unknownError(rpcError(denial)) : rpcError('usersChanged'));
         return;
       }
       const pulled = this.#leaders.pull(state, watchPullBytesMax);
       if (pulled === 'tooManyWatchers') {
-        this.#fail(rpcError('tooManyWatchers'));
+        this.#fail(unknownError(rpcError('tooManyWatchers')));
         return;
       }
       for (const { kv, revision } of pulled.seen) {
@@ -92,7 +92,7 @@ export class ObserveStream {
 
   #fail(error: RpcError): void {
     this.#close();
-    this.#outgoing.fail(unknownError(error));
+    this.#outgoing.fail(error);
   }
 
   #close(): void {

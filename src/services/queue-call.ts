@@ -12,6 +12,7 @@ import {
   joinedOf,
   leaveCommand,
   leaveUnknownCommand,
+  oldestIn,
   proclaimCommand,
   QueueWait,
   queuePrefix,
@@ -168,7 +169,7 @@ export class QueueCall implements Task {
   #look(confirmed: boolean): void {
     if (this.#isOver()) throw rpcError('callOver');
     const { state } = this.#hall.member;
-    mustPass(state.permits.callerDenial(this.#ctx.caller));
+    if (state.permits.enabled) this.#checkPermissions();
     this.#sleeps = true;
     const place = (this.#wait as QueueWait).look(state);
     if (place === 'waits') return;
@@ -177,6 +178,14 @@ export class QueueCall implements Task {
     else if (place === 'tooManyWatchers') throw rpcError('tooManyWatchers');
     else if (confirmed) this.#first(state.revision);
     else this.#confirm(this.#ctx.signal).then((sure) => this.#lookSoon(sure), this.#fail);
+  }
+
+  /** The caller may have lost a permission while it waited. It must still be allowed to read the queue and to write its key (A1). */
+  #checkPermissions(): void {
+    const { prefix, key, createRevision } = this.#candidate as Candidate;
+    const { permits } = this.#hall.member.state;
+    mustPass(permits.readDenial(this.#ctx.caller, oldestIn(prefix)));
+    mustPass(permits.txnDenial(this.#ctx.caller, leaveCommand(key, createRevision)));
   }
 
   /** Reads through a barrier. False: there is no leader or the answer was lost, so try again. */

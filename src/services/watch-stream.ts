@@ -10,6 +10,7 @@ import type { Steps } from '../base/steps.ts';
 import { rangeOf, type WatchSpec } from '../watch/watcher.ts';
 import { onceOver } from '../wire/call-end.ts';
 import type { Sparse } from '../wire/codec.ts';
+import { rpcError } from '../wire/errors.ts';
 import { bigintOf, type Int, int64Of, numberOf } from '../wire/int64.ts';
 import type { LongAnswer } from '../wire/long-answer.ts';
 import { longResponses, sendInTurns } from '../wire/long-watch-answers.ts';
@@ -78,7 +79,7 @@ export class WatchStream implements Sender {
   }
 
   #receive(bytes: Uint8Array): void {
-    if (this.#over) return;
+    if (this.#over || this.#endIfCredentialsAreStale()) return;
     const message = wire.WatchRequest.decode(bytes);
     if (message.requestUnion === 'createRequest' && message.createRequest !== null) this.#create(message.createRequest);
     else if (message.requestUnion === 'cancelRequest' && message.cancelRequest !== null) {
@@ -87,6 +88,14 @@ export class WatchStream implements Sender {
       this.#progressAsked = true;
       if (this.#lagging.isEmpty && !this.#blocked) this.#answerProgress();
     }
+  }
+
+  /** Clients resume their watchers after Unavailable, with a new token. They never resume a canceled watcher. */
+  #endIfCredentialsAreStale(): boolean {
+    const { permits } = this.#member.state;
+    if (!permits.enabled || permits.callerDenial(this.#ctx.caller) === undefined) return false;
+    this.#outgoing.fail(rpcError('usersChanged'));
+    return true;
   }
 
   #create(message: WatchCreateRequest): void {
@@ -169,6 +178,7 @@ export class WatchStream implements Sender {
 
   /** Pulls and sends for each watcher in turn, until none lags, the caller is slow, or `pullsMax` is reached. */
   send(pullsMax: number): number {
+    if (this.#endIfCredentialsAreStale()) return 0;
     let pulls = 0;
     // A watcher that still lags after its pull is added again, and so comes last in this loop.
     while (!this.#lagging.isEmpty && pulls < pullsMax && !this.#blocked && !this.#over) {

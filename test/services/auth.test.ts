@@ -1,16 +1,19 @@
 /** Users at the wire: logins, and what becomes of open streams. `matrix.test.ts` has every method. */
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Logins } from '../../src/services/auth/logins.ts';
 import { listWire } from '../../src/services/lease-list.ts';
+import { lookWire, ownReport } from '../../src/services/look.ts';
 import { memberItself } from '../../src/state/auth/caller.ts';
 import { authChange } from '../../src/state/auth/change.ts';
 import { wireType } from '../../src/wire/codec.ts';
 import { type Int, numberOf } from '../../src/wire/int64.ts';
 import { wire } from '../../src/wire/messages.ts';
 import type { CallContext } from '../../src/wire/transport.ts';
-import { FakeMember } from './fake-member.ts';
+import { put as putCommand } from '../state/commands.ts';
+import { Probe, probeOnce } from '../support/rpc-probe.ts';
+import { FakeMember, otherMember } from './fake-member.ts';
 import { countAgain, getsAnotherPassword, losesItsRange } from './user-scripts.ts';
-import { bytes, Fixture, text, type WireClient } from './wire-client.ts';
+import { bytes, Fixture, text, until, type WireClient } from './wire-client.ts';
 
 let fixture: Fixture;
 let client: WireClient;
@@ -21,7 +24,7 @@ beforeEach(async () => {
   logins = new Logins(member, { tokenTtlMs: 300_000, bcryptCost: 4 });
   fixture = await Fixture.start({ member, logins });
   client = fixture.client();
-  const hash = await logins.passwords.hash('pw', '');
+  const hash = await logins.passwords.hash('pw', { address: '', user: '' });
   for (const user of ['root', 'ann']) change('addUser', { user, secret: hash });
   change('grantRole', { user: 'root', role: 'root' });
   change('addRole', { role: 'r' });
@@ -30,6 +33,7 @@ beforeEach(async () => {
   change('enable', { secret: bytes('key') });
 });
 afterEach(async () => {
+  vi.restoreAllMocks();
   await fixture.stop();
   expect(fixture.bugs).toEqual([]);
 });
@@ -60,6 +64,28 @@ describe('a watch', () => {
     expect(await watch.next()).toMatchObject({ created: true, canceled: false });
     put('a1');
     expect((await watch.next()).events).toHaveLength(1);
+  });
+
+  test('ends with Unavailable instead of being canceled when an event follows a password change at once', async () => {
+    const watch = client.watch(await tokenOf('ann'));
+    watch.send({ createRequest: { key: bytes('a') } });
+    await watch.next();
+    change('changePassword', { user: 'ann' });
+    put('a');
+    await expect(watch.next()).rejects.toMatchObject({ code: 14 });
+  });
+
+  test('with an invalid token refuses every watcher, and asks for a new stream once authentication is disabled', async () => {
+    const watch = client.watch({ token: 'invalid' });
+    const cancelReason = 'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token';
+    put('a');
+    watch.send({ progressRequest: {} });
+    for (let i = 0; i < 3; i++) watch.send({ createRequest: { key: bytes('a'), startRevision: 1 } });
+    for (let i = 0; i < 3; i++)
+      expect(await watch.next()).toMatchObject({ created: true, canceled: true, cancelReason, events: [] });
+    change('disable');
+    watch.send({ createRequest: { key: bytes('a') } });
+    await expect(watch.next()).rejects.toMatchObject({ code: 14 });
   });
 
   // etcd let it watch all later keys as well (GHSA-xg4h-6gfc-h4m8).
@@ -104,7 +130,77 @@ test('a keep-alive needs WRITE of all keys of its lease; a list leaves out those
   expect(await stream.raw.status).toEqual({ code: 7, text: 'etcdserver: permission denied' });
 });
 
+const overGrpc = ({ port }: Fixture) => ({ transport: 'gRPC', endpoint: `127.0.0.1:${port}` }) as const;
+
+test('renewals keep a simple token valid, on this member and on one that reads its report', async () => {
+  const { member, metrics } = fixture;
+  const otherLogins = new Logins(member);
+  const other = await Fixture.start({ member, logins: otherLogins });
+  onTestFinished(() => other.stop());
+  const [used, unused] = [await tokenOf('ann'), await tokenOf('ann')];
+  const now = vi.spyOn(Date, 'now');
+  const stream = client.keepAlive(used);
+  for (let i = 0; i < 3; i++) {
+    now.mockReturnValue(Date.now() + 200_000);
+    stream.send({ ID: 5 });
+    await stream.next();
+  }
+  const renew = async (at: Fixture, token: object) =>
+    (await probeOnce('/etcdserverpb.Lease/LeaseKeepAlive', { ID: 5 }, { ...overGrpc(at), ...token })).outcome;
+  const invalid = 'UNAUTHENTICATED: etcdserver: invalid auth token';
+  expect([await renew(fixture, used), await renew(fixture, unused), await renew(other, used)]).toEqual([
+    'ok',
+    invalid,
+    invalid,
+  ]);
+  const report = await ownReport(member, metrics, logins.tokenActivity());
+  vi.spyOn(member, 'reportOf').mockImplementation(async (id) => (id === otherMember ? report : undefined));
+  await otherLogins.syncTokenActivity();
+  expect([await renew(other, used), await renew(other, unused)]).toEqual(['ok', invalid]);
+  const look = await client.call('/leasehold.v1.Cluster/Look', lookWire.LookRequest, lookWire.LookResponse, {}, used);
+  expect(look.members.flatMap((each) => each.report?.tokenActivity.length ?? [])).toEqual([0, 0]);
+});
+
+test.each([
+  ['/v3lockpb.Lock/Lock', 'read'],
+  ['/v3electionpb.Election/Campaign', 'write'],
+] as const)('a waiting %s is denied and leaves the queue if its user keeps only %s access', async (method, access) => {
+  const { member } = fixture;
+  for (const id of [5n, 6n]) member.apply({ type: 'grant', id, ttlMs: 60_000 }, memberItself);
+  const { revision } = member.apply(putCommand('a/5', '', { lease: 5n }), memberItself);
+  const waiter = new Probe(method, { ...overGrpc(fixture), ...(await tokenOf('ann')) }).send({
+    name: btoa('a'),
+    lease: 6,
+  });
+  onTestFinished(() => waiter.close());
+  await until(() => member.state.revision === revision + 1, 'the waiter is queued');
+  change('grantPermission', { role: 'r', key: bytes('a'), rangeEnd: bytes('b'), access });
+  member.apply({ type: 'revoke', id: 5n }, memberItself);
+  expect((await waiter.next()).outcome).toBe('UNKNOWN: etcdserver: permission denied');
+  await until(() => member.state.revision === revision + 3, 'its key is deleted');
+});
+
 describe('a login', () => {
+  test.each([
+    ['pw', 'fulfilled'],
+    ['other', 'rejected'],
+  ])('during which the password is set to %s is %s', async (password, status) => {
+    const secret = await logins.passwords.hash(password, { address: '', user: 'ann' });
+    vi.spyOn(logins.passwords, 'matches').mockImplementationOnce(async () => {
+      change('changePassword', { user: 'ann', secret });
+      return true;
+    });
+    expect(await Promise.allSettled([tokenOf('ann')])).toMatchObject([{ status }]);
+  });
+
+  test('succeeds for each of 50 users that log in at once from one address', async () => {
+    const secret = await logins.passwords.hash('pw', { address: '', user: '' });
+    const users = Array.from({ length: 50 }, (_, i) => `service-${i}`);
+    for (const user of users) change('addUser', { user, secret });
+    const tokens = await Promise.all(users.map((user) => tokenOf(user)));
+    expect(new Set(tokens.map(({ token }) => token)).size).toBe(50);
+  });
+
   test('fails in one way for a wrong password, an unknown user and one without', async () => {
     change('addUserWithoutPassword', { user: 'bare' });
     for (const [name, password] of [
@@ -206,14 +302,14 @@ describe('the guards', () => {
     expect(fixture.member.barriers).toBe(barriers + 1);
   });
 
-  test('know strangers by their own addresses, in whatever order they call', () => {
+  test('identify anonymous callers by their own addresses, in whatever order they call', () => {
     const from = (peer: string): CallContext => ({
       peer,
       metadata: new Map<string, string>(),
       signal: new AbortController().signal,
       timeoutMs: undefined,
     });
-    const addresses = ['a:1', 'a:1', 'b:1', 'a:2', 'b:1'].map((peer) => logins.strangerAt(from(peer)));
+    const addresses = ['a:1', 'a:1', 'b:1', 'a:2', 'b:1'].map((peer) => logins.anonymousAddress(from(peer)));
     expect(addresses).toEqual(['a', 'a', 'b', 'a', 'b']);
   });
 });

@@ -132,7 +132,7 @@ describe('callers with tokens', () => {
     const change = (...[action, fields]: Parameters<typeof authChange>): void => {
       expect(member.apply(authChange(action, fields), memberItself)).toMatchObject({ ok: true });
     };
-    const hash = await logins.passwords.hash('pw', '');
+    const hash = await logins.passwords.hash('pw', { address: '', user: '' });
     change('addUser', { user: 'root', secret: hash });
     change('grantRole', { user: 'root', role: 'root' });
     change('enable', { secret: bytes('key') });

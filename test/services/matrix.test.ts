@@ -1,89 +1,114 @@
 /**
- * Every method, to every kind of caller, over gRPC and JSON: the code and the text of a refusal, and that it changes nothing. Made from the
- * list of methods: one that is new fails here until it is said what it touches (A1, A2).
+ * The permission table: every RPC for every kind of caller, over gRPC and JSON (A1, A2). The expectations are written out here and use
+ * nothing of the server's own table. An allowed call must get its response; a denied one must get the exact error and change nothing.
  */
-import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { request as httpRequest, type IncomingMessage } from 'node:http';
-import { request as httpsRequest } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import * as grpc from '@grpc/grpc-js';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { JsonTypes } from '../../src/gateway/json-fields.ts';
-import { messageJson } from '../../src/gateway/json-write.ts';
+import { hashSync } from 'bcryptjs';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Logins } from '../../src/services/auth/logins.ts';
 import { Tokens } from '../../src/services/auth/tokens.ts';
-import { type Need, needs } from '../../src/services/needs.ts';
 import { memberItself } from '../../src/state/auth/caller.ts';
-import { type Access, authChange } from '../../src/state/auth/change.ts';
+import { authChange } from '../../src/state/auth/change.ts';
 import { newAuthority, newCertificate } from '../../src/tls/authority.ts';
 import { TlsDoor } from '../../src/tls/door.ts';
-import { declaredMethods, httpPaths, methodTypes, wireType } from '../../src/wire/codec.ts';
-import { wire } from '../../src/wire/messages.ts';
+import { declaredMethods, httpPaths } from '../../src/wire/codec.ts';
 import { put } from '../state/commands.ts';
+import { probeOnce, type Transport, transports } from '../support/rpc-probe.ts';
 import { plainTls } from '../support/tls-settings.ts';
-import { FakeMember } from './fake-member.ts';
-import { bytes, Fixture, WireClient } from './wire-client.ts';
+import { FakeMember, otherMember } from './fake-member.ts';
+import { bytes, Fixture } from './wire-client.ts';
+
+const rootOnly = ['root'];
+const readWriters = ['readWriter', 'root'];
+const readers = ['reader', ...readWriters];
+const writers = ['writer', ...readWriters];
+const anyUser = ['withoutRole', 'otherKeys', 'reader', ...writers];
+const everyone = ['anonymous', 'forged token', 'former password', ...anyUser];
+
+/** Users with a role of the same name: its access and its key range. */
+const roles = [
+  ['reader', 'read', 'k', 'l'],
+  ['writer', 'write', 'k', 'l'],
+  ['readWriter', 'readWrite', 'k', 'l'],
+  ['otherKeys', 'readWrite', 'l', 'm'],
+] as const;
+
+/** The key is attached to the lease, and holds the lock or leads the election of this name. */
+const [name, key, lease] = [btoa('k'), btoa('k/5'), 5];
+const txn = { compare: [{ key }], success: [{ request_put: { key } }] };
+
+/** By method, optionally followed by a variant. `result` is what allowed callers get, if the request itself is in error. */
+const table: Record<string, readonly [allowed: string[], request?: object, result?: RegExp]> = {
+  '/etcdserverpb.KV/Range': [readers, { key }],
+  '/etcdserverpb.KV/RangeStream': [readers, { key }],
+  '/etcdserverpb.KV/Put': [writers, { key }],
+  '/etcdserverpb.KV/DeleteRange': [writers, { key }],
+  '/etcdserverpb.KV/Txn': [readWriters, txn],
+  '/etcdserverpb.KV/Compact': [rootOnly, { revision: 1_000_000 }, /future revision/],
+  '/leasehold.v1.KV/Txn': [readWriters, { txn }],
+  '/etcdserverpb.Watch/Watch': [readers, { create_request: { key } }],
+  '/leasehold.v1.Watch/Watch': [readers, { create_request: { key } }],
+  '/etcdserverpb.Lease/LeaseGrant': [anyUser, { TTL: 60 }],
+  '/etcdserverpb.Lease/LeaseRevoke': [writers, { ID: lease }],
+  '/etcdserverpb.Lease/LeaseKeepAlive': [writers, { ID: lease }],
+  '/etcdserverpb.Lease/LeaseTimeToLive': [anyUser, { ID: lease }],
+  '/etcdserverpb.Lease/LeaseTimeToLive with keys': [readers, { ID: lease, keys: true }],
+  '/etcdserverpb.Lease/LeaseLeases': [readers],
+  '/leasehold.v1.Lease/KeepAlive': [writers, { ids: [lease] }],
+  '/leasehold.v1.Lease/Grant': [anyUser, { ttl_ms: 60_000 }],
+  '/leasehold.v1.Lease/Freeze': [rootOnly],
+  '/leasehold.v1.Lease/Soonest': [readers],
+  '/leasehold.v1.Lease/List': [anyUser],
+  '/leasehold.v1.Lease/Explain': [readers, { id: lease }],
+  '/v3lockpb.Lock/Lock': [readWriters, { name, lease }],
+  '/v3lockpb.Lock/Unlock': [writers, { key }],
+  '/v3electionpb.Election/Campaign': [readWriters, { name, lease }],
+  '/v3electionpb.Election/Proclaim': [readWriters, { leader: { key, lease } }, /not leader/],
+  '/v3electionpb.Election/Leader': [readers, { name }],
+  '/v3electionpb.Election/Observe': [readers, { name }],
+  '/v3electionpb.Election/Resign': [readWriters, { leader: { key } }],
+  '/etcdserverpb.Cluster/MemberList': [anyUser],
+  '/etcdserverpb.Cluster/MemberAdd': [rootOnly],
+  '/etcdserverpb.Cluster/MemberRemove': [rootOnly],
+  '/etcdserverpb.Cluster/MemberUpdate': [rootOnly],
+  '/etcdserverpb.Cluster/MemberPromote': [rootOnly],
+  '/leasehold.v1.Cluster/Look': [anyUser],
+  '/etcdserverpb.Maintenance/Status': [anyUser],
+  '/etcdserverpb.Maintenance/Alarm': [anyUser],
+  '/etcdserverpb.Maintenance/Alarm deactivate': [rootOnly, { action: 'DEACTIVATE', alarm: 'NOSPACE', memberID: 1 }],
+  '/etcdserverpb.Maintenance/Defragment': [rootOnly],
+  '/etcdserverpb.Maintenance/Hash': [rootOnly],
+  '/etcdserverpb.Maintenance/HashKV': [rootOnly],
+  '/etcdserverpb.Maintenance/Snapshot': [rootOnly],
+  '/etcdserverpb.Maintenance/MoveLeader': [rootOnly, { targetID: Number(otherMember) }],
+  '/etcdserverpb.Maintenance/Downgrade': [rootOnly, {}, /version/],
+  '/etcdserverpb.Auth/Authenticate': [everyone, { name: 'root', password: 'pw' }],
+  '/etcdserverpb.Auth/AuthStatus': [everyone],
+  '/etcdserverpb.Auth/AuthEnable': [rootOnly],
+  '/etcdserverpb.Auth/AuthDisable': [rootOnly],
+  '/etcdserverpb.Auth/UserAdd': [rootOnly, { name: 'reader', password: 'pw' }, /already exists/],
+  '/etcdserverpb.Auth/UserGet': [['reader', 'root'], { name: 'reader' }],
+  '/etcdserverpb.Auth/UserList': [rootOnly],
+  '/etcdserverpb.Auth/UserDelete': [rootOnly, { name: 'reader' }],
+  '/etcdserverpb.Auth/UserChangePassword': [rootOnly, { name: 'reader', password: 'new' }],
+  '/etcdserverpb.Auth/UserGrantRole': [rootOnly, { user: 'reader', role: 'reader' }],
+  '/etcdserverpb.Auth/UserRevokeRole': [rootOnly, { name: 'reader', role: 'reader' }],
+  '/etcdserverpb.Auth/RoleAdd': [rootOnly, { name: 'reader' }, /already exists/],
+  '/etcdserverpb.Auth/RoleGet': [['reader', 'root'], { role: 'reader' }],
+  '/etcdserverpb.Auth/RoleList': [rootOnly],
+  '/etcdserverpb.Auth/RoleDelete': [rootOnly, { role: 'reader' }],
+  '/etcdserverpb.Auth/RoleGrantPermission': [rootOnly, { name: 'reader', perm: { key } }],
+  '/etcdserverpb.Auth/RoleRevokePermission': [rootOnly, { role: 'reader', key: name, range_end: btoa('l') }],
+  '/grpc.health.v1.Health/Check': [everyone],
+  '/grpc.health.v1.Health/Watch': [everyone],
+  '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo': [everyone, { list_services: '*' }],
+  '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo': [everyone, { list_services: '*' }],
+};
 
 const ttlMs = 300_000;
-/** A stream that is let in stays open. */
-const letInMs = 60;
-const answerMsMax = 10_000;
-
-const [key, lease] = [bytes('k'), 5];
-
-const txn = { compare: [{ key }], failure: [{ requestPut: { key } }] };
-
-/** For methods that are judged by keys: a request about key k, on which lease 5 is, and what it takes. */
-const touches: Readonly<Record<string, readonly [Access, object]>> = {
-  Range: ['read', { key }],
-  RangeStream: ['read', { key }],
-  Put: ['write', { key }],
-  DeleteRange: ['write', { key }],
-  Txn: ['readWrite', { ...txn, txn }],
-  Watch: ['read', { createRequest: { key } }],
-  LeaseRevoke: ['write', { ID: lease }],
-  LeaseKeepAlive: ['write', { ID: lease }],
-  KeepAlive: ['write', { ids: [lease] }],
-  LeaseTimeToLive: ['read', { ID: lease, keys: true }],
-  LeaseLeases: ['read', {}],
-  Soonest: ['read', {}],
-  Explain: ['read', { id: lease }],
-  Lock: ['readWrite', { name: key, lease }],
-  Unlock: ['write', { key }],
-  Campaign: ['readWrite', { name: key, lease }],
-  Proclaim: ['readWrite', { leader: { key, lease } }],
-  Leader: ['read', { name: key }],
-  Observe: ['read', { name: key }],
-  Resign: ['readWrite', { leader: { key } }],
-};
-/** Of the others, those that must name somebody. */
-const requests: Readonly<Record<string, object>> = {
-  UserGet: { name: 'root' },
-  RoleGet: { role: 'root' },
-  UserAdd: { name: 'zoe', password: 'pw' },
-};
-
-/** Users besides root, with what their role allows from k to l. */
-const users: Readonly<Record<string, Access | undefined>> = { bare: undefined, reader: 'read', writer: 'write' };
-const callers = [
-  'nobody',
-  'a wrong token',
-  'a former password',
-  ...Object.keys(users),
-  'root',
-  'a certificate',
-] as const;
-type Way = 'gRPC' | 'JSON';
-
-const empty = [3, 'etcdserver: user name is empty'] as const;
-const badToken = [16, 'etcdserver: invalid auth token'] as const;
-const denied = [7, 'etcdserver: permission denied'] as const;
-type Refusal = typeof empty | typeof badToken | typeof denied;
-/** HTTP's status for each code. */
-const statuses: Readonly<Record<number, number>> = { 2: 500, 3: 400, 7: 403, 16: 401 };
-
+const secret = bytes(hashSync('pw', 4));
 const home = mkdtempSync(join(tmpdir(), 'leasehold-matrix-'));
 const ca = newAuthority('CA', 10, Date.now());
 const host = newCertificate(ca, { purpose: 'host', name: 'n1', hosts: ['127.0.0.1', 'n1'], days: 60 }, Date.now());
@@ -93,8 +118,6 @@ const member = new FakeMember();
 const tokens = new Tokens(member.header().clusterId, ttlMs);
 let door: TlsDoor;
 let fixture: Fixture;
-let plain: WireClient;
-let secure: grpc.Client;
 
 beforeAll(async () => {
   const file = (name: string, text: string): string => {
@@ -117,172 +140,89 @@ beforeAll(async () => {
     certificatesNameUsers: true,
     accept: { tls: { door, only: false } },
   });
-  plain = fixture.client();
-  const shown = [ca.cert, ofWriter.key, ofWriter.cert].map((text) => Buffer.from(text)) as [Buffer, Buffer, Buffer];
-  secure = new grpc.Client(`127.0.0.1:${fixture.port}`, grpc.credentials.createSsl(...shown), {
-    'grpc.ssl_target_name_override': 'n1',
-  });
+  member.snapshotOf = { pieces: [bytes('snapshot')] };
 });
 afterAll(async () => {
-  secure.close();
   await fixture.stop();
   door.close();
   rmSync(home, { recursive: true, force: true });
   expect(fixture.bugs).toEqual([]);
 });
 
-/** As before the first call, whatever the last one did. */
-function ready(): void {
-  const { state } = member;
-  const change = (...[action, fields]: Parameters<typeof authChange>): void =>
-    void member.apply(authChange(action, fields), memberItself);
-  for (const user of ['root', ...Object.keys(users)]) change('addUser', { user });
+/** Restores what the previous call may have removed. */
+function reset() {
+  const change = (...args: Parameters<typeof authChange>) => member.apply(authChange(...args), memberItself);
+  for (const user of anyUser) change('addUser', { user, secret });
   change('grantRole', { user: 'root', role: 'root' });
-  for (const [role, access] of Object.entries(users)) {
-    if (access === undefined) continue;
+  for (const [role, access, from, to] of roles) {
     change('addRole', { role });
-    change('grantPermission', { role, key, rangeEnd: bytes('l'), access });
+    change('grantPermission', { role, key: bytes(from), rangeEnd: bytes(to), access });
     change('grantRole', { user: role, role });
   }
-  if (!state.permits.enabled) change('enable', { secret: bytes('key') });
-  for (const id of state.leases()) member.apply({ type: 'revoke', id }, memberItself);
+  change('enable', { secret: bytes('key') });
+  for (const id of member.state.leases()) member.apply({ type: 'revoke', id }, memberItself);
   member.apply({ type: 'grant', id: BigInt(lease), ttlMs: 60_000 }, memberItself);
-  member.apply(put('k', 'v', { lease: BigInt(lease) }), memberItself);
+  member.apply(put(atob(key), 'v', { lease: BigInt(lease) }), memberItself);
 }
 
-function headersOf(caller: string): Record<string, string> {
-  if (caller === 'nobody' || caller === 'a certificate') return {};
-  if (caller === 'a wrong token') return { token: 'abc' };
-  const known = member.state.users;
-  const found = known.user(caller === 'a former password' ? 'writer' : caller);
-  if (found === undefined) throw new Error(`there is no ${caller}`);
-  const since = caller === 'a former password' ? found.since - 1 : found.since;
-  return { token: tokens.issue(known.settings, { ...found, since }) };
+function credentialsOf(caller: string) {
+  if (caller === 'anonymous') return {};
+  if (caller === 'certificate') return { tls: { ...ofWriter, ca: ca.cert, servername: 'n1' } };
+  const { users } = member.state;
+  const user = users.user(anyUser.includes(caller) ? caller : 'root');
+  if (user === undefined) throw new Error(`there is no user for ${caller}`);
+  const settings = caller === 'forged token' ? { ...users.settings, tokenKey: bytes('guess') } : users.settings;
+  return { token: tokens.issue(settings, caller === 'former password' ? { ...user, since: user.since - 1 } : user) };
 }
 
-/** What the call must be refused with. */
-function refusalOf(name: string, caller: string, way: Way): Refusal | undefined {
-  const need = needs.get(name) as Need;
-  if (need === 'nothing') return undefined;
-  if (caller === 'nobody') return empty;
-  // A browser shows its certificate to every page that asks. etcd let that count (CVE-2018-16886).
-  if (caller === 'a certificate' && way === 'JSON') return empty;
-  if (caller === 'a wrong token' || caller === 'a former password') return badToken;
-  if (caller === 'root' || need === 'user') return undefined;
-  if (need === 'root' || need === 'self') return denied;
-  const [access] = touches[methodOf(name)] as (typeof touches)[string];
-  return users[caller === 'a certificate' ? 'writer' : caller] === access ? undefined : denied;
+/** A browser presents its certificate for any page, so the gateway must ignore it. */
+function identityOf(caller: string, transport: Transport) {
+  if (caller !== 'certificate') return caller;
+  return transport === 'gRPC' ? 'writer' : 'anonymous';
 }
 
-const methodOf = (name: string): string => name.slice(name.lastIndexOf('/') + 1);
-
-function requestOf(name: string): Uint8Array {
-  const method = methodOf(name);
-  return wireType<object>(methodTypes(name).request).encode(touches[method]?.[1] ?? requests[method] ?? {});
+function errorOf(identity: string) {
+  if (identity === 'anonymous') return ['INVALID_ARGUMENT', 'InvalidArgument', 400, 'user name is empty'];
+  if (anyUser.includes(identity)) return ['PERMISSION_DENIED', 'PermissionDenied', 403, 'permission denied'];
+  return ['UNAUTHENTICATED', 'Unauthenticated', 401, 'invalid auth token'];
 }
 
-/** Code and text of a refusal; undefined: let in. */
-type Answer = readonly [code: number, text: string] | undefined;
-
-async function overGrpc(name: string, caller: string, waitMs: number): Promise<Answer> {
-  const client = caller === 'a certificate' ? new WireClient(secure) : plain;
-  const [headers, sent] = [headersOf(caller), requestOf(name)];
-  const kind = declaredMethods().get(name);
-  if (kind === 'unary') {
-    const answer = await client.raw(name, sent, headers, waitMs);
-    return 'code' in answer ? [answer.code, answer.text] : undefined;
-  }
-  const stream = kind === 'server_stream' ? client.serverStream(name, sent, headers) : client.bidi(name, headers);
-  if (kind !== 'server_stream') stream.write(sent);
-  const ended = stream.status.then(({ code, text }): Answer => [code, text]);
-  const told = stream.next().then(
-    (message): Answer =>
-      name.endsWith('/Watch') && !name.includes('Health')
-        ? reasonOf(wire.WatchResponse.decode(message).cancelReason)
-        : undefined,
-    () => ended,
-  );
-  const late = new Promise<Answer>((resolve) => setTimeout(resolve, waitMs, undefined));
-  const answer = await Promise.race([told, late]);
-  stream.cancel();
-  return answer;
+/** The outcome and the HTTP status. As in etcd, watchers are refused in a response, and locks and elections have the code Unknown. */
+function denialOf(method: string, identity: string) {
+  const [code, goCode, httpStatus, text] = errorOf(identity);
+  const failsAtOpen = !anyUser.includes(identity) && /leasehold.v1.Watch|Observe/.test(method);
+  if (!failsAtOpen && method.endsWith('/Watch'))
+    return [`refused: rpc error: code = ${goCode} desc = etcdserver: ${text}`, 200];
+  if (!failsAtOpen && method.startsWith('/v3')) return [`UNKNOWN: etcdserver: ${text}`, 500];
+  return [`${code}: etcdserver: ${text}`, httpStatus];
 }
 
-/** A refused watch says so in a message, in Go's words. */
-function reasonOf(cancelReason: string): Answer {
-  const [, text] = /^rpc error: code = PermissionDenied desc = (.*)$/.exec(cancelReason) ?? [];
-  return text === undefined ? undefined : [7, text];
-}
+const methodOf = (row: string) => row.split(' ')[0] as string;
 
-const types = new JsonTypes();
+test('the table covers every declared method', () => {
+  expect(new Set(Object.keys(table).map(methodOf))).toEqual(new Set(declaredMethods().keys()));
+});
 
-async function overJson(name: string, caller: string, waitMs: number): Promise<Answer> {
-  const body = messageJson(types.named(methodTypes(name).request), requestOf(name));
-  const { token } = headersOf(caller);
-  const [path = ''] = httpPaths(name);
-  const options = {
-    host: '127.0.0.1',
-    port: fixture.port,
-    path,
-    method: 'POST',
-    headers: token === undefined ? {} : { authorization: token },
-  };
-  const certificate = { servername: 'n1', ca: ca.cert, cert: ofWriter.cert, key: ofWriter.key };
-  const sent = caller === 'a certificate' ? httpsRequest({ ...options, ...certificate }) : httpRequest(options);
-  const signal = AbortSignal.timeout(waitMs);
-  sent.on('error', () => undefined);
-  sent.end(body);
-  try {
-    const [answer] = (await once(sent, 'response', { signal })) as [IncomingMessage];
-    // The first line of a stream says whether it was let in.
-    const [first] = (await once(answer, 'data', { signal })) as [Buffer];
-    return refusalIn(first.toString(), answer.statusCode);
-  } catch {
-    return undefined;
-  } finally {
-    // The next call takes the same connection.
-    if (declaredMethods().get(name) !== 'unary') sent.destroy();
-  }
-}
+const columns = [...everyone, 'certificate'].flatMap((caller) =>
+  transports.map((transport) => [caller, transport] as const),
+);
 
-/** The refusal in an answer, if it is one and has the status of its code. */
-function refusalIn(json: string, status: number | undefined): Answer {
-  const { error, result, code, message } = JSON.parse(json) as Record<string, unknown>;
-  if (error === undefined) return reasonOf((result as { cancel_reason?: string } | undefined)?.cancel_reason ?? '');
-  const told = typeof error === 'object' ? (error as { code: number; message: string }) : { code, message };
-  return [told.code as number, status === statuses[told.code as number] ? (told.message as string) : `HTTP ${status}`];
-}
-
-describe('the matrix', () => {
-  // etcd let anybody call some (CVE-2026-33413).
-  test('has a need for every method, and what it touches if it is judged by keys', () => {
-    expect([...needs.keys()].sort()).toEqual([...declaredMethods().keys()].sort());
-    const byKeys = [...needs].filter(([, need]) => need === 'keys').map(([name]) => methodOf(name));
-    expect(Object.keys(touches).sort()).toEqual([...new Set(byKeys)].sort());
-  });
-
-  test.each(callers)('%s: each method answers as its need says, and a refusal changes nothing', async (caller) => {
-    for (const name of needs.keys()) {
-      for (const way of httpPaths(name).length > 0 ? (['gRPC', 'JSON'] as const) : (['gRPC'] as const)) {
-        ready();
-        const digest = member.state.digest();
-        const expected = refusalOf(name, caller, way);
-        const staysOpen = expected === undefined && declaredMethods().get(name) !== 'unary';
-        const waitMs = staysOpen ? letInMs : answerMsMax;
-        const answer = await (way === 'gRPC' ? overGrpc : overJson)(name, caller, waitMs);
-        const what = `${way} ${name} of ${caller}`;
-        if (expected === undefined)
-          expect(
-            [empty, badToken, denied].map(([, text]) => text),
-            what,
-          ).not.toContain(answer?.[1]);
-        else {
-          // The services of locks and elections pass errors on without their codes, as etcd's do.
-          const code = /^\/v3(lock|election)pb/.test(name) && expected === denied ? 2 : expected[0];
-          expect(answer, what).toEqual([code, expected[1]]);
-          expect(member.state.digest(), what).toBe(digest);
-        }
-      }
+test.each(columns)('%s over %s is allowed exactly the calls in the table', async (caller, transport) => {
+  const identity = identityOf(caller, transport);
+  const endpoint = `127.0.0.1:${fixture.port}`;
+  const rows = Object.entries(table).filter(([row]) => transport === 'gRPC' || httpPaths(methodOf(row)).length > 0);
+  reset();
+  for (const [row, [allowed, request = {}, result = /^ok$/]] of rows) {
+    const method = methodOf(row);
+    const digest = member.state.digest();
+    const { outcome, httpStatus } = await probeOnce(method, request, { endpoint, transport, ...credentialsOf(caller) });
+    if (allowed.includes(identity)) {
+      expect.soft(outcome, row).toMatch(result);
+      if (member.state.digest() !== digest) reset();
+    } else {
+      const [error, status] = denialOf(method, identity);
+      expect.soft([outcome, httpStatus], row).toEqual([error, transport === 'JSON' ? status : undefined]);
+      expect.soft(member.state.digest(), row).toBe(digest);
     }
-  });
+  }
 });

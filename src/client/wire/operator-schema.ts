@@ -80,7 +80,7 @@ export const operatorSchema = {
   LookRequest: 'history=1:bool',
   LookResponse: 'header=1:ResponseHeader members=2:*MemberLook',
   MemberLook: 'id=1:uint64 name=2:string clientUrls=3:*string isLearner=4:bool report=5:MemberReport',
-  MemberReport: `${reportOfState} ${reportOfTotals} ${reportOfTimes}`,
+  MemberReport: `${reportOfState} ${reportOfTotals} ${reportOfTimes} tokenActivity=17:bytes`,
   Totals: 'upMs=1:int64 renewals=2:int64 expiries=3:int64 expiryLagMs=4:int64',
   RoundTrip: 'member=1:uint64 microseconds=2:int64',
   LogLine: 'timeMs=1:int64 level=2:string text=3:string fields=4:string',

@@ -1,10 +1,12 @@
-/** Who a call comes from, and how users get their tokens; shared by all client ports of a member. */
+/** Identifies callers and issues tokens; shared by all client ports of a member. */
 import { randomBytes } from 'node:crypto';
+import { emptyBytes } from '../../base/bytes.ts';
 import { type Caller, memberItself } from '../../state/auth/caller.ts';
 import { authChange } from '../../state/auth/change.ts';
-import type { User } from '../../state/auth/codec.ts';
+import { bytesOf } from '../../wire/convert.ts';
 import { refusalError, rpcError } from '../../wire/errors.ts';
 import type { CallContext } from '../../wire/transport.ts';
+import { otherReport } from '../look.ts';
 import type { Member } from '../member.ts';
 import { Jwt, type JwtKeys } from './jwt.ts';
 import { Passwords } from './passwords.ts';
@@ -18,18 +20,21 @@ export interface LoginOptions {
 }
 
 const addressesMax = 10_000;
-
 const peersMax = 4_096;
+/** Password checks for one login, if the password keeps changing. */
+const checksMax = 5;
 
 export class Logins {
   readonly passwords: Passwords;
+  /** How often to call `syncTokenActivity`. */
+  readonly syncIntervalMs: number;
   readonly #member: Member;
   readonly #tokens: Tokens;
-  /** Addresses where somebody has tried to log in. */
+  /** Addresses from which a login was attempted. */
   readonly #loggingIn = new Set<string>();
-  /** Of recent callers: a new text for each call would have to be hashed each time. */
+  /** By `host:port` of recent callers: a new string for each call would be hashed each time. */
   readonly #addresses = new Map<string, string>();
-  /** What users get in place of simple tokens. */
+  /** Undefined if this member issues simple tokens. */
   readonly #jwt: Jwt | undefined;
 
   constructor(
@@ -39,10 +44,11 @@ export class Logins {
     this.#member = member;
     this.#tokens = new Tokens(member.header().clusterId, tokenTtlMs);
     this.#jwt = tokenKeys === undefined ? undefined : new Jwt(tokenKeys);
+    this.syncIntervalMs = Math.min(tokenTtlMs / 4, 60_000);
     this.passwords = new Passwords(bcryptCost);
   }
 
-  /** The caller; undefined if the call names nobody. */
+  /** The caller; undefined if the call has no credentials. */
   callerOf(ctx: CallContext): Caller | 'badAuthToken' | 'permissionDenied' | undefined {
     const { users } = this.#member.state;
     const token = tokenOf(ctx);
@@ -53,10 +59,10 @@ export class Logins {
   }
 
   /**
-   * The address of a call that shows no user. Undefined where somebody has tried to log in: while users are off that fails, and clients
-   * with a password call without a token.
+   * The address of a call without credentials. Undefined if a login was attempted from it: while authentication is disabled logins fail,
+   * and clients with a password call without a token.
    */
-  strangerAt(ctx: CallContext): string | undefined {
+  anonymousAddress(ctx: CallContext): string | undefined {
     if (ctx.certificateName !== undefined || tokenOf(ctx) !== undefined) return undefined;
     const address = this.#addresses.get(ctx.peer) ?? this.#noteAddress(ctx);
     return this.#loggingIn.has(address) ? undefined : address;
@@ -69,17 +75,43 @@ export class Logins {
     return address;
   }
 
-  /** Simple tokens are good beside others, so that members can be moved to these one by one. */
+  /** Simple tokens stay valid beside JWTs, so that members can switch to JWTs one at a time. */
   #ownerOf(token: string): Caller | 'permissionDenied' | undefined {
     const { users } = this.#member.state;
-    if (this.#jwt === undefined || !token.includes('.')) return this.#tokens.read(users.settings, token);
+    if (this.#jwt === undefined || !isJwt(token)) return this.#tokens.read(users.settings, token);
     return this.#jwt.read(users, token);
   }
 
-  /** Whether the call's token is for a password that this member has not heard of yet. */
+  /** Whether the call's token is for a password that this member has not applied yet. */
   isAhead(ctx: CallContext): boolean {
     const caller = this.callerOf(ctx);
     return typeof caller === 'object' && caller.since > this.#member.state.users.settings.revision;
+  }
+
+  /** A function that restarts the TTL of a stream's token; undefined unless the stream was authenticated by a simple token. */
+  tokenRefresher(ctx: CallContext): (() => void) | undefined {
+    const token = ctx.caller === undefined ? undefined : tokenOf(ctx);
+    if (token === undefined || isJwt(token)) return undefined;
+    return () => this.#tokens.refresh(this.#member.state.users.settings, token);
+  }
+
+  /** For this member's report to the others. */
+  tokenActivity(): Uint8Array {
+    return this.#tokens.activity.encode();
+  }
+
+  /** Learns which simple tokens are in use on other members. Skips those that do not respond. */
+  async syncTokenActivity(): Promise<void> {
+    const member = this.#member;
+    const { activity } = this.#tokens;
+    activity.dropExpired();
+    if (!member.state.users.enabled || this.#jwt !== undefined) return;
+    const others = member.members().filter(({ id }) => id !== member.header().memberId);
+    await Promise.all(
+      others.map(({ id }) =>
+        activity.merge(async () => bytesOf((await otherReport(member, id))?.tokenActivity ?? emptyBytes)),
+      ),
+    );
   }
 
   /** A restored cluster has users and no key for their tokens. */
@@ -92,22 +124,29 @@ export class Logins {
     await this.#member.barrier(ctx);
   }
 
-  /** A token for who knows the password. */
+  /** Checks the password and returns a token. */
   async authenticate(name: string, password: string, ctx: CallContext): Promise<string> {
-    if (this.#loggingIn.size < addressesMax) this.#loggingIn.add(addressOf(ctx));
+    const address = addressOf(ctx);
+    if (this.#loggingIn.size < addressesMax) this.#loggingIn.add(address);
     await this.#member.barrier(ctx);
     if (!this.#member.state.users.enabled) throw rpcError('authNotEnabled');
     if (this.#member.state.users.settings.tokenKey.length === 0) await this.#makeKey(ctx);
-    const { users } = this.#member.state;
-    const user = users.user(name);
-    const hash = user === undefined || user.withoutPassword ? new Uint8Array(0) : user.hash;
-    const fits = await this.passwords.fits(hash, password, addressOf(ctx));
-    // There may be another password by now.
-    const present: User | undefined = this.#member.state.users.user(name);
-    if (!fits || present === undefined || present.since !== user?.since) throw rpcError('authFailed');
-    const { settings } = this.#member.state.users;
-    return this.#jwt === undefined ? this.#tokens.issue(settings, present) : await this.#jwt.issue(settings, present);
+    for (let attempt = 0; attempt < checksMax; attempt++) {
+      const user = this.#member.state.users.user(name);
+      const hash = user === undefined || user.withoutPassword ? emptyBytes : user.hash;
+      const matches = await this.passwords.matches(hash, password, { address, user: name });
+      const { users } = this.#member.state;
+      // The password was set during the check, possibly to the same text.
+      if (users.user(name)?.since !== user?.since) continue;
+      if (!matches || user === undefined) throw rpcError('authFailed');
+      return await (this.#jwt ?? this.#tokens).issue(users.settings, user);
+    }
+    throw rpcError('authOldRevision');
   }
+}
+
+function isJwt(token: string): boolean {
+  return token.includes('.');
 }
 
 /** On gRPC `token`; on the gateway `Authorization`, with or without `Bearer`. */

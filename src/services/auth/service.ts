@@ -69,7 +69,7 @@ export function authService(member: Member, logins: Logins): Served {
     '/etcdserverpb.Auth/UserAdd': changing(wire.AuthUserAddRequest, wire.AuthUserAddResponse, async (message, ctx) => {
       const { name: user, password, options } = message;
       if (options?.noPassword) return ['addUserWithoutPassword', { user }];
-      return ['addUser', { user, secret: await passwords.hash(password, addressOf(ctx)) }];
+      return ['addUser', { user, secret: await passwords.hash(password, { address: addressOf(ctx), user }) }];
     }),
     '/etcdserverpb.Auth/UserChangePassword': changing(
       wire.AuthUserChangePasswordRequest,
@@ -77,7 +77,9 @@ export function authService(member: Member, logins: Logins): Served {
       async ({ name: user, password }, ctx) => [
         'changePassword',
         // As in etcd, an empty one fits nobody.
-        password === '' ? { user } : { user, secret: await passwords.hash(password, addressOf(ctx)) },
+        password === ''
+          ? { user }
+          : { user, secret: await passwords.hash(password, { address: addressOf(ctx), user }) },
       ],
     ),
     '/etcdserverpb.Auth/UserDelete': changing(
