@@ -45,7 +45,7 @@ export class Cluster {
   }
 
   /** Resolves when all members serve. Without `guard` they let everybody in. */
-  static async start(server: Server, members = 3, guard?: Guard): Promise<Cluster> {
+  static async start(server: Server, members = 3, guard?: Guard, extraFlags: readonly string[] = []): Promise<Cluster> {
     const folder = mkdtempSync(join(tmpdir(), 'compat-'));
     const places = await freeLayout(members, folder);
     const names = places.map(({ name }) => name);
@@ -54,6 +54,7 @@ export class Cluster {
     const flags = places.map((place) => [
       ...memberFlagsOf(place, places, { token: folder, scheme }),
       ...(guarded?.flagsOf(place.name) ?? []),
+      ...extraFlags,
     ]);
     const cluster = new Cluster(server, { folder, endpoints: places.map(clientTarget), guarded }, flags);
     try {

@@ -52,16 +52,21 @@ function python(name: string, version: string, more: readonly string[] = [], env
   });
 }
 
+/** As in `pom.xml`. */
+export const jetcdVersion = '0.8.7';
+
+export async function jetcdProgram(mainClass: string): Promise<Program> {
+  const goals = ['compile', 'dependency:copy-dependencies', '-DoutputDirectory=target/lib'];
+  const folder = await copied('jetcd', 'jetcd', (cwd) => step('mvn', ['--quiet', '--batch-mode', ...goals], { cwd }));
+  return { command: ['java', '-cp', `${folder}/target/classes:${folder}/target/lib/*`, mainClass] };
+}
+
 export const libraries: readonly Client[] = [
   library('npm-etcd3', npmEtcd3.version, async () => ({
     command: [process.execPath, join(programs, 'npm-etcd3.mjs')],
   })),
-  // The versions are in `pom.xml` and `Cargo.toml`.
-  library('jetcd', '0.8.7', async () => {
-    const goals = ['compile', 'dependency:copy-dependencies', '-DoutputDirectory=target/lib'];
-    const folder = await copied('jetcd', 'jetcd', (cwd) => step('mvn', ['--quiet', '--batch-mode', ...goals], { cwd }));
-    return { command: ['java', '-cp', `${folder}/target/classes:${folder}/target/lib/*`, 'Compat'] };
-  }),
+  library('jetcd', jetcdVersion, () => jetcdProgram('Compat')),
+  // As in `Cargo.toml`.
   library('rust-etcd-client', '0.21.1', async () => {
     const folder = await copied('rust-etcd-client', 'rust', (cwd) => step('cargo', ['build', '--quiet'], { cwd }));
     return { command: [join(folder, 'target/debug/compat')] };

@@ -31,7 +31,7 @@ public final class Compat {
   private static Client client;
   private static KV keys;
 
-  private interface Run {
+  interface Run {
     String run() throws Exception;
   }
 
@@ -49,7 +49,7 @@ public final class Compat {
     System.exit(0);
   }
 
-  private static void check(String name, Run run) {
+  static void check(String name, Run run) {
     try {
       tell("passed", name, run.run());
     } catch (Throwable error) {
@@ -57,7 +57,7 @@ public final class Compat {
     }
   }
 
-  private static void ask(String what) throws Exception {
+  static void ask(String what) throws Exception {
     tell("ask", what);
     answers.readLine();
   }
@@ -67,11 +67,11 @@ public final class Compat {
     System.out.println(String.join("\t", fields));
   }
 
-  private static ByteSequence bytes(String text) {
+  static ByteSequence bytes(String text) {
     return ByteSequence.from(text.getBytes());
   }
 
-  private static <T> T soon(CompletableFuture<T> future) throws Exception {
+  static <T> T soon(CompletableFuture<T> future) throws Exception {
     return future.get(30, TimeUnit.SECONDS);
   }
 
