@@ -6,6 +6,7 @@ import { lookWire, ownReport } from '../../src/services/look.ts';
 import { memberItself } from '../../src/state/auth/caller.ts';
 import { authChange } from '../../src/state/auth/change.ts';
 import { wireType } from '../../src/wire/codec.ts';
+import { UnavailableError } from '../../src/wire/errors.ts';
 import { type Int, numberOf } from '../../src/wire/int64.ts';
 import { wire } from '../../src/wire/messages.ts';
 import type { CallContext } from '../../src/wire/transport.ts';
@@ -191,6 +192,17 @@ describe('a login', () => {
       return true;
     });
     expect(await Promise.allSettled([tokenOf('ann')])).toMatchObject([{ status }]);
+  });
+
+  test('without a deadline waits through an election, and then fails with a text that clientv3 retries', async () => {
+    const logIn = () =>
+      probeOnce('/etcdserverpb.Auth/Authenticate', { name: 'ann', password: 'pw' }, overGrpc(fixture));
+    const noLeader = new UnavailableError('noLeader');
+    vi.spyOn(fixture.member, 'barrier').mockRejectedValueOnce(noLeader).mockRejectedValueOnce(noLeader);
+    expect((await logIn()).outcome).toBe('ok');
+    fixture.member.refuseWith = 'noLeader';
+    expect((await logIn()).outcome).toBe('UNAVAILABLE: etcdserver: no leader; retry the login');
+    await expect(tokenOf('ann')).rejects.toEqual({ code: 14, text: 'etcdserver: no leader' });
   });
 
   test('succeeds for each of 50 users that log in at once from one address', async () => {

@@ -4,7 +4,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { type Caller, memberItself } from '../../state/auth/caller.ts';
 import { authChange } from '../../state/auth/change.ts';
 import { bytesOf } from '../../wire/convert.ts';
-import { refusalError, rpcError } from '../../wire/errors.ts';
+import { RpcError, refusalError, rpcError, UnavailableError, unavailableError } from '../../wire/errors.ts';
 import type { CallContext } from '../../wire/transport.ts';
 import { otherReport } from '../look.ts';
 import type { Member } from '../member.ts';
@@ -23,6 +23,8 @@ const addressesMax = 10_000;
 const peersMax = 4_096;
 /** Password checks for one login, if the password keeps changing. */
 const checksMax = 5;
+/** Election timeouts that a login without a deadline waits for a leader: by default 7 s, as in etcd. */
+const leaderWaitsMax = 7;
 
 export class Logins {
   readonly passwords: Passwords;
@@ -128,7 +130,7 @@ export class Logins {
   async authenticate(name: string, password: string, ctx: CallContext): Promise<string> {
     const address = addressOf(ctx);
     if (this.#loggingIn.size < addressesMax) this.#loggingIn.add(address);
-    await this.#member.barrier(ctx);
+    await (ctx.timeoutMs === undefined ? barrierThroughElection(this.#member, ctx) : this.#member.barrier(ctx));
     if (!this.#member.state.users.enabled) throw rpcError('authNotEnabled');
     if (this.#member.state.users.settings.tokenKey.length === 0) await this.#makeKey(ctx);
     for (let attempt = 0; attempt < checksMax; attempt++) {
@@ -142,6 +144,23 @@ export class Logins {
       return await (this.#jwt ?? this.#tokens).issue(users.settings, user);
     }
     throw rpcError('authOldRevision');
+  }
+}
+
+/**
+ * Clients log in without a deadline when they resume a watch, often during an election. jetcd abandons the watch if that login fails, and
+ * clientv3 does if the error has one of etcd's exact texts. So this waits for a leader, and extends the text if none comes.
+ */
+async function barrierThroughElection(member: Member, ctx: CallContext): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await member.barrier(ctx);
+    } catch (error) {
+      if (!(error instanceof UnavailableError)) throw error;
+      if (error.why === 'noLeader' && attempt < leaderWaitsMax && !ctx.signal.aborted) continue;
+      const { code, message } = unavailableError(error.why);
+      throw code === 'Unavailable' ? new RpcError(code, `${message}; retry the login`) : error;
+    }
   }
 }
 

@@ -1,4 +1,7 @@
-/** The token table on real members. `npm run compat -- auth-tokens` also checks the expectations against etcd. */
+/**
+ * The token table on real members. `npm run compat -- auth-tokens` also checks the expectations against etcd.
+ * @module-tag slow
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { test } from 'vitest';

@@ -1,4 +1,7 @@
-/** A member is removed by a request to that same member. */
+/**
+ * A member is removed by a request to that same member.
+ * @module-tag slow
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { ChangingCluster, idOf, insist, removeMember } from '../../cluster/changing-cluster.ts';
 
