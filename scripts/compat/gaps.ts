@@ -22,4 +22,9 @@ export const gaps: readonly Gap[] = [
     check: /^stranger v3\/auth\/status/,
     reason: 'it needs no token, so none is looked at',
   },
+  {
+    client: /^h2spec/,
+    check: /^cleartext http2\/3.5 Sends invalid connection preface/,
+    reason: 'without the preface, a cleartext connection is HTTP/1.1 and gets status 400 (RFC 9113 §3.3, §3.4)',
+  },
 ];
