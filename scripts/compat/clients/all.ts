@@ -1,5 +1,6 @@
 /** Everything that `npm run compat` can run, in order. */
 import type { Client } from '../client.ts';
+import { authSuites } from './auth.ts';
 import { clientv3s } from './clientv3.ts';
 import { coredns } from './coredns.ts';
 import { curl } from './curl.ts';
@@ -26,6 +27,7 @@ export const clients: readonly Client[] = [
   ...etcdctlsOfUsers,
   ...guarded,
   curl,
+  ...authSuites,
   requests,
   ...etcdTests,
 ];
