@@ -119,7 +119,7 @@ export const holderMutants: readonly Mutant[] = [
         'position.revision, signal);\n      return position;\n',
       ),
     ],
-    caughtBy: ['F3', 'F6', 'F7'],
+    caughtBy: ['F3', 'F6', 'F7', 'F8', 'F9'],
     hunts,
   },
   {
