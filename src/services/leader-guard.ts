@@ -1,6 +1,6 @@
 /**
  * Implements `hasleader: true` in a call's metadata (etcd: v3rpc/interceptor.go). A member that knows no leader refuses such calls and
- * streams at once, and ends open streams with the same error after three election timeouts.
+ * new streams, and ends open streams with the same error after three election timeouts.
  */
 import { NO_MEMBER } from '../store/entry.ts';
 import { rpcError } from '../wire/errors.ts';
@@ -30,7 +30,25 @@ export function guardLeader(table: ServiceTable, member: Member): ServiceTable {
       if (asksForLeader(ctx)) streams.add(outgoing, ctx);
     },
   };
-  return Object.fromEntries(Object.entries(table).map(([name, method]) => [name, guarded(method, guard)]));
+  const lenient: Guard = {
+    ...guard,
+    refusal: (ctx) => (isLeaderless() && lostLeaderRecently(member) ? undefined : guard.refusal(ctx)),
+  };
+  return Object.fromEntries(
+    Object.entries(table).map(([name, method]) => {
+      const isEtcdStream = method.kind !== 'unary' && !name.startsWith('/leasehold.');
+      return [name, guarded(method, isEtcdStream ? lenient : guard)];
+    }),
+  );
+}
+
+/**
+ * etcd notices a dead leader only after an election timeout, and admits the streams that its clients reopen in that time. Members here
+ * notice it at once, but must admit them too: Go's client cancels a watch permanently on "no leader".
+ */
+function lostLeaderRecently({ notes, options }: Member): boolean {
+  const change = notes.incidents.findLast(({ type }) => type === 'leader');
+  return change !== undefined && notes.nowMs - change.atMs < options.electionTimeoutMs;
 }
 
 function asksForLeader(ctx: CallContext): boolean {
