@@ -49,6 +49,15 @@ const headers = {
   'Cache-Control': 'no-cache',
 };
 
+const contents = new Map<ConsoleFile, Promise<Uint8Array>>();
+
+/** Reads each file once. A burst of requests must not exhaust the member's file descriptors. */
+function contentOf(file: ConsoleFile): Promise<Uint8Array> {
+  const content = contents.get(file) ?? readFile(new URL(file.name, folder));
+  contents.set(file, content);
+  return content;
+}
+
 /** `clientUrls`: those of all members. Undefined if there is no such file. */
 export async function consolePage(
   path: string | undefined,
@@ -65,5 +74,5 @@ export async function consolePage(
   const file = files.get(path);
   if (file === undefined) return undefined;
   const all = { ...headers, 'Content-Security-Policy': policyFor(clientUrls) };
-  return { status: 200, type: file.type, body: await readFile(new URL(file.name, folder)), headers: all };
+  return { status: 200, type: file.type, body: await contentOf(file), headers: all };
 }

@@ -138,15 +138,29 @@ async function pageFor(
     case 'state':
       if (!isRead(request.method)) return notAllowed;
       return statePage(request, member, logins);
-    case 'metrics': {
-      if (!isRead(request.method)) return notAllowed;
-      const { type, text } = await metrics.page();
-      if (!takesGzip(request)) return { status: 200, type, body: text };
-      return { status: 200, type, body: await promisify(gzip)(text), encoding: 'gzip' };
-    }
+    case 'metrics':
+      return isRead(request.method) ? metricsPage(metrics, takesGzip(request) ? 'gzip' : 'identity') : notAllowed;
     default:
       return notFound;
   }
+}
+
+type Encoding = 'gzip' | 'identity';
+const metricsOfThisTick = new Map<Metrics, Partial<Record<Encoding, Promise<Page>>>>();
+
+/** Rendering takes milliseconds and one read may hold hundreds of requests, so those share the result. */
+function metricsPage(metrics: Metrics, encoding: Encoding): Promise<Page> {
+  const pages = metricsOfThisTick.get(metrics) ?? {};
+  metricsOfThisTick.set(metrics, pages);
+  process.nextTick(() => metricsOfThisTick.delete(metrics));
+  pages[encoding] ??= renderMetrics(metrics, encoding);
+  return pages[encoding];
+}
+
+async function renderMetrics(metrics: Metrics, encoding: Encoding): Promise<Page> {
+  const { type, text } = await metrics.page();
+  if (encoding === 'identity') return { status: 200, type, body: Buffer.from(text) };
+  return { status: 200, type, body: await promisify(gzip)(text), encoding };
 }
 
 /** For root alone, once users count. */

@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { BodyBudget, JsonBody } from '../../src/gateway/body.ts';
+import { consolePage } from '../../src/gateway/console-page.ts';
 import { Fixture, until } from '../services/wire-client.ts';
 
 async function start(options = {}, settings = {}) {
@@ -21,7 +22,7 @@ async function start(options = {}, settings = {}) {
     const [received] = await once(stream, 'response');
     return { status: received[':status'], headers: received, body: await text(stream) };
   };
-  return { member: fixture.member, post, call };
+  return { member: fixture.member, metrics: fixture.metrics, post, call };
 }
 
 const key = btoa('a');
@@ -106,6 +107,20 @@ test('a waiting lock request buffers no surplus body, and leaves the queue when 
   expect(push.mock.contexts[0].next(true)).toEqual({ type: 'empty' });
   waiter.close(constants.NGHTTP2_CANCEL);
   await expect.poll(queued, { timeout: 20_000 }).toBe('1');
+});
+
+test('a burst of /metrics requests shares its work, and a later request gets a new page', async () => {
+  const { call, metrics } = await start();
+  const page = vi.spyOn(metrics, 'page').mockResolvedValue({ type: 'text/plain', text: 'first' });
+  await Promise.all(Array.from({ length: 20 }, () => call('/metrics')));
+  expect(page.mock.calls.length).toBeLessThan(20);
+  page.mockResolvedValue({ type: 'text/plain', text: 'second' });
+  expect((await call('/metrics')).body).toBe('second');
+});
+
+test('requests for a console file share one read', async () => {
+  const [first, second] = await Promise.all([consolePage('page.js', []), consolePage('page.js', [])]);
+  expect(first.body).toBe(second.body);
 });
 
 test('Expect: 100-continue gets an interim response', async () => {

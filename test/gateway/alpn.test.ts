@@ -1,0 +1,68 @@
+/** A TLS client that offers both h2 and http/1.1, as proxies, curl and browsers do, on each kind of listener. */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { connect as connectHttp2 } from 'node:http2';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { connect } from 'node:tls';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { clientPort, pagesPort } from '../../src/gateway/client-port.ts';
+import { Metrics } from '../../src/ops/metrics.ts';
+import { newAuthority, newCertificate } from '../../src/tls/authority.ts';
+import { TlsDoor } from '../../src/tls/door.ts';
+import { FakeMember } from '../services/fake-member.ts';
+import { plainTls } from '../support/tls-settings.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'leasehold-alpn-'));
+const ca = newAuthority('CA', 1, Date.now());
+const { cert, key } = newCertificate(ca, { purpose: 'host', name: 'n1', hosts: ['127.0.0.1'], days: 1 }, Date.now());
+const files = { certFile: join(folder, 'cert.pem'), keyFile: join(folder, 'key.pem') };
+writeFileSync(files.certFile, cert);
+writeFileSync(files.keyFile, key);
+afterAll(() => rmSync(folder, { recursive: true }));
+
+async function connectTo(makeListener) {
+  const door = await TlsDoor.open({ ...plainTls, ...files, asksForCertificate: false }, { info() {}, warn() {} });
+  const accept = { tls: { door, only: true } };
+  const listener = makeListener({
+    member: new FakeMember(),
+    metrics: new Metrics(),
+    onBug: expect.unreachable,
+    accept,
+  });
+  const { port } = await listener.listen('127.0.0.1', 0);
+  const socket = connect({ host: '127.0.0.1', port, ca: ca.cert, ALPNProtocols: ['http/1.1', 'h2'] });
+  onTestFinished(async () => {
+    await listener.close(0);
+    door.close();
+  });
+  await once(socket, 'secureConnect');
+  expect(socket.alpnProtocol).toBe('h2');
+  return socket;
+}
+
+test.each([
+  ['client', { grpc: true, json: true, pages: true }, clientPort],
+  ['gRPC-only', { grpc: true, json: false, pages: false }, (options) => clientPort({ ...options, only: 'grpc' })],
+  ['HTTP-only', { grpc: false, json: true, pages: true }, (options) => clientPort({ ...options, only: 'http' })],
+  ['metrics', { grpc: false, json: false, pages: true }, pagesPort],
+])('the %s listener serves %j', async (_name, expected, makeListener) => {
+  const socket = await connectTo(makeListener);
+  const session = connectHttp2('https://localhost', { createConnection: () => socket });
+  const post = (path, type, body) =>
+    text(session.request({ ':method': 'POST', ':path': path, 'content-type': type }).end(body));
+  const served = {
+    grpc: (await post('/etcdserverpb.Maintenance/Status', 'application/grpc', Buffer.alloc(5))).length > 0,
+    json: (await post('/v3/maintenance/status', 'application/json', '{}')).includes('"header"'),
+    pages: (await text(session.request({ ':path': '/livez' }))) === 'ok\n',
+  };
+  session.destroy();
+  expect(served).toEqual(expected);
+});
+
+test('after ALPN selects h2, an HTTP/1.1 request closes the connection', async () => {
+  const socket = await connectTo(clientPort);
+  socket.write('GET /livez HTTP/1.1\r\nHost: n1\r\nConnection: close\r\n\r\n');
+  expect(await text(socket).catch(() => '')).toBe('');
+});
