@@ -52,7 +52,9 @@ export class Http1Server implements ProtocolServer, HttpConnections {
       (request, response) => handler(request, response, this),
     );
     this.#server.on('clientError', (_error, socket) => {
-      if (socket.writable) socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n');
+      // After ALPN selects h2, valid HTTP/1.1 is tolerated for HAProxy's health checks. Anything else is an invalid connection preface.
+      const expectsHttp2 = 'alpnProtocol' in socket && socket.alpnProtocol === 'h2';
+      if (socket.writable && !expectsHttp2) socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n');
       else socket.destroy();
     });
     // A half-closed client may still read.

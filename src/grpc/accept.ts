@@ -226,7 +226,7 @@ export class ClientListener {
     whenSpoken(socket, (spoken) => {
       if (spoken === 'tls' && tls !== undefined && !isSecure)
         tls.door.open(socket, (secure) => this.#opened(connection, secure));
-      else if (spoken === 'tls' || spoken === 'neither' || violatesAlpn(socket, spoken)) socket.destroy();
+      else if (spoken === 'tls' || spoken === 'neither') socket.destroy();
       else if (tls?.only === true && !isSecure) refusePlain(socket, spoken);
       else {
         connection.protocol = spoken;
@@ -245,11 +245,6 @@ export class ClientListener {
     const nowMs = performance.now();
     for (const connection of this.#connections.values()) connection.sweep(nowMs);
   }
-}
-
-/** After ALPN has selected h2, anything but the connection preface is a connection error (RFC 9113 §3.4). */
-function violatesAlpn(socket: Socket, spoken: Protocol): boolean {
-  return spoken === 'http1' && 'alpnProtocol' in socket && socket.alpnProtocol === 'h2';
 }
 
 /** Go's words, which say what to do. A client of gRPC cannot read them. */

@@ -61,8 +61,14 @@ test.each([
   expect(served).toEqual(expected);
 });
 
-test('after ALPN selects h2, an HTTP/1.1 request closes the connection', async () => {
+test("after ALPN selects h2, an HTTP/1 request such as HAProxy's health check is still served", async () => {
   const socket = await connectTo(clientPort);
-  socket.write('GET /livez HTTP/1.1\r\nHost: n1\r\nConnection: close\r\n\r\n');
+  socket.write('GET /livez HTTP/1.0\r\n\r\n');
+  expect(await text(socket)).toMatch(/^HTTP\/1.1 200 /);
+});
+
+test('after ALPN selects h2, an invalid preface closes the connection without a response', async () => {
+  const socket = await connectTo(clientPort);
+  socket.write('NO PREFACE\r\n\r\n');
   expect(await text(socket).catch(() => '')).toBe('');
 });
