@@ -1,0 +1,36 @@
+/** A program that runs while checks are made. Its output goes to the log. */
+import { type ChildProcess, spawn } from 'node:child_process';
+import type { Log } from './client.ts';
+import { owned } from './owned.ts';
+import { until } from './tell.ts';
+
+export class Background {
+  readonly exited: Promise<unknown>;
+  readonly #child: ChildProcess;
+  #stdout = '';
+
+  constructor([program = '', ...args]: readonly string[], log: Log) {
+    const child = owned(spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] }));
+    this.#child = child;
+    this.exited = new Promise((resolve) => child.once('close', resolve));
+    child.on('error', (error) => log(`${error.message}\n`));
+    for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', log);
+    child.stdout.on('data', (text: string) => {
+      this.#stdout += text;
+    });
+  }
+
+  /** Waits until its standard output matches. */
+  async prints(pattern: RegExp): Promise<void> {
+    await until(
+      `${this.#child.spawnfile} prints ${pattern}`,
+      async () => pattern.test(this.#stdout) || undefined,
+      30_000,
+    );
+  }
+
+  async stop(): Promise<void> {
+    this.#child.kill('SIGKILL');
+    await this.exited;
+  }
+}

@@ -1,0 +1,145 @@
+/** What must work through a reverse proxy: leases and watches with etcdctl, curl and the client library, also when a member dies. */
+import assert from 'node:assert/strict';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Client } from '../../../src/client/client.ts';
+import { cacheHere, findEtcd } from '../../etcd/program.ts';
+import { Background } from '../background.ts';
+import type { Check, Log } from '../client.ts';
+import type { Cluster } from '../cluster.ts';
+import { base64, Checks, until } from '../tell.ts';
+import { step } from '../workshop.ts';
+
+const ttlSeconds = 10;
+
+type Command = readonly string[];
+
+interface Setup {
+  readonly checks: Checks;
+  readonly cluster: Cluster;
+  readonly curl: (path: string, ...args: Command) => Command;
+  readonly etcdctl: (...args: Command) => Command;
+  /** Both are closed after the last check. */
+  readonly start: (command: Command) => Background;
+  readonly connect: () => Client;
+}
+
+export async function checkProxy(url: string, cluster: Cluster, log: Log): Promise<readonly Check[]> {
+  const { guarded } = cluster;
+  assert(guarded !== undefined);
+  const { cacert, cert, key } = guarded.files;
+  const etcdctl = join(dirname(findEtcd(process.env, cacheHere).program), 'etcdctl');
+  const cleanups: (() => Promise<unknown>)[] = [];
+  const anonymous = ['curl', '-fsSN', '--noproxy', '*', '--cacert', cacert];
+  const setup: Setup = {
+    checks: new Checks(),
+    cluster,
+    curl: (path, ...args) => [...anonymous, '--cert', cert, '--key', key, ...args, url + path],
+    etcdctl: (...args) => [etcdctl, `--endpoints=${url}`, '--dial-timeout=10s', ...guarded.options, ...args],
+    start: (command) => {
+      const program = new Background(command, log);
+      cleanups.push(() => program.stop());
+      return program;
+    },
+    connect: () => {
+      const client = new Client({ endpoints: [url], tls: guarded.certificate.pem, timeout: '30s' });
+      cleanups.push(() => client.close());
+      return client;
+    },
+  };
+  try {
+    await until('the proxy forwards requests', () => output(setup.curl('/health')), 30_000);
+    await setup.checks.check('a client without a certificate is rejected', () =>
+      assert.rejects(output([...anonymous, `${url}/health`])),
+    );
+    await setup.checks.check('a value of 1.2 MB is stored and read', () => largeValue(setup.connect()));
+    for (const version of ['--http1.1', '--http2'])
+      await setup.checks.check(`curl ${version}: a watch sees a leased key expire`, () => jsonLease(setup, version));
+    await failover(setup);
+    return setup.checks.all;
+  } catch (error) {
+    // A check that fails under the same name on etcd is not counted, which would hide a broken configuration.
+    return [...setup.checks.all, { name: `the proxy works with ${cluster.server.name}`, failed: String(error) }];
+  } finally {
+    await Promise.allSettled(cleanups.map((cleanup) => cleanup()));
+  }
+}
+
+function output([program = '', ...args]: Command): Promise<string> {
+  return step(program, args, { limitMs: 30_000 });
+}
+
+async function largeValue(client: Client): Promise<void> {
+  const value = 'x'.repeat(1_200_000);
+  await client.put('large', value);
+  assert((await client.get('large'))?.text === value, 'the value differs');
+}
+
+async function jsonLease({ curl, start }: Setup, version: string): Promise<void> {
+  const post = (path: string, body: object): Command => curl(`/v3/${path}`, version, '-d', JSON.stringify(body));
+  const key = base64(version);
+  const watch = start(post('watch', { create_request: { key } }));
+  await watch.prints(/"created":true/);
+  const { ID } = JSON.parse(await output(post('lease/grant', { TTL: 4 }))) as { ID: string };
+  await output(post('kv/put', { key, lease: ID }));
+  assert.match(await output(post('lease/keepalive', { ID })), /"TTL":"4"/);
+  await watch.prints(/"DELETE"/);
+}
+
+/** Opens each kind of stream once per member. The proxy assigns them round-robin, so the leader serves some. */
+async function failover(setup: Setup): Promise<void> {
+  const { checks, cluster, etcdctl } = setup;
+  await output(etcdctl('put', 'watched', 'before'));
+  const verifiers = {
+    'etcdctl keeps its leases': await etcdctlLeases(setup),
+    'etcdctl keeps its watches': await etcdctlWatches(setup),
+    'the library keeps its leases': await libraryLeases(setup),
+    'the library keeps its watches': await libraryWatches(setup),
+  };
+  await cluster.killLeader();
+  await until('a write succeeds', () => output(etcdctl('put', 'watched', 'after')));
+  // A lease that is no longer renewed expires in this time.
+  await sleep((ttlSeconds + 3) * 1_000);
+  for (const [name, verify] of Object.entries(verifiers)) await checks.check(`leader killed: ${name}`, verify);
+}
+
+type Verifier = () => Promise<void>;
+
+async function etcdctlLeases({ cluster, etcdctl, start }: Setup): Promise<Verifier> {
+  const granted = await Promise.all(cluster.endpoints.map(() => output(etcdctl('lease', 'grant', String(ttlSeconds)))));
+  const ids = granted.map((line) => line.split(' ')[1] ?? '');
+  await Promise.all(ids.map((id) => start(etcdctl('lease', 'keep-alive', id)).prints(/keepalived/)));
+  return async () => {
+    for (const id of ids) assert.match(await output(etcdctl('lease', 'timetolive', id)), /remaining/);
+  };
+}
+
+async function etcdctlWatches({ cluster, etcdctl, start }: Setup): Promise<Verifier> {
+  const watches = cluster.endpoints.map(() => start(etcdctl('watch', '--rev=1', 'watched')));
+  for (const watch of watches) await watch.prints(/before/);
+  return async () => {
+    for (const watch of watches) await watch.prints(/^PUT\nwatched\nbefore\nPUT\nwatched\nafter\n/);
+  };
+}
+
+async function libraryLeases({ cluster, connect }: Setup): Promise<Verifier> {
+  const leases = await Promise.all(cluster.endpoints.map(() => connect().lease({ ttl: `${ttlSeconds}s` })));
+  // The first renewal opens the stream.
+  await sleep((ttlSeconds / 2) * 1_000);
+  return async () => {
+    for (const lease of leases) {
+      assert(lease.held(), 'a lease was lost');
+      await lease.put('leased', 'alive');
+    }
+  };
+}
+
+async function libraryWatches({ cluster, connect }: Setup): Promise<Verifier> {
+  const options = { from: 1n, signal: AbortSignal.timeout(180_000) };
+  const watches = cluster.endpoints.map(() => connect().watch({ prefix: 'watched' }, options)[Symbol.asyncIterator]());
+  const expectNext = async (text: string): Promise<void> => {
+    for (const watch of watches) assert.equal((await watch.next()).value?.kv?.text, text);
+  };
+  await expectNext('before');
+  return () => expectNext('after');
+}
