@@ -6,8 +6,10 @@ import { coredns } from './coredns.ts';
 import { curl } from './curl.ts';
 import { etcdTests } from './etcd-tests.ts';
 import { etcdctls, etcdctlsOfUsers } from './etcdctl.ts';
+import { h2spec } from './h2spec.ts';
 import { libraries } from './languages.ts';
 import { patroni } from './patroni.ts';
+import { proxies } from './proxies.ts';
 import { requests } from './requests.ts';
 import { resolver } from './resolver.ts';
 
@@ -27,6 +29,8 @@ export const clients: readonly Client[] = [
   ...etcdctlsOfUsers,
   ...guarded,
   curl,
+  ...proxies,
+  h2spec,
   ...authSuites,
   requests,
   ...etcdTests,
