@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs';
 import type { ClientOptions } from '../client/options.ts';
 import { grpcConnect } from '../client/transport/grpc-channel.ts';
 import type { NamedTlsOptions } from '../client/transport/tls.ts';
-import { describeReadError } from '../tls/files.ts';
 import { badArgs } from './exit.ts';
 import type { Values } from './global-flags.ts';
 import type { Sink } from './output/answer.ts';
@@ -20,7 +19,7 @@ export function tlsOf(values: Values, prefix = ''): NamedTlsOptions | undefined 
     try {
       return readFileSync(path);
     } catch (error) {
-      throw badArgs(`--${prefix}${name}: ${path}: ${describeReadError(error)}`);
+      throw badArgs(`--${prefix}${name}: ${readError(error as NodeJS.ErrnoException, path)}`);
     }
   };
   const [ca, cert, key] = [file('cacert'), file('cert'), file('key')];
@@ -38,6 +37,11 @@ export function tlsOf(values: Values, prefix = ''): NamedTlsOptions | undefined 
     ...(cert === undefined || key === undefined ? {} : { cert, key }),
     ...(skips ? { verify: false } : {}),
   };
+}
+
+/** Node's message lacks the path if the file is a directory. */
+function readError(error: NodeJS.ErrnoException, path: string): string {
+  return error.path === undefined ? `${error.message} '${path}'` : error.message;
 }
 
 /** Prints certificate errors as they occur: some commands retry forever, and others report only etcdctl's text for a timeout. */

@@ -1,7 +1,7 @@
 /** Performs the TLS handshakes of the client ports or the peer ports, and reloads their files. Knows no protocol above TLS. */
 import { isIP, type Socket } from 'node:net';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
-import { rejectionPrefix } from '../client/transport/tls-diagnosis.ts';
+import { diagnosisProtocol, rejectionPrefix } from '../client/transport/tls-diagnosis.ts';
 import { Admission } from './admission.ts';
 import { setServerContext } from './context.ts';
 import { materialLoader, revocationLoader, type TlsMaterial } from './material.ts';
@@ -67,8 +67,8 @@ export class TlsDoor {
       requestCert: settings.asksForCertificate,
       // `Admission` rejects instead, and gives the reason.
       rejectUnauthorized: false,
-      // Proxies offer both and need h2 for gRPC. JSON and pages are served over either.
-      ALPNProtocols: ['h2', 'http/1.1', 'http/1.0'],
+      // Proxies offer h2 and http/1.1, and need h2 for gRPC. JSON and pages are served over either.
+      ALPNProtocols: [diagnosisProtocol, 'h2', 'http/1.1', 'http/1.0'],
     });
     this.#server.on('secureConnection', (secure: TLSSocket) => this.#afterHandshake(secure));
     this.#server.on('tlsClientError', (error: Error, secure: TLSSocket) =>
@@ -169,8 +169,8 @@ export class TlsDoor {
       opened(secure);
       return;
     }
-    // Node cannot send a TLS alert at this point. Text would be a protocol error to a member, or to a client that has negotiated HTTP.
-    const readsText = this.#settings.prefix === '' && !secure.alpnProtocol;
+    // Node cannot send a TLS alert at this point, and text would be a protocol error to a client that has not asked for it.
+    const readsText = secure.alpnProtocol === diagnosisProtocol;
     this.#refuse(secure, `certificate rejected: ${reason}`, readsText ? `${rejectionPrefix}${reason}\n` : undefined);
   }
 

@@ -9,10 +9,12 @@ import { onAbort } from '../abort.ts';
 import { socketPath } from './endpoint.ts';
 import type { ClientTls } from './tls.ts';
 
-/** Starts the line that a member sends to a rejected client that negotiated no ALPN protocol. */
+/** The ALPN protocol with which a client asks a member for the reason of a rejection. */
+export const diagnosisProtocol = 'leasehold-diagnosis';
+/** Starts the line with that reason. */
 export const rejectionPrefix = 'leasehold: client certificate rejected: ';
 
-/** For the handshake, and again for the response. A server that accepts the certificate sends none. */
+/** For the handshake, and again for the response. A member that accepts the certificate sends none. */
 const probeMsMax = 1_000;
 /** A client that keeps reconnecting reuses a result for this long. */
 const reuseMs = 5_000;
@@ -67,7 +69,8 @@ export class TlsDiagnosis {
     const address = path === undefined ? { port: Number(this.#target.split(':').at(-1)) } : { path };
     const servername = serverName ?? (isIP(host) === 0 ? host : undefined);
     return new Promise((resolve) => {
-      const socket = connect({ ...address, host, servername, secureContext, rejectUnauthorized });
+      const options = { ...address, host, servername, secureContext, rejectUnauthorized };
+      const socket = connect({ ...options, ALPNProtocols: [diagnosisProtocol, 'h2'] });
       const finish = (reason?: string): void => {
         clearTimeout(timer);
         undo();
