@@ -102,7 +102,15 @@ export class Client extends LeaseClient implements AsyncDisposable {
     const streams = new Streams(members, calls);
     if (how.prefer === 'leader') preferLeader(clock, members, calls);
     if (how.discover) discover(clock, members, calls, endpoints, how.secure);
-    super({ calls, streams, clock, namespace, timeoutMs, closed: closed.signal });
+    super({
+      calls,
+      streams,
+      clock,
+      namespace,
+      timeoutMs,
+      closed: closed.signal,
+      explain: (message) => members.explain(message),
+    });
     this.#members = members;
     this.#closed = closed;
     this.#closingCalls = new Calls(members, clock, tokens, closeMsMax);

@@ -13,4 +13,6 @@ export interface Core {
   readonly timeoutMs: number;
   /** Fires when the client is closed. */
   readonly closed: AbortSignal;
+  /** Appends the reasons why no member can be reached, if any, to a timeout message. */
+  readonly explain: (message: string) => string;
 }

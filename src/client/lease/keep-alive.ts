@@ -23,7 +23,7 @@ export function keepAlive(
 ): AsyncIterable<Renewed> {
   const lease = leaseId(id);
   const patienceMs = timeout === undefined ? Math.max(patienceMsMin, core.timeoutMs) : durationMs(timeout, 'timeout');
-  return { [Symbol.asyncIterator]: () => new Listener(renewer, lease, patienceMs, signal) };
+  return { [Symbol.asyncIterator]: () => new Listener(core, renewer, lease, patienceMs, signal) };
 }
 
 interface Waiting {
@@ -34,6 +34,7 @@ interface Waiting {
 const done = { done: true, value: undefined } as const;
 
 class Listener implements AsyncIterableIterator<Renewed, undefined>, Keeper {
+  readonly #core: Core;
   readonly #renewer: Renewer;
   readonly #id: bigint;
   readonly #patienceMs: number;
@@ -47,7 +48,8 @@ class Listener implements AsyncIterableIterator<Renewed, undefined>, Keeper {
   #end: { error: LeaseError | undefined } | undefined;
   #waiting: Waiting[] = [];
 
-  constructor(renewer: Renewer, id: bigint, patienceMs: number, signal: AbortSignal | undefined) {
+  constructor(core: Core, renewer: Renewer, id: bigint, patienceMs: number, signal: AbortSignal | undefined) {
+    this.#core = core;
     this.#renewer = renewer;
     this.#id = id;
     this.#patienceMs = patienceMs;
@@ -86,10 +88,7 @@ class Listener implements AsyncIterableIterator<Renewed, undefined>, Keeper {
       this.#over(this.#answered ? undefined : new LeaseError('lease_not_found', `there is no ${name}`));
     else if (cause?.retryable === false) this.#over(cause);
     else if (this.#answered) this.#over(lostError(name, { reason, cause }));
-    else {
-      const text = `no member answered in ${this.#patienceMs} ms for ${name}${cause === undefined ? '' : `: ${cause.message}`}`;
-      this.#over(new LeaseError('timeout', text, { retryable: true, mayHaveApplied: true, cause }));
-    }
+    else this.#over(timedOut(this.#core, `no member answered in ${this.#patienceMs} ms for ${name}`, cause));
   }
 
   #start(): void {
@@ -145,6 +144,7 @@ export async function keepAliveOnce(
   const lease = leaseId(id);
   const timeoutMs = timeout === undefined ? core.timeoutMs : durationMs(timeout, 'timeout');
   if (signal?.aborted === true) throw cancelledError(signal);
+  const timeoutText = `${nameOf(lease)} was not renewed in ${timeoutMs} ms`;
   return await new Promise((resolve, reject) => {
     const fromBurst = renewer.bursts + 1;
     let timer: Timer | undefined;
@@ -168,7 +168,7 @@ export async function keepAliveOnce(
       },
       ended({ reason, cause }: LeaseEnd): void {
         if (reason === 'closed') over(closedError('the client'));
-        else if (reason === 'unreachable') over(timedOut(lease, timeoutMs, cause));
+        else if (reason === 'unreachable') over(timedOut(core, timeoutText, cause));
         else over(new LeaseError('lease_not_found', `there is no ${nameOf(lease)}`));
       },
     };
@@ -180,15 +180,15 @@ export async function keepAliveOnce(
     if (settled) return;
     if (signal !== undefined) deaf = onAbort(signal, cancelled);
     timer = core.clock.after(timeoutMs, () => {
-      over(timedOut(lease, timeoutMs, renewer.cause));
+      over(timedOut(core, timeoutText, renewer.cause));
       renewer.drop(kept, keeper);
     });
     renewer.renew(kept);
   });
 }
 
-function timedOut(id: bigint, timeoutMs: number, cause: LeaseError | undefined): LeaseError {
+function timedOut(core: Core, message: string, cause: LeaseError | undefined): LeaseError {
   if (cause?.retryable === false) return cause;
-  const text = `${nameOf(id)} was not renewed in ${timeoutMs} ms${cause === undefined ? '' : `: ${cause.message}`}`;
+  const text = cause === undefined ? core.explain(message) : `${message}: ${cause.message}`;
   return new LeaseError('timeout', text, { retryable: true, mayHaveApplied: true, cause });
 }

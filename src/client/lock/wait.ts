@@ -15,7 +15,7 @@ export interface WaitOptions {
 
 export class Wait {
   /** The last known reason for waiting, for the timeout error. */
-  obstacle = 'the cluster has not responded';
+  obstacle: string | undefined;
   readonly #core: Core;
   readonly #retries: boolean;
   readonly #controller = new AbortController();
@@ -42,7 +42,8 @@ export class Wait {
     if (signal !== undefined) this.#undo.push(onAbort(signal, () => end(cancelledError(signal))));
     if (timeoutMs === undefined || timeoutMs === Number.POSITIVE_INFINITY) return;
     const timer = core.clock.after(timeoutMs, () => {
-      const message = `timed out after ${timeoutMs} ms waiting for ${subject}: ${this.obstacle}`;
+      const obstacle = this.obstacle ?? core.explain('the cluster has not responded');
+      const message = `timed out after ${timeoutMs} ms waiting for ${subject}: ${obstacle}`;
       end(new LeaseError('timeout', message, { retryable: true }));
     });
     this.#undo.push(() => timer.cancel());

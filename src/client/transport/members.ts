@@ -61,7 +61,9 @@ export class Members {
     this.#choosing ??= this.#race().finally(() => {
       this.#choosing = undefined;
     });
-    const { channel } = await patiently(this.#clock, this.#choosing, patience, () => this.#trouble());
+    const { channel } = await patiently(this.#clock, this.#choosing, patience, () =>
+      this.explain('no member could be reached in time'),
+    );
     return channel;
   }
 
@@ -106,6 +108,12 @@ export class Members {
     this.#listeners.push(listener);
   }
 
+  /** Appends the last error of each endpoint to a timeout message, unless a member is in use. */
+  explain(message: string): string {
+    if (this.#current !== undefined) return message;
+    return [message, ...new Set(this.#endpoints.flatMap(({ trouble }) => trouble ?? []))].join('; ');
+  }
+
   /** Channels to all endpoints. */
   get channels(): readonly Channel[] {
     return this.#endpoints.map(({ channel }) => channel);
@@ -127,11 +135,6 @@ export class Members {
 
   #tell(): void {
     for (const listener of this.#listeners) listener();
-  }
-
-  #trouble(): string {
-    const troubles = this.#endpoints.flatMap(({ trouble }) => (trouble === undefined ? [] : [trouble]));
-    return ['no member could be reached in time', ...new Set(troubles)].join('; ');
   }
 
   #avoid(endpoint: Endpoint): void {

@@ -51,7 +51,9 @@ export class Tokens {
     this.#fetching ??= this.#fetch().finally(() => {
       this.#fetching = undefined;
     });
-    return await patiently(this.#clock, this.#fetching, patience, () => 'no member gave out a token in time');
+    return await patiently(this.#clock, this.#fetching, patience, () =>
+      this.#members.explain('no member gave out a token in time'),
+    );
   }
 
   /** Reports a refused token: the next call fetches a new one, unless that has already happened. */
