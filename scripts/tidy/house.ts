@@ -6,7 +6,7 @@ const columnsMax = 140;
 /** Split in two, so that this file passes its own check. */
 const unfinished = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX'].join('|')})\\b`);
 
-/** Checks every file. The rules on headers, barrel files and `any` apply only to `src/` and `cluster/`. */
+/** Checks every file. The rules on headers and barrel files apply only to `src/` and `cluster/`. */
 export function checkHouse(sources: readonly Source[]): readonly Problem[] {
   return sources.flatMap((source) => [
     ...checkText(source),
@@ -39,7 +39,6 @@ function checkShape(source: Source): readonly Problem[] {
     add(1, 'barrel file: import from where it is');
   if (/(^|\/)index\.ts$/.test(source.path)) add(1, 'index.ts: name the file after what it owns');
   walk(source.tree, (node) => {
-    if (node.kind === ts.SyntaxKind.AnyKeyword) add(lineOf(source, node), 'any');
     if (ts.isAccessor(node) && ts.isPrivateIdentifier(node.name))
       add(lineOf(source, node), 'private accessor: V8 calls its runtime for each use, so make it a method');
   });

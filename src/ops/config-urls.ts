@@ -3,6 +3,7 @@
  * names the flag and the fix.
  */
 import { isIP } from 'node:net';
+import { hasUnixSockets } from '../platform/files.ts';
 import { ConfigMistake, shownUrl } from './config-mistake.ts';
 
 /** An address to listen on, or to reach a member at. */
@@ -86,6 +87,8 @@ function parseUrl(flag: string, text: string): ListenUrl {
   if (scheme.toLowerCase() === 'unixs') throw wrong('asks for TLS on a socket of this machine; use unix://');
   if (scheme.toLowerCase() === 'unix') {
     const path = rest.replace(/^\/\//, '');
+    if (!hasUnixSockets)
+      throw wrong('is a Unix socket, which Node does not support on Windows; use http://127.0.0.1:PORT');
     if (path === '') throw wrong('names no file; write it as unix:///path/to/socket');
     if (Buffer.byteLength(path) > socketPathBytesMax)
       throw wrong(`has a path of more than ${socketPathBytesMax} bytes, which no socket can have; name a shorter one`);

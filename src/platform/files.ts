@@ -5,6 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const isWindows = process.platform === 'win32';
 
+export const hasUnixSockets: boolean = !isWindows;
+
 /**
  * Whether a write is durable only after `fsync`. On Linux, O_DSYNC is enough. Windows has no such flag, and on macOS it leaves the data in
  * the drive's cache, which Node's `fsync` flushes with F_FULLFSYNC.

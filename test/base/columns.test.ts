@@ -9,7 +9,7 @@ it.each([
   ['doubles', new Float64Column(), (prng: Prng) => prng.unit() * 1e15],
   ['whole numbers', new Int32Column(), (prng: Prng) => prng.uint32() | 0],
   ['bytes', new Uint8Column(), (prng: Prng) => prng.below(256)],
-] as const)('a column of %s holds what was written, and 0 elsewhere', (_name, column, draw) => {
+] as const)('a column of %s holds what was written, and 0 elsewhere', { tags: ['slow'] }, (_name, column, draw) => {
   const prng = new Prng(7, 'columns');
   const model = new Map<number, number>();
   for (let i = 0; i < 20_000; i++) {

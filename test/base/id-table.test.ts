@@ -120,7 +120,7 @@ describe('a table that grows beside its work', () => {
     expect(model.size).toBeGreaterThan(40_000);
   });
 
-  it.each([1, 7, 300])('finds what was restored with a slot in %i taken', (every) => {
+  it.each([1, 7, 300])('finds what was restored with a slot in %i taken', { tags: ['slow'] }, (every) => {
     const table = new IdTable();
     const ids = Array.from({ length: 20_000 }, (_, n) => n + 1);
     expect(ids.filter((id) => !table.restoreHalves(id * every, 0, id))).toEqual([]);

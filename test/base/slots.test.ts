@@ -71,6 +71,7 @@ describe('SortedSlots', () => {
 
   it.each(['ascending', 'descending', 'random', 'nearly ascending', 'from four writers'])(
     'grows several levels and shrinks to nothing, %s',
+    { tags: ['slow'] },
     (order) => {
       const prng = new Prng(7, order);
       const count = 20_000;
@@ -201,26 +202,30 @@ test('HashedSlots finds each key that is there, while others come and go', () =>
   for (const [each, slot] of model) expect(slots.hashed.find(bytesOf(each))).toBe(slot);
 });
 
-test.each([1, 5_000, 2 ** 20 + 5])('HashedSlots finds each of %i keys that it has reserved its parts for', (count) => {
-  const key = Buffer.alloc(4);
-  const keyOf = (slot: number): Buffer => key.subarray(0, key.writeInt32LE(slot));
-  const slots = new HashedSlots({ hasKey: (slot) => key.readInt32LE() === slot }, 7);
-  const take = vi.spyOn(IntPieces.prototype, 'take');
-  const steps = [...slots.reserving(count)].length;
-  const reserved = take.mock.calls.length;
-  expect(reserved).toBeLessThan(16 * (steps + 1));
-  const all = Int32Array.from({ length: count }, (_, slot) => slot);
-  slots.addAll(
-    all,
-    all.map((slot) => slots.hashOf(keyOf(slot))),
-    count,
-  );
-  expect(take, 'no part splits').toHaveBeenCalledTimes(reserved);
-  take.mockRestore();
-  let found = 0;
-  while (slots.find(keyOf(found)) === found) found++;
-  expect(found).toBe(count);
-});
+test.each([1, 5_000, 2 ** 20 + 5])(
+  'HashedSlots finds each of %i keys that it has reserved its parts for',
+  { tags: ['slow'] },
+  (count) => {
+    const key = Buffer.alloc(4);
+    const keyOf = (slot: number): Buffer => key.subarray(0, key.writeInt32LE(slot));
+    const slots = new HashedSlots({ hasKey: (slot) => key.readInt32LE() === slot }, 7);
+    const take = vi.spyOn(IntPieces.prototype, 'take');
+    const steps = [...slots.reserving(count)].length;
+    const reserved = take.mock.calls.length;
+    expect(reserved).toBeLessThan(16 * (steps + 1));
+    const all = Int32Array.from({ length: count }, (_, slot) => slot);
+    slots.addAll(
+      all,
+      all.map((slot) => slots.hashOf(keyOf(slot))),
+      count,
+    );
+    expect(take, 'no part splits').toHaveBeenCalledTimes(reserved);
+    take.mockRestore();
+    let found = 0;
+    while (slots.find(keyOf(found)) === found) found++;
+    expect(found).toBe(count);
+  },
+);
 
 test('HashedSlots finds keys that are more than their reserved part holds', () => {
   // All are of the first of four parts.

@@ -119,7 +119,7 @@ test('taking or putting back in the wrong state is a bug of ours and said so', (
   wheel.remove(77);
 });
 
-test('agrees with a list of times over random sets, raises, removes, budgets and leaps', () => {
+test('agrees with a list of times over random sets, raises, removes, budgets and leaps', { tags: ['slow'] }, () => {
   for (let seed = 1; seed <= 60; seed++) {
     const prng = new Prng(seed, 'wheel');
     const why = `seed ${seed}`;

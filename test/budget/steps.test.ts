@@ -1,6 +1,7 @@
 /**
  * What one step of a large request may do, counted in looks at versions: each is a miss of the processor's cache, and a thousand take about
  * a millisecond. The figures do not grow with the store. `npm run bench -- steps` measures the time itself.
+ * @module-tag slow
  */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Blocks } from '../../src/state/blocks.ts';

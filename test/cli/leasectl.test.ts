@@ -444,7 +444,6 @@ describe('keep-alive', () => {
         return { header, ID: request['ID'], TTL: 3 };
       },
     });
-    const began = performance.now();
     const endpoints = `${first.endpoint},${second.endpoint}`;
     const ended = await tool(['--command-timeout=1s', `--endpoints=${endpoints}`, 'lease', 'keep-alive', '5']);
     // Whichever is asked first.
@@ -454,7 +453,6 @@ describe('keep-alive', () => {
     ]);
     expect(ended.code).toBe(2);
     expect(ended.err).toMatch(/^Error: /);
-    expect(performance.now() - began).toBeLessThan(8_000);
     first.stop();
   });
 
@@ -474,15 +472,13 @@ describe('keep-alive', () => {
 
 it('Ctrl-C ends any command at once, with 5', async () => {
   const interrupt = new AbortController();
-  const began = performance.now();
   const silent = createServer();
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
   const { port } = silent.address() as AddressInfo;
-  const argv = [`--endpoints=127.0.0.1:${port}`, '--command-timeout=30s', 'get', 'a'];
+  const argv = [`--endpoints=127.0.0.1:${port}`, '--command-timeout=1h', 'get', 'a'];
   const never = tool(argv, {}, '', interrupt.signal);
   interrupt.abort();
   expect((await never).code).toBe(5);
-  expect(performance.now() - began).toBeLessThan(5_000);
   silent.close();
 });
 

@@ -1,4 +1,7 @@
-/** What `import 'leasehold/client'` brings along: the library, gRPC, protobufjs, and nothing of the server. */
+/**
+ * What `import 'leasehold/client'` brings along: the library, gRPC, protobufjs, and nothing of the server.
+ * @module-tag slow
+ */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';

@@ -2,6 +2,7 @@
  * The pages for users against the library: every example of `docs/CLIENT.md`, `docs/LOCKS.md` and `README.md` compiles as a file of its
  * own, and those of the guide are run on a test cluster, where they print what the page says (`// prints …`). Those
  * marked `no-run` need what a test has not: certificates, a service.
+ * @module-tag slow
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';

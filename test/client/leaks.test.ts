@@ -1,6 +1,7 @@
 /**
  * What comes and goes leaves nothing: clients, leases, watches, views, locks, terms, registrations and keepAlives, closed in all orders, with a
  * member and without one. `CYCLES=10000` for more of them; the bounds stay what they are.
+ * @module-tag slow
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -66,7 +66,10 @@ test('V11: leaders are killed one after the other, and the others do not wait fo
   }
 }, 120_000);
 
-test('a leader that is told to stop hands over first: the others grant soon, and each of its calls ends', async () => {
+test('a leader that is told to stop hands over first: the others grant soon, and each of its calls ends', {
+  tags: ['slow'],
+  timeout: 120_000,
+}, async () => {
   const cluster = await startCluster(false);
   for (let round = 0; round < 2; round++) {
     const { leader, others } = await scene(cluster);
@@ -98,7 +101,7 @@ test('a leader that is told to stop hands over first: the others grant soon, and
     // The hand-over was the only election.
     expect(await termOf(cluster)).toBe(before + 1);
   }
-}, 120_000);
+});
 
 test('L7: a leadership transfer does not restart the TTL of a lease', {
   tags: ['slow'],

@@ -140,7 +140,9 @@ describe('layout', () => {
 });
 
 describe('start', () => {
-  it('starts, names the leader and what to try, and Ctrl-C stops all; the second time finds the data', async () => {
+  it('starts, names the leader and what to try, and Ctrl-C stops all; the second time finds the data', {
+    tags: ['slow'],
+  }, async () => {
     const base = await freeBase();
     const argv = [`--base-port=${base}`, `--data-dir=${dir}`];
     for (const round of ['first', 'second']) {

@@ -1,6 +1,7 @@
 /**
  * The files of cluster/three-nodes: members take the variables without a warning, systemd the unit, and the page's commands, as they stand,
  * make a cluster of three empty machines. See empty-hosts.ts.
+ * @module-tag slow
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -29,7 +29,7 @@ describe('making a member', () => {
   test.each([
     ['first', creation],
     ['joining', { ...creation, initial: emptyLog }],
-  ])('a crash at any step leaves no %s member, or a whole one', async (_, creation) => {
+  ])('a crash at any step leaves no %s member, or a whole one', { tags: ['slow'] }, async (_, creation) => {
     const steps: string[] = [];
     const complete = dataPaths(await scratchDirectory());
     await createMember(complete, { ...creation, seam: (step) => void steps.push(step) });
@@ -98,7 +98,7 @@ describe('boot', () => {
     expect((await readIdentity(memberPaths(paths.member).identity)).boot).toBe(3);
   });
 
-  test('image and log together give the state, wherever the image stopped', async () => {
+  test('image and log together give the state, wherever the image stopped', { tags: ['slow'] }, async () => {
     for (const imageEvery of [1, 7, 20, 1000]) {
       const paths = await freshMember();
       const digest = await run(paths, { upTo: 40, imageEvery });
@@ -111,7 +111,7 @@ describe('boot', () => {
     }
   });
 
-  test('a log that was cut behind the image is fine, in many lives', async () => {
+  test('a log that was cut behind the image is fine, in many lives', { tags: ['slow'] }, async () => {
     const paths = await freshMember();
     let digest = '';
     for (let life = 1; life <= 5; life++) {
@@ -186,7 +186,9 @@ describe('boot', () => {
     await booted.disks.close();
   });
 
-  test('who the members are: the state says it, then the log, then MEMBERS, then the flags, and else nobody starts', async () => {
+  test('who the members are: the state says it, then the log, then MEMBERS, then the flags, and else nobody starts', {
+    tags: ['slow'],
+  }, async () => {
     const others = {
       configuration: { voters: [7n, 9n], learners: [] },
       members: [7n, 9n].map((id) => ({ id, name: `other ${id}`, peerUrls: [`http://h:${id}`] })),

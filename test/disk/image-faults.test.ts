@@ -1,6 +1,7 @@
 /**
  * What disks do, done to our image, IDENTITY and PEERS: every row ends in a repair or in a refusal that
  * names the file, and whatever state is served is one the log really led to.
+ * @module-tag slow
  */
 import { cp, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -224,7 +224,7 @@ describe('a batch whose new records are written ahead', () => {
   });
 });
 
-test('whoever stops reading early leaves no memory behind', async () => {
+test('whoever stops reading early leaves no memory behind', { tags: ['slow'] }, async () => {
   const image = await DiskImage.create(join(await scratchDirectory(), 'image'));
   const value = Buffer.alloc(4 * 1024, 7);
   const ops = Array.from({ length: 250 }, (_, n) => ({ key: Buffer.from(String(n)), value }));

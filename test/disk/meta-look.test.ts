@@ -6,7 +6,7 @@ import { DiskImage } from '../../src/disk/disk-image.ts';
 import { lookAtMeta } from '../../src/disk/meta-look.ts';
 import { freshMember, generationOf, run } from './small-member.ts';
 
-test('sees what LevelDB would read, wherever it lies, and opens nothing', async () => {
+test('sees what LevelDB would read, wherever it lies, and opens nothing', { tags: ['slow'] }, async () => {
   const paths = await freshMember();
   const { image } = generationOf(paths);
   expect(await lookAtMeta(image)).toBeUndefined();

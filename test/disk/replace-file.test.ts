@@ -80,26 +80,30 @@ test.each<[string, (booted: Booted) => Promise<unknown>]>([
   ['IDENTITY', ({ disks }) => writeImage(disks, machineAt(5).takeImageBatch() as ImageBatch)],
   ['PEERS', ({ knownBoots }) => knownBoots.note(8n, 1)],
   ['MARKS', ({ marks }) => marks.learn(new Map([[8n, 'a'.repeat(32)]]))],
-])('who loses the directory while he writes %s leaves that file as it is, and says why', async (name, write) => {
-  const ends = await endsOf(async (step) => {
-    const paths = await freshMember();
-    const path = join(paths.member, name);
-    const booted = await boot(paths);
-    let theirs: string | undefined;
-    const takeOver = async (): Promise<void> => {
-      await changeIdentity(paths, nextBoot);
-      theirs = await readFile(path, 'latin1');
-      await replaceFile(path, theirs);
-    };
-    const end = await suspendedAt(step, name, () => write(booted), takeOver);
-    await booted.disks.close();
-    if (end !== undefined) expect(await readFile(path, 'latin1')).toBe(theirs);
-    return end;
-  });
-  expect(ends).toContain('another process has taken');
-  // The last steps are behind its rename.
-  expect(ends.filter((end) => end !== 'done')).toHaveLength(1);
-});
+])(
+  'who loses the directory while he writes %s leaves that file as it is, and says why',
+  { tags: ['slow'] },
+  async (name, write) => {
+    const ends = await endsOf(async (step) => {
+      const paths = await freshMember();
+      const path = join(paths.member, name);
+      const booted = await boot(paths);
+      let theirs: string | undefined;
+      const takeOver = async (): Promise<void> => {
+        await changeIdentity(paths, nextBoot);
+        theirs = await readFile(path, 'latin1');
+        await replaceFile(path, theirs);
+      };
+      const end = await suspendedAt(step, name, () => write(booted), takeOver);
+      await booted.disks.close();
+      if (end !== undefined) expect(await readFile(path, 'latin1')).toBe(theirs);
+      return end;
+    });
+    expect(ends).toContain('another process has taken');
+    // The last steps are behind its rename.
+    expect(ends.filter((end) => end !== 'done')).toHaveLength(1);
+  },
+);
 
 test('nor does he overwrite MEMBERS', async () => {
   const ends = await endsOf(async (step) => {
@@ -120,7 +124,7 @@ test('nor does he overwrite MEMBERS', async () => {
   expect(ends).toEqual(['done']);
 });
 
-test('a start does not undo what an earlier process writes to IDENTITY meanwhile', async () => {
+test('a start does not undo what an earlier process writes to IDENTITY meanwhile', { tags: ['slow'] }, async () => {
   const ends = await endsOf(async (step) => {
     const paths = await freshMember();
     const start = async (): Promise<void> => (await boot(paths)).disks.close();

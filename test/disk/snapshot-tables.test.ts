@@ -45,7 +45,7 @@ async function expectRefused(what: RegExp): Promise<void> {
   }
 }
 
-test('the list of tables is that of the files, through many merges', async () => {
+test('the list of tables is that of the files, through many merges', { tags: ['slow'] }, async () => {
   for (let round = 0; round < 60; round++) {
     const ops = Array.from({ length: 200 }, (_, i) => ({
       key: Uint8Array.of(9, i, round % 3),

@@ -41,7 +41,7 @@ async function table(valueBytes = 40): Promise<Buffer> {
   return readFile(join(directory, names[0] ?? ''));
 }
 
-test('every flipped bit of a table is found, but in the bytes that make it a table', async () => {
+test('every flipped bit of a table is found, but in the bytes that make it a table', { tags: ['slow'] }, async () => {
   const file = await table();
   expect(tableDamage(file)).toBeUndefined();
   const magic = file.length - 8;

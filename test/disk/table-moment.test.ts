@@ -54,7 +54,9 @@ function drawOps(prng: Prng, round: number): ImageOp[] {
   return [...ops, { key: Uint8Array.of(0), value: Uint8Array.of(round) }];
 }
 
-test('moments between writes that never pause stay as they were, through merges, without the iterator', async () => {
+test('moments between writes that never pause stay as they were, through merges, without the iterator', {
+  tags: ['slow'],
+}, async () => {
   const prng = new Prng(1n, 'moments');
   const image = await create();
   const taken: Promise<ImageSnapshot<ImagePiece>>[] = [];

@@ -1,4 +1,7 @@
-/** A second process takes a directory over where locks do not hold, while the first one has a write under way. S1, S6. */
+/**
+ * A second process takes a directory over where locks do not hold, while the first one has a write under way. S1, S6.
+ * @module-tag slow
+ */
 import { mkdir, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';

@@ -337,7 +337,7 @@ describe('faults done to the log on disk', () => {
 });
 
 describe('every byte of a small log flipped, one at a time', () => {
-  it('yields the true log, or that without its last group, or a refusal', async () => {
+  it('yields the true log, or that without its last group, or a refusal', { tags: ['slow'] }, async () => {
     const path = join(await mkdtemp(join(tmpdir(), 'leasehold-flips-')), 'log');
     const { models, groups } = await writeLog(path, identity.memberId, 8);
     const files = await Promise.all(
@@ -379,7 +379,9 @@ describe('every byte of a small log flipped, one at a time', () => {
     expect(counts.refused).toBeGreaterThan(5_000);
   });
 
-  it('never yields a log that never was when a whole sector is lost, doubled or moved', async () => {
+  it('never yields a log that never was when a whole sector is lost, doubled or moved', {
+    tags: ['slow'],
+  }, async () => {
     const path = join(await mkdtemp(join(tmpdir(), 'leasehold-sectors-')), 'log');
     const { models, groups } = await writeLog(path);
     const files = await Promise.all(

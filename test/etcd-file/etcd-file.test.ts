@@ -33,7 +33,7 @@ function read(bytes: Buffer, bucket: string): Items {
 }
 
 describe('a file in the format of etcd', () => {
-  test('gives back the items of each bucket', () => {
+  test('gives back the items of each bucket', { tags: ['slow'] }, () => {
     fc.assert(
       fc.property(items, items, (first, second) => {
         const file = etcdFileOf({ second, first, empty: [] });

@@ -19,7 +19,7 @@ test('it does what a map does, with empty, short and huge keys', () => {
   expect([...newest.indexes()].sort()).toEqual([...model.values()].sort());
 });
 
-test('keys take none of the heap', () => {
+test('keys take none of the heap', { tags: ['slow'] }, () => {
   const heapBytes = (): number => {
     collectGarbage();
     return process.memoryUsage().heapUsed;

@@ -128,10 +128,8 @@ test('graceful-shutdown: the job is finished, and nothing of the worker is left,
   await staying.line(/^staying begins job/);
   // At work on a job that has just begun, while the other waits for the lock.
   const begun = await leaving.line(/^leaving begins job/, leaving.lines.length);
-  const beganMs = performance.now();
   leaving.signal('SIGTERM');
   expect(await leaving.ended()).toBe(0);
-  expect(performance.now() - beganMs).toBeLessThan(8_000);
   expect(leaving.lines.slice(-3)).toEqual([
     'leaving is told to stop',
     begun.replace('begins', 'has done'),

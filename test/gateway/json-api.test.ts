@@ -192,7 +192,7 @@ describe('deadlines', () => {
 describe('limits', () => {
   const put = (bytes: number): string => `{"key":"YQ==","value":"${'A'.repeat((bytes / 3) * 4)}"}`;
 
-  test('a request that is too large for the log, for a message, for a body', async () => {
+  test('a request that is too large for the log, for a message, for a body', { tags: ['slow'] }, async () => {
     const member = fixture.member.options.maxRequestBytes;
     expect((await post('/v3/kv/put', put(member - 1_500)))[0]).toBe(200);
     expect(await post('/v3/kv/put', put(member + 3_000))).toEqual([
@@ -217,7 +217,7 @@ describe('limits', () => {
     expect(await answer.json()).toMatchObject({ ID: '77', keys: keys.map((key) => base64(key)) });
   });
 
-  test('a line of a stream that is longer than any string', { timeout: 60_000 }, async () => {
+  test('a line of a stream that is longer than any string', { tags: ['slow'], timeout: 60_000 }, async () => {
     const values = 4;
     const value = 'x'.repeat((jsonAnswerCharsMax / values / 4) * 3);
     for (let at = 0; at < values; at++) fixture.member.put(`long/${at}`, value);
@@ -249,7 +249,7 @@ describe('limits', () => {
     await askUntil(200);
   });
 
-  test('a body that does not come is cut off; a call that takes its time is not', async () => {
+  test('a body that does not come is cut off; a call that takes its time is not', { tags: ['slow'] }, async () => {
     await start({ accept: { firstRequestMs: 400 }, http: { requestMs: 200 } });
     fixture.member.held.set(7n, []);
     const slow = HttpStream.open(fixture.port, '/v3/kv/put');

@@ -19,7 +19,7 @@ const types = new JsonTypes();
 const names = [...declaredMethods().keys()].flatMap((name) => Object.values(methodTypes(name)));
 
 describe('the scanner', () => {
-  test(`${count} texts: what JSON.parse takes, and nothing else`, () => {
+  test(`${count} texts: what JSON.parse takes, and nothing else`, { tags: ['slow'] }, () => {
     const random = new Prng(seed, 'scan');
     for (let at = 0; at < count; at++) {
       const whole = randomJson(random, 4);
@@ -107,7 +107,7 @@ describe('bodies', () => {
 });
 
 describe('messages', () => {
-  test(`${count} there and back: every bit of every field`, () => {
+  test(`${count} there and back: every bit of every field`, { tags: ['slow'] }, () => {
     const random = new Prng(seed, 'back');
     for (let at = 0; at < count; at++) {
       const name = random.pick(names);

@@ -39,7 +39,7 @@ test('C58: a connection that breaks while its lock waits leaves no key', async (
   expect(fixture.member.hub.count).toBe(0);
 });
 
-test('C71: an election, observed line by line; every error is a 500 with code 2', async () => {
+test('C71: an election, observed line by line; every error is a 500 with code 2', { tags: ['slow'] }, async () => {
   const observer = HttpStream.post(fixture.port, '/v3/election/observe', `{"name":"${base64('e')}"}`);
   const campaign = `{"name":"${base64('e')}","lease":"1","value":"${base64('v')}"}`;
   const won = await ask(fixture.port, '/v3/election/campaign', campaign);

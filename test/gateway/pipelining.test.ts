@@ -72,7 +72,7 @@ test('answers that all connections together do not take: who keeps most is cut',
   await until(() => fixture.listener.count === 0, 'it is cut');
 });
 
-test('pages that are not taken', async () => {
+test('pages that are not taken', { tags: ['slow'] }, async () => {
   await start({ accept: { unreadBytesPerConnectionMax: 1024 * 1024 } });
   const client = new Client(fixture.port);
   for (let at = 0; at < 150; at++) client.socket.write('GET /metrics HTTP/1.1\r\nHost: m\r\n\r\n');

@@ -31,7 +31,10 @@ const requestMs = 1_000;
 /** More than the kernel takes for a client. */
 const valueBytes = 20 * 1024 * 1024;
 
-test('an answer that is taken slowly is not cut; one that is not taken is', { timeout: 120_000 }, async () => {
+test('an answer that is taken slowly is not cut; one that is not taken is', {
+  tags: ['slow'],
+  timeout: 120_000,
+}, async () => {
   const socket = await connected({ http: { requestMs } });
   fixture.member.put('big', 'x'.repeat(valueBytes));
   const began = performance.now();

@@ -79,7 +79,7 @@ test('a large message is still one chunk', async () => {
   watch.destroy();
 });
 
-test('a watcher that is not read is paused, and all is there when it is', async () => {
+test('a watcher that is not read is paused, and all is there when it is', { tags: ['slow'] }, async () => {
   await start({ streamBufferBytes: 64 * 1024 });
   const watch = HttpStream.post(fixture.port, '/v3/watch', watchBody());
   await watch.chunk(1);
@@ -165,7 +165,9 @@ test.each([
   expect(answer.body).toBe(text && JSON.stringify({ error: text, message: text, code: 2 }));
 });
 
-test('clients that go leave nothing: watchers, keep-alives, half a body, a connection', async () => {
+test('clients that go leave nothing: watchers, keep-alives, half a body, a connection', {
+  tags: ['slow'],
+}, async () => {
   fixture.member.held.set(7n, []);
   const streams = Array.from({ length: 30 }, (_, at) => {
     if (at % 3 === 0) return HttpStream.post(fixture.port, '/v3/watch', watchBody());

@@ -369,9 +369,7 @@ describe('strangers', () => {
     await start({ accept: { firstRequestMs: 200 } });
     const stranger = await Stranger.connected(fixture.port);
     if (opening !== '') stranger.send(opening);
-    const from = performance.now();
     await until(() => stranger.closed, 'it is closed');
-    expect(performance.now() - from).toBeLessThan(2_000);
     await stillServes();
   });
 

@@ -101,7 +101,7 @@ test('what cannot be read is refused in grpc-go’s words', async () => {
   expect(fixture.member.proposed).toEqual([]);
 });
 
-test('a bomb costs no more than the largest message', async () => {
+test('a bomb costs no more than the largest message', { tags: ['slow'] }, async () => {
   const bomb = gzipSync(Buffer.alloc(200_000_000));
   expect(bomb.length).toBeLessThan(fixture.member.options.maxRequestBytes);
   const heldBefore = process.memoryUsage().rss;

@@ -392,7 +392,9 @@ function dataOf(frames: Buffer): Buffer {
   return Buffer.concat(payloads);
 }
 
-test('a client whose windows are open and whose socket is not read: little is given to the socket, and others are served', async () => {
+test('a client whose windows are open and whose socket is not read: little is given to the socket, and others are served', {
+  tags: ['slow'],
+}, async () => {
   const { port, listener } = await serve();
   const socket = connectSocket({ port, host: '127.0.0.1' });
   open.push({ close: () => socket.destroy() });

@@ -428,7 +428,7 @@ describe('what ends the connection', () => {
 });
 
 describe('windows', () => {
-  test('what we send stays within both, to the byte, in whatever order they open', () => {
+  test('what we send stays within both, to the byte, in whatever order they open', { tags: ['slow'] }, () => {
     const random = new Prng(20_261_125, 'windows');
     for (let round = 0; round < 60; round++) {
       const peer = H2Peer.settled();
@@ -793,7 +793,9 @@ describe('limits', () => {
   });
 });
 
-test('30,000 frames in no order: a connection answers or ends, and keeps nothing when it is over', () => {
+test('30,000 frames in no order: a connection answers or ends, and keeps nothing when it is over', {
+  tags: ['slow'],
+}, () => {
   const seed = 20_261_125;
   const random = new Prng(seed, 'frames');
   let ended = 0;

@@ -1,4 +1,7 @@
-/** Planted bugs are code that runs: each name in them exists. One that breaks on a name would prove nothing of the checks. */
+/**
+ * Planted bugs are code that runs: each name in them exists. One that breaks on a name would prove nothing of the checks.
+ * @module-tag slow
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';

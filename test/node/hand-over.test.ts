@@ -52,7 +52,7 @@ test('times that arrive between the election and the first own entry count', () 
   expect(lone.node.machine.leases()).toEqual([]);
 });
 
-test('a renewal that reaches the old leader in time is not lost to a hand-over', () => {
+test('a renewal that reaches the old leader in time is not lost to a hand-over', { tags: ['slow'] }, () => {
   for (let seed = 1; seed <= 20; seed++) {
     const { world, leader } = ledWorld(seed, 3, { inOrder: true });
     const [far, near] = world.members.filter((member) => member !== leader);

@@ -76,7 +76,7 @@ test('L4: on a calm cluster a lease is gone within 100 ms of its deadline, and n
   }
 });
 
-test('commands of one turn that exceed an entry go out as several, each answered', () => {
+test('commands of one turn that exceed an entry go out as several, each answered', { tags: ['slow'] }, () => {
   const world = calm();
   const follower = world.members.find((member) => member !== world.leader) as SimMember;
   const answers: Answer[] = [];

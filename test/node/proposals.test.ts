@@ -138,7 +138,7 @@ test('so does the limit on their bytes; each that ends makes room', () => {
   expect(put()).toEqual([{ type: 'unavailable', why: 'overloaded' }]);
 });
 
-test('beside large commands others may wait', () => {
+test('beside large commands others may wait', { tags: ['slow'] }, () => {
   const proposals = new Proposals(member, boot, 1_000);
   const value = new Uint8Array(waitingBytesMax);
   const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };

@@ -189,7 +189,9 @@ test('L14: of many leases due at once a turn ends some thousands, in entries of 
   expect(left.at(-1)).toBe(0);
 });
 
-test('L4: with more slots to move in the wheel than one turn does, turns follow each other without a tick', () => {
+test('L4: with more slots to move in the wheel than one turn does, turns follow each other without a tick', {
+  tags: ['slow'],
+}, () => {
   const lone = new LoneNode().lead().ack();
   const count = 2 * leaseMovesPerTurnMax + 1;
   for (let id = 1n; id <= count; id++) {

@@ -50,7 +50,9 @@ test('every cut of a message is refused, and so is anything behind it', () => {
   }
 });
 
-test('200,000 mutated messages are decoded or refused, never thrown on; what is decoded can be encoded', () => {
+test('200,000 mutated messages are decoded or refused, never thrown on; what is decoded can be encoded', {
+  tags: ['slow'],
+}, () => {
   const prng = new Prng(seed, 'codec fuzz');
   const runs = Number(process.env['FUZZ'] ?? 200_000);
   const pool = Array.from({ length: 500 }, () => encodePeerMessage(anyMessage(prng)));

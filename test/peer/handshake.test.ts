@@ -220,7 +220,9 @@ test('strangers make room for newer connections; members in place stay', async (
   expect(late.frames[0]?.type).toBe('hello');
 });
 
-test('one address has 32 places among those who have not shown who they are; the others keep theirs', async () => {
+test('one address has 32 places among those who have not shown who they are; the others keep theirs', {
+  tags: ['linux'],
+}, async () => {
   const member = await acceptor({ handshakeMs: 60_000 });
   const other = new Stranger(member.port, '127.0.0.2');
   await until('connected', () => member.peers.connections === 1);

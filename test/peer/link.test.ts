@@ -15,7 +15,7 @@ function append(from: bigint, to: bigint, payload: Uint8Array): PeerMessage {
   return { type: 'append', from, to, term: 1, prevIndex: 0, prevTerm: 0, entries, commit: 0, round: 0 };
 }
 
-test('100,000 messages each way arrive in order, once', async () => {
+test('100,000 messages each way arrive in order, once', { tags: ['slow'] }, async () => {
   const { a, b } = await pair();
   const count = 100_000;
   let sent = 0;
@@ -89,7 +89,7 @@ test('a heartbeat overtakes appends that wait', async () => {
   expect(b.messages.filter((message) => message.type === 'append').length).toBe(24);
 });
 
-test('a full queue drops the newest and counts them; what it holds stays in order', async () => {
+test('a full queue drops the newest and counts them; what it holds stays in order', { tags: ['slow'] }, async () => {
   const { a, b, ab } = await pair({ a: { timings: { silenceMs: 60_000 } }, b: { timings: { silenceMs: 60_000 } } });
   ab.stall('up');
   const payload = Buffer.alloc(1024 * 1024);
@@ -189,7 +189,7 @@ test('a half-open connection is found out by silence', async () => {
   await until('the dialer dials anew', () => a.outgoing(2n).reconnects === 1 && a.outgoing(2n).up);
 });
 
-test('a slow line is not a dead one: appends on their way count as a sign of life', async () => {
+test('a slow line is not a dead one: appends on their way count as a sign of life', { tags: ['slow'] }, async () => {
   const { a, b, ab } = await pair();
   ab.delay('up', 150);
   ab.delay('down', 150);

@@ -109,7 +109,9 @@ test('parts that do not fit end the connection', async () => {
   expect(b.messages).toEqual([]);
 });
 
-test('a fast line gets a limited part of the long messages in each turn of the event loop', async () => {
+test('a fast line gets a limited part of the long messages in each turn of the event loop', {
+  tags: ['slow'],
+}, async () => {
   const { a, b } = await pair();
   // The first ones show how fast it is.
   for (let n = 1; n <= 4; n++) {

@@ -141,7 +141,9 @@ test('the sender pulls no faster than the receiver takes', async () => {
   await until('forgotten', () => b.receiver.log.at(-1) === 'abort');
 });
 
-test('messages pass while a snapshot streams: each waits for a few of its frames at most', async () => {
+test('messages pass while a snapshot streams: each waits for a few of its frames at most', {
+  tags: ['slow'],
+}, async () => {
   const { a, b } = await pair();
   let frames = 0;
   b.receiver.gate = () => {

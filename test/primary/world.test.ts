@@ -5,7 +5,10 @@ import { World } from './world.ts';
 const seeds = Number(process.env['PRIMARY_SEEDS'] ?? 4_000);
 const only = process.env['PRIMARY_SEED'];
 
-test(`L1, L2, L4, L6, no false dead: ${seeds} seeds of three primaries over one log`, { timeout: 600_000 }, () => {
+test(`L1, L2, L4, L6, no false dead: ${seeds} seeds of three primaries over one log`, {
+  tags: ['slow'],
+  timeout: 600_000,
+}, () => {
   const seen: Record<string, number> = {};
   for (let seed = only === undefined ? 1 : Number(only); seed <= (only === undefined ? seeds : Number(only)); seed++) {
     const world = new World(seed);

@@ -166,7 +166,7 @@ describe('follower', () => {
       expect(member.hear(append(1, 65, 1, [large(66)], 66))).toMatchObject([{ accepted: true, match: 66 }]);
     });
 
-    test('and up to a limit of entries', () => {
+    test('and up to a limit of entries', { tags: ['slow'] }, () => {
       const payload = Buffer.from('a');
       const held = Array.from({ length: logWaitingEntriesMax - 1 }, (_, i) => ({ ...entry(i + 2, 1), payload }));
       const member = waiting(held);

@@ -24,7 +24,9 @@ function appended(log: RaftLog, size: number, term = 1): Entry {
   return next;
 }
 
-test('R3: a log gives the entries that it was given, whatever is shelved, dropped or cut; and those that it gave stay', () => {
+test('R3: a log gives the entries that it was given, whatever is shelved, dropped or cut; and those that it gave stay', {
+  tags: ['slow'],
+}, () => {
   const step = fc.record({
     does: fc.constantFrom('append', 'append', 'append', 'shelve', 'shelve', 'compact', 'cut', 'install', 'replace'),
     size: fc.constantFrom(0, 1, 100, 30_000, 65_535, 65_536, 150_000),

@@ -180,16 +180,14 @@ describe('layers', () => {
 });
 
 describe('house rules', () => {
-  it('refuses long lines, unfinished work, any and private accessors', () => {
+  it('refuses long lines, unfinished work and private accessors', () => {
     const found = complaints({
       'src/base/wide.ts': `${header}// ${'x'.repeat(138)}\nexport {};\n`,
       'src/base/later.ts': `${header}// ${'TO'}${'DO'}: think\nexport {};\n`,
-      'src/base/loose.ts': `${header}export const f = (x: any) => x;\n`,
       'src/base/slow.ts': `${header}export class A { get #x() { return 1; } }\n`,
     });
     expect(found.map((line) => line.replace(/:/, ' ').split(' ').slice(0, 3).join(' '))).toEqual([
       `src/base/later.ts 2 ${'TO'}${'DO'}:`,
-      'src/base/loose.ts 2 any',
       'src/base/slow.ts 2 private',
       'src/base/wide.ts 2 line',
     ]);

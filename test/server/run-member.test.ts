@@ -24,7 +24,7 @@ async function loneMember(): Promise<MemberConfig> {
   return read.config;
 }
 
-test('only the node keeps the state and the entries that a member has started with', async () => {
+test('only the node keeps the state and the entries that a member has started with', { tags: ['slow'] }, async () => {
   const config = await loneMember();
   // A spy would keep what it has seen.
   const loaded = new Map<string, WeakRef<object>>();

@@ -266,7 +266,7 @@ test('read no further than the cap of unanswered leases, and on when they are an
   stream.raw.cancel();
 });
 
-test('a reader that takes nothing is asked for no more', async () => {
+test('a reader that takes nothing is asked for no more', { tags: ['slow'] }, async () => {
   grant(7n, 60_000);
   const stream = client.keepAliveBatches();
   stream.raw.stream.pause();

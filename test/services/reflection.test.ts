@@ -170,7 +170,7 @@ test('what it says is enough to make a call and read the answer', async () => {
   expect(Number((answer.decode(raw) as unknown as { header: { revision: unknown } }).header.revision)).toBe(2);
 });
 
-test('as protoc describes the same files', (context) => {
+test('as protoc describes the same files', { tags: ['slow'] }, (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'leasehold-protoc-'));
   try {
     const out = join(directory, 'all.bin');

@@ -152,7 +152,10 @@ test('W12: no more than so many pulls at a time, streams by turns; what is left 
   expect(callers.map(({ written }) => written.length)).toEqual([200, 200]);
 });
 
-test('W12: a hundred thousand events pass a caller who does not read: one bounded piece waits, the rest is not even encoded', async () => {
+test('W12: a hundred thousand events pass a caller who does not read: one bounded piece waits, the rest is not even encoded', {
+  tags: ['slow'],
+  timeout: 60_000,
+}, async () => {
   const server = new Server();
   const caller = new Caller(server);
   for (const watchId of [1, 2, 3]) caller.create('k', { rangeEnd: bytes('l'), watchId, prevKv: watchId === 3 });
@@ -187,7 +190,7 @@ test('W12: a hundred thousand events pass a caller who does not read: one bounde
   }
   expect(wrong).toBe(0);
   expect([...next.values()]).toEqual([count + 2, count + 2, count + 2]);
-}, 60_000);
+});
 
 test('W6: progress that is asked for waits for all events before it, and for a caller who does not read', async () => {
   const server = new Server();

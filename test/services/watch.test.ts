@@ -254,7 +254,9 @@ describe('bounds', () => {
     }
   });
 
-  test('a reader that stops costs one bounded buffer, holds up nobody, and gets everything when it reads on', async () => {
+  test('a reader that stops costs one bounded buffer, holds up nobody, and gets everything when it reads on', {
+    tags: ['slow'],
+  }, async () => {
     const server = await Server.start({ streamBufferBytes: 64 * 1024 });
     try {
       const slow = server.client().watch();
@@ -293,7 +295,7 @@ describe('bounds', () => {
     }
   });
 
-  test('10,000 watchers on a stream, and not one more', async () => {
+  test('10,000 watchers on a stream, and not one more', { tags: ['slow'] }, async () => {
     const watch = client.watch();
     for (let at = 0; at < 10_001; at++) watch.send({ createRequest: { key: bytes(`k${at}`) } });
     for (let at = 0; at < 10_000; at++) await watch.next();

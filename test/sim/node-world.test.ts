@@ -53,7 +53,7 @@ test.each(['usual', 'leases', 'users'])('a short run of profile %s violates no i
   expect(runSchedule({ ...drawSchedule(9n, name), faultsMs: 15_000 }).faultCount).toBeGreaterThan(0);
 });
 
-test('one schedule is one run, after a way through text too', () => {
+test('one schedule is one run, after a way through text too', { tags: ['slow'] }, () => {
   const schedule = { ...drawSchedule(77n), faultsMs: 15_000 };
   const { schedule: _, ...report } = runSchedule(schedule);
   const { schedule: __, ...again } = runSchedule(decodeSchedule(encodeSchedule(schedule)));

@@ -27,7 +27,7 @@ function written(rounds: number, size: (round: number, key: number) => number) {
   return { machine, blocks, most, apply, compact };
 }
 
-test('blocks of swept versions are given back, while some keys are never written again', () => {
+test('blocks of swept versions are given back, while some keys are never written again', { tags: ['slow'] }, () => {
   const { machine, most } = written(60, (round, key) => (key < 10 && round > 0 ? 100 : 200));
   expect(machine.keyCount).toBe(keys);
   // Two versions of each key, half of them freed.
@@ -70,17 +70,21 @@ test.each([
   ['short', 60_000, 10],
   ['long', 100, 200_000],
   ['huge', 30, 300_000],
-])('S5: room is set aside to delete all keys, here %s ones, and comes back with the sweep', (_, count, length) => {
-  const { machine, blocks, apply, compact } = written(1, () => 20_000);
-  const setAside = (): number => blocks.roomBytes - machine.lessor.keys.roomBytes;
-  const before = setAside();
-  for (let at = 0; at < count; at++) apply(put(`p/${at}`.padEnd(length), ''));
-  const [aside, room] = [setAside() - before, blocks.roomBytes];
-  apply(del('p/', 'p0'));
-  expect(room - blocks.roomBytes).toBeGreaterThan(0);
-  // Room is counted in whole blocks.
-  expect(room - blocks.roomBytes).toBeLessThan(aside + 2 ** 20);
-  apply(put('k0', ''));
-  compact();
-  expect(setAside()).toBe(before);
-});
+])(
+  'S5: room is set aside to delete all keys, here %s ones, and comes back with the sweep',
+  { tags: ['slow'] },
+  (_, count, length) => {
+    const { machine, blocks, apply, compact } = written(1, () => 20_000);
+    const setAside = (): number => blocks.roomBytes - machine.lessor.keys.roomBytes;
+    const before = setAside();
+    for (let at = 0; at < count; at++) apply(put(`p/${at}`.padEnd(length), ''));
+    const [aside, room] = [setAside() - before, blocks.roomBytes];
+    apply(del('p/', 'p0'));
+    expect(room - blocks.roomBytes).toBeGreaterThan(0);
+    // Room is counted in whole blocks.
+    expect(room - blocks.roomBytes).toBeLessThan(aside + 2 ** 20);
+    apply(put('k0', ''));
+    compact();
+    expect(setAside()).toBe(before);
+  },
+);

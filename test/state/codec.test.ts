@@ -196,7 +196,7 @@ describe('encodeCommand', () => {
 });
 
 describe('decodeCommand', () => {
-  it('answers garbage with an error value, never with a throw (100,000 inputs)', () => {
+  it('answers garbage with an error value, never with a throw (100,000 inputs)', { tags: ['slow'] }, () => {
     const prng = new Prng(2, 'garbage');
     let refused = 0;
     for (let i = 0; i < 100_000; i++) {

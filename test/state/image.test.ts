@@ -160,7 +160,9 @@ describe('batches', () => {
     expect(read()).toEqual(before);
   });
 
-  it('too large for one write name where their new records begin, and hold the same as many small ones', () => {
+  it('too large for one write name where their new records begin, and hold the same as many small ones', {
+    tags: ['slow'],
+  }, () => {
     const value = 'x'.repeat(100_000);
     const [once, often] = [new Feeder(new Machine()), new Feeder(new Machine())];
     const [image, parts] = [imageOf(once.machine), imageOf(often.machine)];
@@ -259,7 +261,7 @@ describe('damage', () => {
     expect(loadMachine(records)).toBeInstanceOf(Machine);
   });
 
-  it('is found in every bit of every record', () => {
+  it('is found in every bit of every record', { tags: ['slow'] }, () => {
     for (const [at, record] of records.entries()) {
       for (const part of ['key', 'value'] as const) {
         for (let bit = 0; bit < record[part].length * 8; bit++) {

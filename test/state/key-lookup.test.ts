@@ -28,7 +28,9 @@ function hashAll(machine: Machine): void {
   for (let steps = 0; machine.hashMoreKeys(); steps++) expect(steps).toBeLessThan(1_000);
 }
 
-test('K2, K6: changes, sweeps and steps of the hash table, in any order, give the state of a member that has not started again', () => {
+test('K2, K6: changes, sweeps and steps of the hash table, in any order, give the state of a member that has not started again', {
+  tags: ['slow'],
+}, () => {
   const key = fc.nat(59).map((n) => keyOf(n));
   const change = fc.oneof(
     fc.tuple(key, fc.constantFrom(0n, 5n)).map(([each, lease]) => put(each, 'new', { lease, prevKv: true })),

@@ -105,7 +105,7 @@ test('versions of a pack need no object, but for the first of a block', () => {
   expect([loaded.count, add.mock.calls.length]).toEqual([604, 1]);
 });
 
-test('D3: versions of packs give the blocks and runs that they give one by one', () => {
+test('D3: versions of packs give the blocks and runs that they give one by one', { tags: ['slow'] }, () => {
   const contents = fc.array(content, { minLength: 1, maxLength: 150, size: 'max' });
   const trial = fc.property(contents, fc.integer({ min: 1, max: 200 }), (drawn, runSize) => {
     const records = drawn.map(recordOf);

@@ -27,7 +27,9 @@ function busy(seed: bigint) {
   return { prng, machine, write };
 }
 
-test('D6: all that is written, deleted, compacted and swept meanwhile leaves a sound memory sound', () => {
+test('D6: all that is written, deleted, compacted and swept meanwhile leaves a sound memory sound', {
+  tags: ['slow'],
+}, () => {
   let counts = 0;
   for (let seed = 1n; seed <= 150n; seed++) {
     const { prng, machine, write } = busy(seed);

@@ -179,7 +179,7 @@ test('K4: half a command does not show', () => {
   expect(machine.keyCount).toBe(0);
 });
 
-test('who is first in a queue, and who is before somebody, is what a sort finds', () => {
+test('who is first in a queue, and who is before somebody, is what a sort finds', { tags: ['slow'] }, () => {
   const store = new Store(9n);
   const { machine } = store;
   const queue = { ...rangeOf(bytes('q/'), bytes('q0')), sortTarget: 'create', limit: 1 } as const;

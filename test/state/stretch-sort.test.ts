@@ -34,7 +34,7 @@ function sorted(keys: readonly string[], mark = 0): { order: number[] | undefine
 const numbered = (numberAt: (i: number) => number): string[] =>
   Array.from({ length: 8_192 }, (_, i) => `/shared/${String(numberAt(i)).padStart(5, '0')}`);
 
-test('a merge gives byte order, and equal keys in the order of their lists', () => {
+test('a merge gives byte order, and equal keys in the order of their lists', { tags: ['slow'] }, () => {
   const unit = fc.constantFrom('\0', 'a', '\x80', '\xff', 'pppp', 'p'.repeat(rankedBytesMax - 2));
   const key = fc.string({ unit, maxLength: 4 });
   const list = fc.array(key, { minLength: 1, maxLength: 60, size: 'max' }).map((keys) => keys.sort());

@@ -49,7 +49,7 @@ test('records of a pack get their checksums, and the pack stays as it is', () =>
   expect(bytes).toEqual(packBytesOf(versions));
 });
 
-test('S2: no changed bit and no cut of a pack gives a state, or throws', () => {
+test('S2: no changed bit and no cut of a pack gives a state, or throws', { tags: ['slow'] }, () => {
   const { meta, versions } = imageWith([0, 5, 20]);
   const bytes = packBytesOf(versions);
   for (let bit = 0; bit < 8 * bytes.length; bit++) {

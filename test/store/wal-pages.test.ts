@@ -81,7 +81,9 @@ describe('pages of the log that a power cut damages', () => {
     expect(taken.size).toBeGreaterThan(200);
   });
 
-  it(`lose nothing that was acknowledged when a start is cut short, at any step, on ${seeds} seeds`, () => {
+  it(`lose nothing that was acknowledged when a start is cut short, at any step, on ${seeds} seeds`, {
+    tags: ['slow'],
+  }, () => {
     for (let seed = 1; seed <= seeds; seed++) {
       const prng = new Prng(seed, 'cut start');
       const { groups, model } = randomGroups(prng, prng.between(0, 12));

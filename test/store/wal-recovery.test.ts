@@ -41,7 +41,7 @@ function append(from: number, to: number): WriteGroup[] {
 it.each([
   ['of large entries keep their files', 20_000, 8, 4],
   ['that are mostly padding keep none', 900, 40, 0],
-])('recovered segments %s, and the last one of few entries is let go', (_, size, count, kept) => {
+])('recovered segments %s, and the last one of few entries is let go', { tags: ['slow'] }, (_, size, count, kept) => {
   const written = entries(2, count + 2, 1, size);
   const wal = logOf(
     written.map((each) => ({ hardState: undefined, entries: [each] })),

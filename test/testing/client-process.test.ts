@@ -5,7 +5,7 @@ import { TestCluster } from '../../src/testing/test-cluster.ts';
 const text = (value: Uint8Array | undefined): string | undefined =>
   value === undefined ? undefined : new TextDecoder().decode(value);
 
-test('a lease is held for as long as its process runs, and not a TTL longer', async () => {
+test('a lease is held for as long as its process runs, and not a TTL longer', { tags: ['slow'] }, async () => {
   await using cluster = await TestCluster.start();
   const process = cluster.process();
   const other = cluster.client();
@@ -51,7 +51,7 @@ test.each(['timers', 'messages'] as const)(
   },
 );
 
-test('a machine that slept: the monotonic clock stood still, the wall clock tells', async () => {
+test('a machine that slept: the monotonic clock stood still, the wall clock tells', { tags: ['slow'] }, async () => {
   await using cluster = await TestCluster.start();
   const process = cluster.process();
   await cluster.until(

@@ -34,7 +34,9 @@ test('a lease ends at its time, to the tick, and minutes of it are no time', asy
   expect((await cluster.until(client.timeToLive(id))).ttl).toBe(-1n);
 });
 
-test('a lease of 300 ms is kept for a minute beside others, and gone within 50 ms of its time when nobody renews it', async () => {
+test('a lease of 300 ms is kept for a minute beside others, and gone within 50 ms of its time when nobody renews it', {
+  tags: ['slow'],
+}, async () => {
   await using cluster = await TestCluster.start({ members: 3 });
   const client = cluster.client();
   await cluster.until(async () => {
@@ -74,7 +76,7 @@ test('a leader that is cut off from the others loses its place; clients that rea
   });
 });
 
-test('a member that is far behind gets a snapshot', async () => {
+test('a member that is far behind gets a snapshot', { tags: ['slow'] }, async () => {
   await using cluster = await TestCluster.start({ members: 3 });
   await cluster.until(async () => {
     const late = ((await cluster.untilLeader()) + 1) % 3;

@@ -61,7 +61,7 @@ test('removing what was never added is a bug of ours and said so', () => {
   expect(() => ranges.remove({ low: 'a', high: 'b' }, 1)).toThrow('W7');
 });
 
-test('W12: a look-up among 100,000 ranges visits few of them', () => {
+test('W12: a look-up among 100,000 ranges visits few of them', { tags: ['slow'] }, () => {
   const ranges = new Ranges<number>();
   const pad = (n: number): string => String(n).padStart(6, '0');
   for (let i = 0; i < 100_000; i++) ranges.add({ low: `user/${pad(i)}/`, high: `user/${pad(i)}0` }, i);

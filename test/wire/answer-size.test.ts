@@ -40,7 +40,7 @@ test('a txn that reads a large value again and again, and writes', async () => {
   expect((await txn({ success: [write, ...times(opsMax - 1, cheap)] })).responses).toHaveLength(opsMax);
 });
 
-test('a txn that reads many small keys again and again', async () => {
+test('a txn that reads many small keys again and again', { tags: ['slow'] }, async () => {
   // Their bytes alone stay below the limit.
   const value = 'v'.repeat(3 * chargedVersionBytes);
   const keys = Math.ceil(readBytesMax / opsMax / (value.length + chargedVersionBytes));

@@ -86,7 +86,7 @@ const messages = {
   txn: types.named('etcdserverpb.TxnResponse'),
 };
 
-test('they are the bytes of protobufjs and the JSON of those, in parts', () => {
+test('they are the bytes of protobufjs and the JSON of those, in parts', { tags: ['slow'] }, () => {
   const headers = new Headers(new FakeMember());
   let long = 0;
   fc.assert(

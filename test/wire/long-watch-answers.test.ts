@@ -40,7 +40,7 @@ function* ready(events: LongEvents): Steps<LongEvents> {
   return events;
 }
 
-test('they are the bytes of the others, in the same fragments, and the JSON of those', () => {
+test('they are the bytes of the others, in the same fragments, and the JSON of those', { tags: ['slow'] }, () => {
   const type = new JsonTypes().named('etcdserverpb.WatchResponse');
   const header = new Headers(new FakeMember()).field(5).bytes;
   let fragmented = 0;

@@ -149,7 +149,7 @@ test('W4: fragments are cut where etcd cuts: below the limit, one event at least
   expect(cuts).toBeGreaterThan(200);
 });
 
-test('W12: a run is kept for the next who is shown it, but not a long one', () => {
+test('W12: a run is kept for the next who is shown it, but not a long one', { tags: ['slow'] }, () => {
   const view = (size: number): EventView[] => {
     const kv = {
       key: Buffer.from('k'),

@@ -14,7 +14,7 @@ async function run(first: bigint, count: number, naive: boolean, within = Number
   return totals;
 }
 
-test('whoever runs and believes is the only one who was let in', { timeout: 120_000 }, async () => {
+test('whoever runs and believes is the only one who was let in', { tags: ['slow'], timeout: 120_000 }, async () => {
   const totals = await run(0x1000n, 150, false, 15_000);
   expect(totals.overlaps).toBe(0);
   expect(totals.holds).toBeGreaterThan(totals.rounds);
@@ -35,7 +35,7 @@ test('the same seed is the same round', async () => {
   expect(other.fingerprint).toBe(one.fingerprint);
 });
 
-test('a holder without a signal is seen to overstay', { timeout: 120_000 }, async () => {
+test('a holder without a signal is seen to overstay', { tags: ['slow'], timeout: 120_000 }, async () => {
   let [stale, overlaps] = [0, 0];
   for (let seed = 0x2000n; seed < 0x2060n && (stale === 0 || overlaps === 0); seed++) {
     const totals = await run(seed, 1, true);

@@ -91,7 +91,7 @@ test('keepAlive and keepAliveOnce of a lease that is not there', async () => {
   });
 });
 
-test('keepAliveOnce, over and over for one lease, and once for each of many', async () => {
+test('keepAliveOnce, over and over for one lease, and once for each of many', { tags: ['slow'] }, async () => {
   const { id } = await client.grant('60s');
   for (let i = 0; i < 200; i++) expect((await client.keepAliveOnce(id)).ttlMs).toBe(60_000);
   const granted = await Promise.all(Array.from({ length: 1_000 }, () => client.grant('60s')));

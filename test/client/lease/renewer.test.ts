@@ -337,7 +337,9 @@ test('a full buffer is waited for', async () => {
   expect(await Promise.all(waits)).toHaveLength(2_500);
 });
 
-test('no more is unanswered than a member answers soon: 10,000 in batches, 500 one by one', async () => {
+test('no more is unanswered than a member answers soon: 10,000 in batches, 500 one by one', {
+  tags: ['slow'],
+}, async () => {
   for (const [batch, max] of [
     [true, 10_000],
     [false, 500],
@@ -361,7 +363,9 @@ test('no more is unanswered than a member answers soon: 10,000 in batches, 500 o
   }
 });
 
-test('where answers come too slowly, who is nearest to its deadline is asked for first', async () => {
+test('where answers come too slowly, who is nearest to its deadline is asked for first', {
+  tags: ['slow'],
+}, async () => {
   member.batch = false;
   member.delayMs = 1_000;
   // They fall due together, and take 20 s of answers.

@@ -1,6 +1,7 @@
 /**
  * Many who want one lock, on three real members that are killed one after the other, the leader among them: one at a time, tokens that
  * grow, nothing that a later holder has overwritten, nothing left behind.
+ * @module-tag slow
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, LeaseError, type Term } from '../../../src/client/client.ts';

@@ -109,7 +109,9 @@ test('no instances: calls fail at once and say so, until there is one, and when 
   }
 });
 
-test('while the cluster is away the instances known last are used, by channels that know some', async () => {
+test('while the cluster is away the instances known last are used, by channels that know some', {
+  tags: ['slow'],
+}, async () => {
   registerGrpcResolver(client, { registry: client.registry({ ttl: '60s' }) });
   const ask = asker('leasehold:///users');
   const addr = await serve();

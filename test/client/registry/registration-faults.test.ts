@@ -77,7 +77,7 @@ test('all members away for minutes: there again when they are', async () => {
   });
 });
 
-test('two that name one key do not fight, even when they lose their leases at once', async () => {
+test('two that name one key do not fight, even when they lose their leases at once', { tags: ['slow'] }, async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   const eyes = cluster.client();
   await cluster.until(

@@ -32,7 +32,7 @@ function eventsOf(registration: Registration<string | Uint8Array>): string[] {
 
 const valueAt = async (key: string): Promise<string | undefined> => (await other.get(key))?.text;
 
-test('it is there under a lease that is kept, changes its value, and goes with close', async () => {
+test('it is there under a lease that is kept, changes its value, and goes with close', { tags: ['slow'] }, async () => {
   const me = await client.register('workers/7', { at: 1 }, { ttl: '2s', codec: json<{ at: number }>() });
   expect(me.registered).toBe(true);
   expect(me.key).toBe('workers/7');

@@ -17,7 +17,9 @@ function followed(client: Client, signal?: AbortSignal) {
   return Object.assign(seen, { over: read() });
 }
 
-test('connections break, members die, history is compacted: the last list holds, and the next is right', async () => {
+test('connections break, members die, history is compacted: the last list holds, and the next is right', {
+  tags: ['slow'],
+}, async () => {
   await using cluster = await TestCluster.start({ members: 3 });
   const other = cluster.client();
   await cluster.until(

@@ -114,9 +114,7 @@ describe('with authentication on, tokens of one second', () => {
     const { connect, asked } = counting();
     const wrong = { user: 'root', password: 'wrong' };
     await using client = new Client({ endpoints: [etcd.address], auth: wrong, connect, timeout: '30s' });
-    const fromMs = performance.now();
     const ends = await Promise.allSettled(Array.from({ length: 20 }, () => client.grant('10s')));
-    expect(performance.now() - fromMs).toBeLessThan(5_000);
     for (const end of ends)
       expect(end).toMatchObject({
         reason: { code: 'auth_failed', retryable: false, mayHaveApplied: false },

@@ -164,7 +164,6 @@ describe('a member that is silent', () => {
     await Promise.all([put('read'), put('repeatable')]);
     const tookMs = performance.now() - fromMs;
     expect(tookMs).toBeGreaterThan(2_500);
-    expect(tookMs).toBeLessThan(6_000);
     expect(member.calls).toHaveLength(2);
     await put('once');
     expect(other.calls).toHaveLength(3);

@@ -1,4 +1,7 @@
-/** Closing at any stage: nothing hangs, nothing is left that keeps the process, nothing is rejected unheard. */
+/**
+ * Closing at any stage: nothing hangs, nothing is left that keeps the process, nothing is rejected unheard.
+ * @module-tag slow
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'node:net';

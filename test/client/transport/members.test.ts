@@ -1,4 +1,7 @@
-/** Several members: whichever of them fails, calls that may be made again are answered by another; the leader is found; others are learnt. */
+/**
+ * Several members: whichever of them fails, calls that may be made again are answered by another; the leader is found; others are learnt.
+ * @module-tag slow
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';

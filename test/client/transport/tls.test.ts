@@ -1,12 +1,16 @@
-/** TLS against a real etcd: who is trusted, who is let in, and what the user is told when it is not so. */
+/**
+ * TLS against a real etcd: who is trusted, who is let in, and what the user is told when it is not so.
+ * @module-tag etcd
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../../cluster/layout.ts';
 import { Client, LeaseError } from '../../../src/client/client.ts';
 import type { TlsOptions } from '../../../src/client/transport/grpc-channel.ts';
-import { etcdInstalled, RealEtcd } from '../../support/real-etcd.ts';
+import { RealEtcd } from '../../support/real-etcd.ts';
 import { Authority, opensslInstalled } from './certificates.ts';
 
-const suite = describe.skipIf(!etcdInstalled || !opensslInstalled);
+if (!opensslInstalled) process.stderr.write('TLS against etcd is not tested: openssl is not installed\n');
+const suite = describe.skipIf(!opensslInstalled);
 
 suite('TLS', () => {
   let ours: Authority;

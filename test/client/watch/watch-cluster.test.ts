@@ -1,4 +1,7 @@
-/** Watches and views over members that die: no gap, no repetition, and an honest listing where what came between is compacted. */
+/**
+ * Watches and views over members that die: no gap, no repetition, and an honest listing where what came between is compacted.
+ * @module-tag slow
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client, type WatchEvent } from '../../../src/client/client.ts';
 import { LeaseError } from '../../../src/client/errors.ts';

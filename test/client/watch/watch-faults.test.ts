@@ -104,7 +104,7 @@ async function run(seed: number): Promise<{ readonly resyncs: number; readonly r
 
 const seeds = Number(process.env['LEASEHOLD_WATCH_SEEDS'] ?? 4);
 
-test(`faults of ${seeds} seeds`, async () => {
+test(`faults of ${seeds} seeds`, { tags: ['slow'], timeout: 600_000 }, async () => {
   let resyncs = 0;
   for (let seed = 1; seed <= seeds; seed++) {
     try {
@@ -121,4 +121,4 @@ test(`faults of ${seeds} seeds`, async () => {
     }
   }
   expect(resyncs).toBeGreaterThan(0);
-}, 600_000);
+});

@@ -194,7 +194,9 @@ test('creations are answered in order; who left before the answer is cancelled t
   expect(members.streams.length).toBe(1);
 });
 
-test('a reader that lags is taken off and comes back from where it is; others on the stream go on', async () => {
+test('a reader that lags is taken off and comes back from where it is; others on the stream go on', {
+  tags: ['slow'],
+}, async () => {
   const lagging = client.watch({ prefix: 'k' });
   const reader = new Reader(client.watch('other'));
   await settled();

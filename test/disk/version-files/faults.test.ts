@@ -1,4 +1,7 @@
-/** Version files under crashes, damage and a disk that refuses (S1, S2, S4, D3). */
+/**
+ * Version files under crashes, damage and a disk that refuses (S1, S2, S4, D3).
+ * @module-tag slow
+ */
 
 import { appendFileSync, cpSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';

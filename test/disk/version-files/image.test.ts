@@ -11,6 +11,7 @@ import { fileBytes, Subject, textsOf } from './subject.ts';
 
 test.each([0, 1, 20])(
   'random changes, of which %i writes came before the first file, read as they were written',
+  { tags: ['slow'] },
   async (before) => {
     const prng = new Prng(BigInt(before), 'version files');
     const subject = await Subject.create();
@@ -34,7 +35,7 @@ test.each([0, 1, 20])(
   },
 );
 
-test('a batch of many runs, with a value larger than one, is whole', async () => {
+test('a batch of many runs, with a value larger than one, is whole', { tags: ['slow'] }, async () => {
   const subject = await Subject.create();
   subject.fill(5_000, 'a');
   subject.feeder.do(put('large', '\xff'.repeat(5_000_000)));

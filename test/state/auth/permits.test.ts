@@ -16,6 +16,7 @@ function ruled(): Ruled {
 
 describe('permits', () => {
   it('let users do exactly what their roles allow at the time, and a refusal changes nothing', {
+    tags: ['slow'],
     timeout: 3_600_000,
   }, () => {
     let [allowed, denied] = [0, 0];

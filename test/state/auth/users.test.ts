@@ -78,7 +78,7 @@ describe('a change of users', () => {
     expect(users.isSound).toBe(true);
   });
 
-  it('is refused beyond the limits', () => {
+  it('is refused beyond the limits', { tags: ['slow'] }, () => {
     const { users: full } = new Machine();
     const long = 'x'.repeat(authLimits.nameBytesMax + 1);
     expect(full.apply(authChange('addUser', { user: long }))).toMatchObject({ refusal: 'tooManyUsers' });
