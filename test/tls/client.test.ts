@@ -161,6 +161,20 @@ test.each(['get a', '--user=a:b get a', 'endpoint health', 'watch a', 'lease kee
   },
 );
 
+test.each([{}, { auth: { user: 'a', password: 'b' } }])(
+  'timeouts name the certificate error, with %j',
+  async (options) => {
+    const errors: string[] = [];
+    const tls = { ca, ...expired, onCertificateError: (message: string) => errors.push(message) };
+    await using client = new Client({ endpoints: [await serve()], tls, timeout: 50, ...options });
+    await expect(client.get('a')).rejects.toThrow();
+    await expect.poll(() => errors.length, { timeout: 30_000 }).toBe(1);
+    await expect(client.get('a')).rejects.toThrow('expired');
+    await expect(client.keepAliveOnce(1n)).rejects.toThrow('expired');
+    await expect(client.lock('a', { timeout: 20 })).rejects.toThrow('expired');
+  },
+);
+
 test('a client reports an alert, and its own expiry if the server gives no reason', async () => {
   const server = createServer({ ...host, ca, requestCert: true }).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
