@@ -14,6 +14,9 @@ import { Machine } from '../../src/state/machine.ts';
 import { WalRecovery } from '../../src/store/wal-recovery.ts';
 import { collectGarbage } from '../support/collect-garbage.ts';
 
+// A stopped member expects its process to exit, and ends it five seconds later otherwise.
+vi.mock('../../src/ops/end-process.ts', () => ({ endAtOnce: vi.fn() }));
+
 async function loneMember(): Promise<MemberConfig> {
   const home = mkdtempSync(join(tmpdir(), 'leasehold-run-'));
   onTestFinished(() => rmSync(home, { recursive: true, force: true }));

@@ -138,7 +138,10 @@ async function libraryWatches({ cluster, connect }: Setup): Promise<Verifier> {
   const options = { from: 1n, signal: AbortSignal.timeout(180_000) };
   const watches = cluster.endpoints.map(() => connect().watch({ prefix: 'watched' }, options)[Symbol.asyncIterator]());
   const expectNext = async (text: string): Promise<void> => {
-    for (const watch of watches) assert.equal((await watch.next()).value?.kv?.text, text);
+    for (const watch of watches) {
+      const { value } = await watch.next();
+      assert.equal(value && 'kv' in value && value.kv.text, text);
+    }
   };
   await expectNext('before');
   return () => expectNext('after');
