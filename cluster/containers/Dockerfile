@@ -1,4 +1,4 @@
-# A member and its tool, from a clone: docker build -f cluster/containers/Dockerfile -t leasehold:0.2.0 .
+# A member and its tool, from a clone: docker build -f cluster/containers/Dockerfile -t leasehold:0.3.0 .
 FROM node:26-slim AS package
 WORKDIR /clone
 COPY . .

@@ -1,6 +1,6 @@
 # Three members with TLS on one machine. README.md has the commands.
 x-member: &member
-  image: leasehold:0.2.0
+  image: leasehold:0.3.0
   build:
     context: ../..
     dockerfile: cluster/containers/Dockerfile

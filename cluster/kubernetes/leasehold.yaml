@@ -97,7 +97,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: leasehold
-          image: leasehold:0.2.0
+          image: leasehold:0.3.0
           env:
             - name: POD_NAME
               valueFrom:

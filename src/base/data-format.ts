@@ -5,7 +5,7 @@
  */
 
 /** This program's release. */
-export const release = '0.2.0';
+export const release = '0.3.0';
 
 /** A data format: what it adds, and the first release that reads and writes it. */
 export interface DataFormat {

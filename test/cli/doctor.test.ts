@@ -95,7 +95,10 @@ test('alarms, mixed versions, clocks apart, nobody who leads, members that are d
 
 test.each([
   ['etcdserver: user name is empty', '--user=NAME'],
-  ['etcdserver: authentication failed, invalid user ID or password', 'docs/OPERATING.md#a-lost-password'],
+  [
+    'etcdserver: authentication failed, invalid user ID or password',
+    'docs/AUTHENTICATION.md#recovering-a-lost-password',
+  ],
   ['etcdserver: no leader', 'lacks a leader or its state'],
   ['etcdserver: no leader', 'docs/BACKUPS.md#when-a-majority-is-lost'],
 ])('who is turned away with "%s" hears what that means', (error, fix) => {

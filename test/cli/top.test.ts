@@ -92,7 +92,7 @@ test('one page for a pipe; on a terminal it is drawn until interrupted, and the 
   const page = await tool([...to, 'top', '--interval=100ms']);
   expect(page.code).toBe(0);
   expect(Buffer.from(page.out, 'latin1').toString()).toMatch(
-    /^1 member · term \d+ · 1 lease\n\nMEMBER [^\n]*\nn1 +leader +0\.2\.0 /,
+    /^1 member · term \d+ · 1 lease\n\nMEMBER [^\n]*\nn1 +leader +0\.3\.0 /,
   );
   const json = JSON.parse((await tool([...to, 'top', '-w', 'json'])).out) as { soonest: { leases: unknown[] } };
   expect(json.soonest.leases).toHaveLength(1);

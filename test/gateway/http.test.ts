@@ -29,7 +29,7 @@ const ask = (path: string, method = 'GET', body = ''): Promise<[number, string, 
 test('/version: digits and dots for etcd’s, ours beside them', async () => {
   expect(await ask('/version')).toEqual([
     200,
-    '{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0","leasehold":"0.2.0"}',
+    '{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0","leasehold":"0.3.0"}',
     'application/json',
   ]);
 });

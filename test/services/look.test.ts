@@ -79,7 +79,7 @@ test('members tell of themselves; one that does not answer, or makes no sense, h
   const byId = new Map(members.map((each) => [bigintOf(each.id), each]));
   expect(byId.get(78n)).toMatchObject({ name: 'n3', isLearner: true, report: null });
   expect(byId.get(BigInt.asIntN(64, memberId)) ?? byId.get(memberId)).toMatchObject({
-    report: { release: '0.2.0', errors: [] },
+    report: { release: '0.3.0', errors: [] },
   });
   const [line] = byId.get(otherMember)?.report?.lines ?? [];
   expect([line?.text.length, line?.level, line?.fields]).toEqual([500, 'warn', '{"leader":"7","error":"full"}']);

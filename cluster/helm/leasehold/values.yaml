@@ -1,5 +1,5 @@
 # Made from cluster/containers/Dockerfile, in a registry that the nodes reach.
-image: leasehold:0.2.0
+image: leasehold:0.3.0
 
 # At the first start: 1, 3 or 5. Later changes also need `leasectl member add` and `remove`.
 members: 3
