@@ -12,7 +12,7 @@ export type Lane = 'computing' | 'shared' | 'apart';
 
 const computing = /^test\/(base|lock|model|node|primary|raft|sim|state|store|testing|watch)\/|^test\/mutants\/names\./;
 const shared =
-  /^test\/(budget|cli|client|conformance|disk|etcd-file|gateway|grpc|h2|ops|peer|restore|server|services|tls)\//;
+  /^test\/(budget|cli|client|compat|conformance|disk|etcd-file|gateway|grpc|h2|ops|peer|restore|server|services|tls|wire)\//;
 /** What changes modules, Node or the process, or measures the process. */
 const touchingProcess = [
   /vi\.(mock|doMock|spyOn|stub|useFakeTimers)/,

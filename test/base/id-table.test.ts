@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { Int32Column } from '../../src/base/columns.ts';
 import { hashOf, IdTable, NO_SLOT } from '../../src/base/id-table.ts';
@@ -120,7 +121,7 @@ describe('a table that grows beside its work', () => {
     expect(model.size).toBeGreaterThan(40_000);
   });
 
-  it.each([1, 7, 300])('finds what was restored with a slot in %i taken', { tags: ['slow'] }, (every) => {
+  it.each([1, 7, 300])('finds what was restored with a slot in %i taken', (every) => {
     const table = new IdTable();
     const ids = Array.from({ length: 20_000 }, (_, n) => n + 1);
     expect(ids.filter((id) => !table.restoreHalves(id * every, 0, id))).toEqual([]);

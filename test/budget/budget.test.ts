@@ -1,4 +1,7 @@
-/** The counted work of each operation stays within its budget. To allow more, raise its row in budgets.ts and give the reason. */
+/**
+ * The counted work of each operation stays within its budget. To allow more, raise its row in budgets.ts and give the reason.
+ * @module-tag slow
+ */
 import { expect, test } from 'vitest';
 import { wire } from '../../src/wire/messages.ts';
 import { budgets, excess, said } from './budgets.ts';

@@ -1,4 +1,7 @@
-/** `leasectl cert` writes only certificates that the existing members and clients accept. */
+/**
+ * `leasectl cert` writes only certificates that the existing members and clients accept.
+ * @module-tag slow
+ */
 import { X509Certificate } from 'node:crypto';
 import {
   appendFileSync,

@@ -122,7 +122,7 @@ beforeAll(async () => {
 });
 afterAll(() => target.stop());
 
-test('of a running member it tells all, and exits with 1 when it is down', async () => {
+test('of a running member it tells all, and exits with 1 when it is down', { tags: ['slow'] }, async () => {
   const command = ['--endpoints', target.endpoints[0] ?? '', '--command-timeout', '3s', 'doctor', '-w', 'json'];
   const { out, err } = await tool(command);
   const found = JSON.parse(out) as readonly { readonly check: string; readonly ok: boolean; readonly says: string }[];

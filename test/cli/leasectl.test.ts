@@ -335,7 +335,9 @@ describe('mistakes and failures', () => {
     });
   });
 
-  it('moves on from a member that is unavailable; with a write only if it was not done', async () => {
+  it('moves on from a member that is unavailable; with a write only if it was not done', {
+    tags: ['slow'],
+  }, async () => {
     const asked: string[] = [];
     const away = (method: string, details: string) => () => {
       asked.push(method);
@@ -429,7 +431,9 @@ describe('keep-alive', () => {
     short.stop();
   });
 
-  it('moves on from a member that is lost or silent, and says so only when nobody renews for a TTL', async () => {
+  it('moves on from a member that is lost or silent, and says so only when nobody renews for a TTL', {
+    tags: ['slow'],
+  }, async () => {
     let silent = false;
     const second = await ScriptedServer.start({
       LeaseKeepAlive: (request) => {

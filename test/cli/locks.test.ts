@@ -1,6 +1,7 @@
 /**
  * `leasectl lock` and `leasectl elect`, against a member of ours and, where there is one, a real etcd: the outputs, texts and exit
  * codes are those of etcdctl 3.4.23.
+ * @module-tag slow
  */
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

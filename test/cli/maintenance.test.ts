@@ -1,4 +1,7 @@
-/** alarm, defrag, move-leader, snapshot: etcdctl's lines; and our own snapshot files. */
+/**
+ * alarm, defrag, move-leader, snapshot: etcdctl's lines; and our own snapshot files.
+ * @module-tag slow
+ */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

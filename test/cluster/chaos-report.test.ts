@@ -1,4 +1,7 @@
-/** The page that `npm run chaos -- --minutes=N` leaves: drawn from a fixed timeline. */
+/**
+ * The page that `npm run chaos -- --minutes=N` leaves: drawn from a fixed timeline.
+ * @module-tag slow
+ */
 import { expect, test } from 'vitest';
 import { pageOf } from '../../cluster/chaos/page.ts';
 import type { ChaosReport } from '../../cluster/chaos/run.ts';

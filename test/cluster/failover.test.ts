@@ -1,4 +1,7 @@
-/** Leader failure in a real cluster: failover without an election timeout (V11), leadership transfer, and no needless election (R10). */
+/**
+ * Leader failure in a real cluster: failover without an election timeout (V11), leadership transfer, and no needless election (R10).
+ * @module-tag slow
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { status as codes } from '@grpc/grpc-js';
 import { afterEach, expect, test } from 'vitest';
@@ -67,7 +70,6 @@ test('V11: leaders are killed one after the other, and the others do not wait fo
 }, 120_000);
 
 test('a leader that is told to stop hands over first: the others grant soon, and each of its calls ends', {
-  tags: ['slow'],
   timeout: 120_000,
 }, async () => {
   const cluster = await startCluster(false);
@@ -103,10 +105,7 @@ test('a leader that is told to stop hands over first: the others grant soon, and
   }
 });
 
-test('L7: a leadership transfer does not restart the TTL of a lease', {
-  tags: ['slow'],
-  timeout: 120_000,
-}, async () => {
+test('L7: a leadership transfer does not restart the TTL of a lease', { timeout: 120_000 }, async () => {
   const cluster = await startCluster(false);
   const lease = await firstGrant((await scene(cluster)).others);
   await pause(5_000);
@@ -122,7 +121,6 @@ test('L7: a leadership transfer does not restart the TTL of a lease', {
 });
 
 test('R10: neither connections that come and go nor members that stand still for a moment depose a leader', {
-  tags: ['slow'],
   timeout: 120_000,
 }, async () => {
   const cluster = await startCluster(true);

@@ -1,4 +1,7 @@
-/** Ports that are drawn for members, by processes that run side by side. */
+/**
+ * Ports that are drawn for members, by processes that run side by side.
+ * @module-tag slow
+ */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';

@@ -61,7 +61,10 @@ test.each(['SIGTERM', 'SIGKILL'])('all members restart with their keys and lease
   expect(await insist(() => client.leases())).toContain(lease);
 });
 
-test('a member that is behind the log catches up by snapshot, and restarts from it', { timeout: 300_000 }, async () => {
+test('a member that is behind the log catches up by snapshot, and restarts from it', {
+  tags: ['slow'],
+  timeout: 300_000,
+}, async () => {
   const leader = await cluster.leader();
   const follower = cluster.members.find((member) => member !== leader);
   await follower.stop('SIGKILL');

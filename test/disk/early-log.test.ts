@@ -1,4 +1,7 @@
-/** A start opens its log beside the index of its image, and judges both as if it had waited. */
+/**
+ * A start opens its log beside the index of its image, and judges both as if it had waited.
+ * @module-tag slow
+ */
 import { cp, mkdir, rm } from 'node:fs/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { DataPaths } from '../../src/disk/data-paths.ts';

@@ -1,6 +1,7 @@
 /**
  * D5: nothing of a data format is on a disk before IDENTITY says so. And the other side of it: a format that is not known is never
  * damage, so whoever comes too early leaves everything byte for byte, and the formats before are read.
+ * @module-tag slow
  */
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

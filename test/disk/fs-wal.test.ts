@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { constants } from 'node:fs';
 import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

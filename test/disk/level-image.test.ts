@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -224,7 +225,7 @@ describe('a batch whose new records are written ahead', () => {
   });
 });
 
-test('whoever stops reading early leaves no memory behind', { tags: ['slow'] }, async () => {
+test('whoever stops reading early leaves no memory behind', async () => {
   const image = await DiskImage.create(join(await scratchDirectory(), 'image'));
   const value = Buffer.alloc(4 * 1024, 7);
   const ops = Array.from({ length: 250 }, (_, n) => ({ key: Buffer.from(String(n)), value }));

@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -6,7 +7,7 @@ import { DiskImage } from '../../src/disk/disk-image.ts';
 import { lookAtMeta } from '../../src/disk/meta-look.ts';
 import { freshMember, generationOf, run } from './small-member.ts';
 
-test('sees what LevelDB would read, wherever it lies, and opens nothing', { tags: ['slow'] }, async () => {
+test('sees what LevelDB would read, wherever it lies, and opens nothing', async () => {
   const paths = await freshMember();
   const { image } = generationOf(paths);
   expect(await lookAtMeta(image)).toBeUndefined();

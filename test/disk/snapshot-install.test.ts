@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { cpSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -87,9 +88,7 @@ describe('installing a snapshot', () => {
     expect(await stateAfterBoot(again)).toEqual({ digest: machine.digest(), index: index + 2 });
   });
 
-  test('a kill at any step finds the old generation whole before IDENTITY is renamed, the new one after', {
-    tags: ['slow'],
-  }, async () => {
+  test('a kill at any step finds the old generation whole before IDENTITY is renamed, the new one after', async () => {
     const steps: string[] = [];
     const copies: string[] = [];
     let root = '';
@@ -221,7 +220,7 @@ describe('a large snapshot', () => {
   machine.apply({ index, term: 1, kind: 'commands', payload: packCommands(commands) });
   const records = recordsOf(machine);
 
-  test('is read back from its tables, and through LevelDB once one did not load', { tags: ['slow'] }, async () => {
+  test('is read back from its tables, and through LevelDB once one did not load', async () => {
     const { booted } = await follower();
     const ways = [];
     for (const why of ['unwanted', 'unreadable', 'unwanted'] as const) {
@@ -237,7 +236,7 @@ describe('a large snapshot', () => {
     await booted.disks.close();
   });
 
-  test.each(['first', 'last'])('S4: is not staged if its %s write fails', { tags: ['slow'] }, async (which) => {
+  test.each(['first', 'last'])('S4: is not staged if its %s write fails', async (which) => {
     const { paths, booted } = await follower();
     const { write } = DiskImage.prototype;
     const failing = which === 'first' ? records[0] : records.at(-1);
@@ -292,9 +291,7 @@ describe('a stream that must not be believed', () => {
     },
   );
 
-  test('one that breaks off is removed; one that waits is discarded on the node’s word', {
-    tags: ['slow'],
-  }, async () => {
+  test('one that breaks off is removed; one that waits is discarded on the node’s word', async () => {
     const { paths, booted } = await follower();
     const { stage } = booted.disks;
     await stream(booted, good.slice(0, 20));
@@ -319,9 +316,7 @@ describe('a stream that must not be believed', () => {
 });
 
 describe('reading a snapshot', () => {
-  test('meta and records are of one moment, whatever is written meanwhile; another member can install it', {
-    tags: ['slow'],
-  }, async () => {
+  test('meta and records are of one moment, whatever is written meanwhile; another member can install it', async () => {
     const paths = await freshMember();
     await run(paths, { upTo: index, imageEvery: index });
     const sender = await boot(paths);

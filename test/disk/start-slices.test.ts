@@ -1,4 +1,7 @@
-/** Each long part of a start gives way to the event loop. The clock here ends a slice at every look. */
+/**
+ * Each long part of a start gives way to the event loop. The clock here ends a slice at every look.
+ * @module-tag slow
+ */
 import { afterEach, expect, test, vi } from 'vitest';
 import { DiskImage } from '../../src/disk/disk-image.ts';
 import { VarintReader } from '../../src/disk/level-files/varint-reader.ts';

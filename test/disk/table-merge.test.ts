@@ -1,4 +1,7 @@
-/** A start reads an image's tables without LevelDB, and must find what LevelDB finds. */
+/**
+ * A start reads an image's tables without LevelDB, and must find what LevelDB finds.
+ * @module-tag slow
+ */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';

@@ -1,4 +1,7 @@
-/** Backups and snapshots read a large image from its tables, while it is written, and must find what LevelDB finds. */
+/**
+ * Backups and snapshots read a large image from its tables, while it is written, and must find what LevelDB finds.
+ * @module-tag slow
+ */
 
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -54,9 +57,7 @@ function drawOps(prng: Prng, round: number): ImageOp[] {
   return [...ops, { key: Uint8Array.of(0), value: Uint8Array.of(round) }];
 }
 
-test('moments between writes that never pause stay as they were, through merges, without the iterator', {
-  tags: ['slow'],
-}, async () => {
+test('moments between writes that never pause stay as they were, through merges, without the iterator', async () => {
   const prng = new Prng(1n, 'moments');
   const image = await create();
   const taken: Promise<ImageSnapshot<ImagePiece>>[] = [];

@@ -1,6 +1,7 @@
 /**
  * Every kind of damage, and M19, done to the log's files: each ends in a refusal that names the file, or, for a
  * bad last group alone, in its drop. Never in a silent gap.
+ * @module-tag slow
  */
 import { cp, mkdtemp, readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -337,7 +338,7 @@ describe('faults done to the log on disk', () => {
 });
 
 describe('every byte of a small log flipped, one at a time', () => {
-  it('yields the true log, or that without its last group, or a refusal', { tags: ['slow'] }, async () => {
+  it('yields the true log, or that without its last group, or a refusal', async () => {
     const path = join(await mkdtemp(join(tmpdir(), 'leasehold-flips-')), 'log');
     const { models, groups } = await writeLog(path, identity.memberId, 8);
     const files = await Promise.all(
@@ -379,9 +380,7 @@ describe('every byte of a small log flipped, one at a time', () => {
     expect(counts.refused).toBeGreaterThan(5_000);
   });
 
-  it('never yields a log that never was when a whole sector is lost, doubled or moved', {
-    tags: ['slow'],
-  }, async () => {
+  it('never yields a log that never was when a whole sector is lost, doubled or moved', async () => {
     const path = join(await mkdtemp(join(tmpdir(), 'leasehold-sectors-')), 'log');
     const { models, groups } = await writeLog(path);
     const files = await Promise.all(

@@ -1,4 +1,7 @@
-/** The newest change of each key, for files with more keys than V8's heap holds. */
+/**
+ * The newest change of each key, for files with more keys than V8's heap holds.
+ * @module-tag slow
+ */
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { NewestChanges } from '../../src/etcd-file/newest-changes.ts';
@@ -19,7 +22,7 @@ test('it does what a map does, with empty, short and huge keys', () => {
   expect([...newest.indexes()].sort()).toEqual([...model.values()].sort());
 });
 
-test('keys take none of the heap', { tags: ['slow'] }, () => {
+test('keys take none of the heap', () => {
   const heapBytes = (): number => {
     collectGarbage();
     return process.memoryUsage().heapUsed;

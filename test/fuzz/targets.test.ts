@@ -1,4 +1,7 @@
-/** Runs the fuzz targets without the fuzzer, on their seeds and on the inputs that once failed. The targets hold the assertions. */
+/**
+ * Runs the fuzz targets without the fuzzer, on their seeds and on the inputs that once failed. The targets hold the assertions.
+ * @module-tag slow
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import * as gateway from './gateway-target.ts';

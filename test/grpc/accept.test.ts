@@ -1,4 +1,7 @@
-/** The accept layer: two protocols on one port, caps that are reached, and whatever else strangers send. */
+/**
+ * The accept layer: two protocols on one port, caps that are reached, and whatever else strangers send.
+ * @module-tag slow
+ */
 import { get } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';

@@ -1,4 +1,7 @@
-/** Packed messages as grpc-go takes and sends them: what is asked, what is answered, and bombs. On Node's own HTTP/2 client. */
+/**
+ * Packed messages as grpc-go takes and sends them: what is asked, what is answered, and bombs. On Node's own HTTP/2 client.
+ * @module-tag slow
+ */
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -101,7 +104,7 @@ test('what cannot be read is refused in grpc-go’s words', async () => {
   expect(fixture.member.proposed).toEqual([]);
 });
 
-test('a bomb costs no more than the largest message', { tags: ['slow'] }, async () => {
+test('a bomb costs no more than the largest message', async () => {
   const bomb = gzipSync(Buffer.alloc(200_000_000));
   expect(bomb.length).toBeLessThan(fixture.member.options.maxRequestBytes);
   const heldBefore = process.memoryUsage().rss;

@@ -1,6 +1,7 @@
 /**
  * Our HTTP/2 on real sockets with services of the test's own, and Node's HTTP/2 as the stranger that calls: whatever windows, tables, header
  * values and cuts it chooses, it gets back what it sent. And the limits that need a socket.
+ * @module-tag slow
  */
 
 import { once } from 'node:events';
@@ -392,9 +393,7 @@ function dataOf(frames: Buffer): Buffer {
   return Buffer.concat(payloads);
 }
 
-test('a client whose windows are open and whose socket is not read: little is given to the socket, and others are served', {
-  tags: ['slow'],
-}, async () => {
+test('a client whose windows are open and whose socket is not read: little is given to the socket, and others are served', async () => {
   const { port, listener } = await serve();
   const socket = connectSocket({ port, host: '127.0.0.1' });
   open.push({ close: () => socket.destroy() });

@@ -1,4 +1,7 @@
-/** Long answers share the memory of their parts, and none of their bytes. */
+/**
+ * Long answers share the memory of their parts, and none of their bytes.
+ * @module-tag slow
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { answerPartBytes } from '../../src/base/limits.ts';

@@ -1,4 +1,7 @@
-/** Short messages that pass the send queue keep their order, and both windows. */
+/**
+ * Short messages that pass the send queue keep their order, and both windows.
+ * @module-tag slow
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { joinedBytesMax } from '../../src/h2/control-frames.ts';

@@ -1,4 +1,8 @@
-/** Log output that cannot be written: a full device, a reader who stands still, one who has gone. */
+/**
+ * Log output that cannot be written: a full device, a reader who stands still, one who has gone.
+ * @module-tag slow
+ * @module-tag linux
+ */
 import { execFileSync } from 'node:child_process';
 import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,7 @@
-/** What systemd is told, and what the operator is told where it cannot be. */
+/**
+ * What systemd is told, and what the operator is told where it cannot be.
+ * @module-tag slow
+ */
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { readdirSync, statSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { Metrics } from '../../src/ops/metrics.ts';

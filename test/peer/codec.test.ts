@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
@@ -50,9 +51,7 @@ test('every cut of a message is refused, and so is anything behind it', () => {
   }
 });
 
-test('200,000 mutated messages are decoded or refused, never thrown on; what is decoded can be encoded', {
-  tags: ['slow'],
-}, () => {
+test('200,000 mutated messages are decoded or refused, never thrown on; what is decoded can be encoded', () => {
   const prng = new Prng(seed, 'codec fuzz');
   const runs = Number(process.env['FUZZ'] ?? 200_000);
   const pool = Array.from({ length: 500 }, () => encodePeerMessage(anyMessage(prng)));

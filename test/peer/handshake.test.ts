@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { peerConnectionsMax, peerFirstFrameBytesMax, peerStrangersPerAddressMax } from '../../src/base/limits.ts';
@@ -203,7 +204,7 @@ test('a slow first byte within the time is fine', async () => {
   expect(stranger.answer).toBe('hello');
 });
 
-test('strangers make room for newer connections; members in place stay', async () => {
+test('strangers make room for newer connections; members in place stay', { tags: ['linux'] }, async () => {
   const { a, b } = await pair({ b: { timings: { handshakeMs: 60_000 } } });
   const silent: Stranger[] = [];
   for (let i = 0; i < peerConnectionsMax + 20; i++) {

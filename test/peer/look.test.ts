@@ -1,4 +1,7 @@
-/** A member tells of itself when another one asks; whoever is no member learns nothing, and older members are not asked. */
+/**
+ * A member tells of itself when another one asks; whoever is no member learns nothing, and older members are not asked.
+ * @module-tag slow
+ */
 import { expect, test } from 'vitest';
 import { collectGarbage } from '../support/collect-garbage.ts';
 import { pair, until } from './member.ts';

@@ -1,4 +1,7 @@
-/** Long messages: cut and joined, overtaken by all that a client waits for, and not sent in parts to programs that join none. */
+/**
+ * Long messages: cut and joined, overtaken by all that a client waits for, and not sent in parts to programs that join none.
+ * @module-tag slow
+ */
 
 import { expect, test } from 'vitest';
 import { peerFrameBytesMax, peerJoinedBytesMax, peerPartBytes, peerSocketBytesMax } from '../../src/base/limits.ts';
@@ -109,9 +112,7 @@ test('parts that do not fit end the connection', async () => {
   expect(b.messages).toEqual([]);
 });
 
-test('a fast line gets a limited part of the long messages in each turn of the event loop', {
-  tags: ['slow'],
-}, async () => {
+test('a fast line gets a limited part of the long messages in each turn of the event loop', async () => {
   const { a, b } = await pair();
   // The first ones show how fast it is.
   for (let n = 1; n <= 4; n++) {

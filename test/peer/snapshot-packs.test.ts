@@ -1,4 +1,7 @@
-/** Versions go to another member in packs, and one by one to a program that knows none. */
+/**
+ * Versions go to another member in packs, and one by one to a program that knows none.
+ * @module-tag slow
+ */
 import { expect, test, vi } from 'vitest';
 import { readSnapshotEnd, readSnapshotPacks, readSnapshotRecords } from '../../src/peer/snapshot-codec.ts';
 import type { ImagePiece } from '../../src/store/image.ts';

@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { existsSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { snapshotFrameBytesMax } from '../../src/base/limits.ts';
@@ -141,9 +142,7 @@ test('the sender pulls no faster than the receiver takes', async () => {
   await until('forgotten', () => b.receiver.log.at(-1) === 'abort');
 });
 
-test('messages pass while a snapshot streams: each waits for a few of its frames at most', {
-  tags: ['slow'],
-}, async () => {
+test('messages pass while a snapshot streams: each waits for a few of its frames at most', async () => {
   const { a, b } = await pair();
   let frames = 0;
   b.receiver.gate = () => {

@@ -1,4 +1,7 @@
-/** Classes do the same with plain fields as they do as written. */
+/**
+ * Classes do the same with plain fields as they do as written.
+ * @module-tag slow
+ */
 import { runInNewContext } from 'node:vm';
 import { transformSync } from 'esbuild';
 import { expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** Nothing may look green that was not run. */
+/**
+ * Nothing may look green that was not run.
+ * @module-tag slow
+ */
 import { describe, expect, it } from 'vitest';
 import { filesOf, laneOf } from '../../scripts/lanes.ts';
 import { runStep, stepLine } from '../../scripts/steps.ts';

@@ -1,4 +1,7 @@
-/** The sum of what an image will take of the memory, and the refusal to load more than there is. */
+/**
+ * The sum of what an image will take of the memory, and the refusal to load more than there is.
+ * @module-tag slow
+ */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';

@@ -1,4 +1,7 @@
-/** Large writes of a member whose image is behind: a node whose image the test writes, and its clients. */
+/**
+ * Large writes of a member whose image is behind: a node whose image the test writes, and its clients.
+ * @module-tag slow
+ */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { waitingBytesMax } from '../../src/base/limits.ts';
 import { finish } from '../../src/base/steps.ts';

@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import protobuf from 'protobufjs';
 import { expect, test, vi } from 'vitest';
 import { longTurnsPassedMax, prepareDuringLongStart, prepareMessages } from '../../src/server/preparing.ts';

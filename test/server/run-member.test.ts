@@ -1,4 +1,7 @@
-/** A whole member in this process, to see what stays in its memory and how a start ends. */
+/**
+ * A whole member in this process, to see what stays in its memory and how a start ends.
+ * @module-tag slow
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -27,7 +30,7 @@ async function loneMember(): Promise<MemberConfig> {
   return read.config;
 }
 
-test('only the node keeps the state and the entries that a member has started with', { tags: ['slow'] }, async () => {
+test('only the node keeps the state and the entries that a member has started with', async () => {
   const config = await loneMember();
   // A spy would keep what it has seen.
   const loaded = new Map<string, WeakRef<object>>();

@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { expect, test, vi } from 'vitest';
 import { loadTypes } from '../../src/server/preparing.ts';
 import { loadsTypes } from '../../src/wire/codec.ts';

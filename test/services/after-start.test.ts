@@ -1,4 +1,7 @@
-/** K5: what a member shows between its start and its first barrier, and while it has no state. */
+/**
+ * K5: what a member shows between its start and its first barrier, and while it has no state.
+ * @module-tag slow
+ */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { UnavailableError } from '../../src/wire/errors.ts';
 import { numberOf } from '../../src/wire/int64.ts';

@@ -1,4 +1,7 @@
-/** The Election service over the wire (F5, C56, C58, C71; rules and texts compared with etcd 3.4.23 in queue-differential.test.ts). */
+/**
+ * The Election service over the wire (F5, C56, C58, C71; rules and texts compared with etcd 3.4.23 in queue-differential.test.ts).
+ * @module-tag slow
+ */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Outcome } from '../../src/state/outcome.ts';
 import { readTurns } from '../../src/wire/read-turns.ts';
@@ -52,9 +55,7 @@ const waiting = (count: number): Promise<void> =>
 const notLeader = { code: 2, text: 'election: not leader' };
 
 describe('C71', () => {
-  test('who campaigned first leads; the others follow in order, each with what it proclaims', {
-    tags: ['slow'],
-  }, async () => {
+  test('who campaigned first leads; the others follow in order, each with what it proclaims', async () => {
     for (const lease of [1, 2, 3]) session(lease);
     expect(await campaign(1, 'one')).toEqual({ header: { revision: 2 }, leader: leaderKey(1, 2) });
     const second = campaign(2, 'two');
@@ -191,7 +192,7 @@ describe('C71: Observe', () => {
     expect(await observer.next()).toBe('e/b=b1 c5 m5 at 5');
   });
 
-  test('F5: no leader is left out, however fast they come and go', { tags: ['slow'] }, async () => {
+  test('F5: no leader is left out, however fast they come and go', async () => {
     const observer = observe(client, 'e');
     await until(() => member.hub.count === 1, 'the observer waits');
     const expected: string[] = [];

@@ -1,4 +1,7 @@
-/** KV.RangeStream: put together, its messages are the answer of Range. */
+/**
+ * KV.RangeStream: put together, its messages are the answer of Range.
+ * @module-tag slow
+ */
 
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { KeyVersion } from '../../src/state/key-version.ts';

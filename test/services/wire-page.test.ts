@@ -1,4 +1,7 @@
-/** docs/WIRE.md names every method, and the path where HTTP reaches it, and which pages there are. */
+/**
+ * docs/WIRE.md names every method, and the path where HTTP reaches it, and which pages there are.
+ * @module-tag slow
+ */
 import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { declaredMethods, httpPaths } from '../../src/wire/codec.ts';

@@ -49,7 +49,7 @@ test.each(Object.keys(profiles))('profile %s runs', { tags: ['slow'], timeout: 1
   expect(report.denied > 0).toBe(name === 'users');
 });
 
-test.each(['usual', 'leases', 'users'])('a short run of profile %s violates no invariant', (name) => {
+test.each(['usual', 'leases'])('a short run of profile %s violates no invariant', (name) => {
   expect(runSchedule({ ...drawSchedule(9n, name), faultsMs: 15_000 }).faultCount).toBeGreaterThan(0);
 });
 

@@ -1,4 +1,7 @@
-/** A load sorts the versions of an image by key, and makes the state that wrote them; versions that do not fit together are damage. */
+/**
+ * A load sorts the versions of an image by key, and makes the state that wrote them; versions that do not fit together are damage.
+ * @module-tag slow
+ */
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { snapshotStepsPerTurnMax } from '../../src/base/limits.ts';
@@ -79,7 +82,7 @@ describe('a loaded state', () => {
     return step.value as Machine;
   }
 
-  it('comes in short steps from blocks that are full of small versions', { tags: ['slow'] }, () => {
+  it('comes in short steps from blocks that are full of small versions', () => {
     const feeder = new Feeder(new Machine());
     for (let i = 0; i < 25_000; i++) feeder.do(put(i.toString(36), ''));
     expect(inShortSteps(feeder.machine).digest()).toBe(feeder.machine.digest());
@@ -103,9 +106,7 @@ describe('a loaded state', () => {
     },
   );
 
-  it('reads few of the first puts whose keys ascend, and sets aside as much for their deletion', {
-    tags: ['slow'],
-  }, () => {
+  it('reads few of the first puts whose keys ascend, and sets aside as much for their deletion', () => {
     const feeder = new Feeder(new Machine());
     for (let n = 0; n < 20_000; n++) feeder.do(put(`${String(n ^ 1_024).padStart(5, '0')}${'-'.repeat(n % 4)}`, ''));
     const blockAt = vi.spyOn(Blocks.prototype, 'blockAt');
@@ -139,7 +140,6 @@ describe('a loaded state', () => {
 
   it.each([2 ** 20, 700])(
     'is the one that wrote the image, goes on alike, and comes in short steps: runs of %s',
-    { tags: ['slow'] },
     (run) => {
       const first = new Feeder(new Machine());
       first.entry({ type: 'grant', id: 5n, ttlMs: 1_000 }, { type: 'grant', id: -6n, ttlMs: 1_000 });
@@ -151,7 +151,7 @@ describe('a loaded state', () => {
     },
   );
 
-  it('has the same keys and history wherever runs end, and a sweep stands', { tags: ['slow'] }, () => {
+  it('has the same keys and history wherever runs end, and a sweep stands', () => {
     const key = fc.string({ unit: fc.constantFrom('\0', 'a', '\xff', 'pppp'), minLength: 1, maxLength: 3 });
     const change = fc.uniqueArray(key, { minLength: 1, maxLength: 3 });
     const changes = fc.array(fc.tuple(change, fc.boolean()), { minLength: 1, maxLength: 40, size: 'max' });

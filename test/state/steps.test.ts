@@ -1,4 +1,7 @@
-/** Reads and commands in steps: they give what they give at once, whatever happens in between. */
+/**
+ * Reads and commands in steps: they give what they give at once, whatever happens in between.
+ * @module-tag slow
+ */
 import { describe, expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { finish } from '../../src/base/steps.ts';
@@ -179,7 +182,7 @@ test('K4: half a command does not show', () => {
   expect(machine.keyCount).toBe(0);
 });
 
-test('who is first in a queue, and who is before somebody, is what a sort finds', { tags: ['slow'] }, () => {
+test('who is first in a queue, and who is before somebody, is what a sort finds', () => {
   const store = new Store(9n);
   const { machine } = store;
   const queue = { ...rangeOf(bytes('q/'), bytes('q0')), sortTarget: 'create', limit: 1 } as const;

@@ -1,4 +1,7 @@
-/** What would answer with more than a process has memory for is refused, and nothing of it is done. */
+/**
+ * What would answer with more than a process has memory for is refused, and nothing of it is done.
+ * @module-tag slow
+ */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { answerBytesMax, readBytesMax } from '../../src/base/limits.ts';
 import { chargedVersionBytes } from '../../src/state/growth.ts';
@@ -40,7 +43,7 @@ test('a txn that reads a large value again and again, and writes', async () => {
   expect((await txn({ success: [write, ...times(opsMax - 1, cheap)] })).responses).toHaveLength(opsMax);
 });
 
-test('a txn that reads many small keys again and again', { tags: ['slow'] }, async () => {
+test('a txn that reads many small keys again and again', async () => {
   // Their bytes alone stay below the limit.
   const value = 'v'.repeat(3 * chargedVersionBytes);
   const keys = Math.ceil(readBytesMax / opsMax / (value.length + chargedVersionBytes));

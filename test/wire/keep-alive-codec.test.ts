@@ -1,4 +1,7 @@
-/** Keep-alive messages by hand against protobufjs: the same ids, the same refusals, the same bytes. */
+/**
+ * Keep-alive messages by hand against protobufjs: the same ids, the same refusals, the same bytes.
+ * @module-tag slow
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Headers, headerField } from '../../src/services/header.ts';

@@ -1,4 +1,7 @@
-/** Answers that are made while they are sent, against protobufjs: the same bytes, in parts of a bounded size. */
+/**
+ * Answers that are made while they are sent, against protobufjs: the same bytes, in parts of a bounded size.
+ * @module-tag slow
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { answerPartBytes } from '../../src/base/limits.ts';
@@ -86,7 +89,7 @@ const messages = {
   txn: types.named('etcdserverpb.TxnResponse'),
 };
 
-test('they are the bytes of protobufjs and the JSON of those, in parts', { tags: ['slow'] }, () => {
+test('they are the bytes of protobufjs and the JSON of those, in parts', () => {
   const headers = new Headers(new FakeMember());
   let long = 0;
   fc.assert(

@@ -1,4 +1,7 @@
-/** Watch responses that are made while they are sent, against those made at once: the same bytes, fragments and JSON. */
+/**
+ * Watch responses that are made while they are sent, against those made at once: the same bytes, fragments and JSON.
+ * @module-tag slow
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { emptyBytes } from '../../src/base/bytes.ts';
@@ -40,7 +43,7 @@ function* ready(events: LongEvents): Steps<LongEvents> {
   return events;
 }
 
-test('they are the bytes of the others, in the same fragments, and the JSON of those', { tags: ['slow'] }, () => {
+test('they are the bytes of the others, in the same fragments, and the JSON of those', () => {
   const type = new JsonTypes().named('etcdserverpb.WatchResponse');
   const header = new Headers(new FakeMember()).field(5).bytes;
   let fragmented = 0;

@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import protobuf from 'protobufjs';
 import { expect, test } from 'vitest';
 import { finish } from '../../src/base/steps.ts';

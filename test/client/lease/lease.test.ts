@@ -1,4 +1,7 @@
-/** Leases that are kept alive, against real members: held while renewed, and lost for the reason they were lost for. */
+/**
+ * Leases that are kept alive, against real members: held while renewed, and lost for the reason they were lost for.
+ * @module-tag slow
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client, json } from '../../../src/client/client.ts';
 import { until } from '../../services/wire-client.ts';
@@ -91,7 +94,7 @@ test('keepAlive and keepAliveOnce of a lease that is not there', async () => {
   });
 });
 
-test('keepAliveOnce, over and over for one lease, and once for each of many', { tags: ['slow'] }, async () => {
+test('keepAliveOnce, over and over for one lease, and once for each of many', async () => {
   const { id } = await client.grant('60s');
   for (let i = 0; i < 200; i++) expect((await client.keepAliveOnce(id)).ttlMs).toBe(60_000);
   const granted = await Promise.all(Array.from({ length: 1_000 }, () => client.grant('60s')));

@@ -1,4 +1,7 @@
-/** Which waiters a release wakes, and how many calls that takes. */
+/**
+ * Which waiters a release wakes, and how many calls that takes.
+ * @module-tag slow
+ */
 import { expect, test } from 'vitest';
 import { trafficPerHandOff, workloads } from '../../../scripts/bench/hand-offs.ts';
 import { Prng } from '../../../src/base/prng.ts';

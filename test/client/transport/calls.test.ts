@@ -1,4 +1,7 @@
-/** The rules of asking again, by members that fail in every way: what may be repeated is, what may have been applied is said. */
+/**
+ * The rules of asking again, by members that fail in every way: what may be repeated is, what may have been applied is said.
+ * @module-tag slow
+ */
 import { afterEach, describe, expect, test } from 'vitest';
 import { systemClock } from '../../../src/client/clock.ts';
 import { grpcCodes, LeaseError } from '../../../src/client/errors.ts';

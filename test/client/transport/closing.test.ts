@@ -101,14 +101,12 @@ const closeAfterTimeout = `
   console.log(await code(client.lock('job', { timeout: 300 })));
   await client.close();`;
 
-test('the process exits while a TLS handshake gets no response', { tags: ['slow'], timeout: 60_000 }, async () => {
+test('the process exits while a TLS handshake gets no response', { timeout: 60_000 }, async () => {
   silent = await StrangeMember.socket();
   expect(await ended([`https://${silent.endpoint}`], '', closeAfterTimeout)).toBe('timeout false');
 });
 
-test('the process exits while a TCP handshake gets no response', { tags: ['slow'], timeout: 60_000 }, async ({
-  onTestFinished,
-}) => {
+test('the process exits while a TCP handshake gets no response', { timeout: 60_000 }, async ({ onTestFinished }) => {
   // The thread never accepts. Once its backlog is full, Linux drops further connection requests.
   const listener = new Worker(
     `const server = require('node:net').createServer().listen({ host: '127.0.0.1', port: 0, backlog: 1 }, () => {

@@ -1,4 +1,7 @@
-/** What a channel says of calls that fail, by real sockets: above all whether any of the request can have left (`sent`). */
+/**
+ * What a channel says of calls that fail, by real sockets: above all whether any of the request can have left (`sent`).
+ * @module-tag slow
+ */
 import { constants } from 'node:http2';
 import { afterEach, describe, expect, test } from 'vitest';
 import { TcpProxy } from '../../../cluster/links.ts';

@@ -1,6 +1,7 @@
 /**
  * Watches and views over a whole cluster on time that the test moves, while members are killed, cut off and compacted, and readers dawdle:
  * every watch tells every revision once, or says that it listed anew, and every view is in the end what there is.
+ * @module-tag slow
  */
 import { expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
@@ -104,7 +105,7 @@ async function run(seed: number): Promise<{ readonly resyncs: number; readonly r
 
 const seeds = Number(process.env['LEASEHOLD_WATCH_SEEDS'] ?? 4);
 
-test(`faults of ${seeds} seeds`, { tags: ['slow'], timeout: 600_000 }, async () => {
+test(`faults of ${seeds} seeds`, { timeout: 600_000 }, async () => {
   let resyncs = 0;
   for (let seed = 1; seed <= seeds; seed++) {
     try {

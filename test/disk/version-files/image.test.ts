@@ -1,4 +1,7 @@
-/** An image with version files has the records that were written, and gives back the space of those that were swept. */
+/**
+ * An image with version files has the records that were written, and gives back the space of those that were swept.
+ * @module-tag slow
+ */
 
 import { readFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
@@ -11,7 +14,6 @@ import { fileBytes, Subject, textsOf } from './subject.ts';
 
 test.each([0, 1, 20])(
   'random changes, of which %i writes came before the first file, read as they were written',
-  { tags: ['slow'] },
   async (before) => {
     const prng = new Prng(BigInt(before), 'version files');
     const subject = await Subject.create();
@@ -35,7 +37,7 @@ test.each([0, 1, 20])(
   },
 );
 
-test('a batch of many runs, with a value larger than one, is whole', { tags: ['slow'] }, async () => {
+test('a batch of many runs, with a value larger than one, is whole', async () => {
   const subject = await Subject.create();
   subject.fill(5_000, 'a');
   subject.feeder.do(put('large', '\xff'.repeat(5_000_000)));

@@ -1,4 +1,7 @@
-/** A member has version files only where they close no way back, and IDENTITY says so first (D5). It guards their merges. */
+/**
+ * A member has version files only where they close no way back, and IDENTITY says so first (D5). It guards their merges.
+ * @module-tag slow
+ */
 
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

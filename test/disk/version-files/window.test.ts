@@ -1,4 +1,7 @@
-/** A window of any size gives what the whole file gives. A start would hide a fault here, as it then reads the image another way. */
+/**
+ * A window of any size gives what the whole file gives. A start would hide a fault here, as it then reads the image another way.
+ * @module-tag slow
+ */
 import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -49,26 +52,22 @@ function linesOf(file: FileBytes, checks: boolean): string[] {
 
 const windowOf = (bytes: number): FileWindow => new FileWindow(new Viewed(Buffer.alloc(bytes)));
 
-test.each([true, false])(
-  'records that end anywhere in a window, or exceed it; checksums: %s',
-  { tags: ['slow'] },
-  async (checks) => {
-    const prng = new Prng(1n, 'window');
-    const path = join(await scratchDirectory(), 'file');
-    const windows = [...[1, 3, 47, 100, 4_095, 4_096, 4_099].map(windowOf), new FileWindow()];
-    for (let round = 0; round < 12; round++) {
-      const bytes = drawFile(prng, round % 4 === 0 ? [0, 9_000, 70_000] : [0, 1, 30, 700]);
-      // What a crash has left behind the listed length is not read.
-      writeFileSync(path, Buffer.concat([bytes, Buffer.alloc(5_000, 7)]));
-      const wanted = linesOf(wholeFile(bytes), checks);
-      expect(wanted).toHaveLength(versionCount);
-      for (const window of windows) {
-        expect(await window.over(path, bytes.length, () => linesOf(window, checks))).toEqual(wanted);
-        expect(window.overBytes(bytes, () => linesOf(window, checks))).toEqual(wanted);
-      }
+test.each([true, false])('records that end anywhere in a window, or exceed it; checksums: %s', async (checks) => {
+  const prng = new Prng(1n, 'window');
+  const path = join(await scratchDirectory(), 'file');
+  const windows = [...[1, 3, 47, 100, 4_095, 4_096, 4_099].map(windowOf), new FileWindow()];
+  for (let round = 0; round < 12; round++) {
+    const bytes = drawFile(prng, round % 4 === 0 ? [0, 9_000, 70_000] : [0, 1, 30, 700]);
+    // What a crash has left behind the listed length is not read.
+    writeFileSync(path, Buffer.concat([bytes, Buffer.alloc(5_000, 7)]));
+    const wanted = linesOf(wholeFile(bytes), checks);
+    expect(wanted).toHaveLength(versionCount);
+    for (const window of windows) {
+      expect(await window.over(path, bytes.length, () => linesOf(window, checks))).toEqual(wanted);
+      expect(window.overBytes(bytes, () => linesOf(window, checks))).toEqual(wanted);
     }
-  },
-);
+  }
+});
 
 test.each([true, false])('damage reads alike; checksums: %s', async (checks) => {
   const prng = new Prng(2n, 'window');
