@@ -65,7 +65,9 @@ async function parseMaterial(sources: Sources, settings: TlsSettings, strict: bo
   const caSource = sources.get(`${prefix}trusted-ca-file`);
   const cas = caSource && readCertificates(caSource);
   // Session tickets cost a fifth of a handshake, and gRPC clients do not use them.
-  const shared = { ...trusting(cas?.pem), minVersion, maxVersion, ciphers, secureOptions: constants.SSL_OP_NO_TICKET };
+  // Renegotiation could replace a certificate after it has been verified.
+  const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION;
+  const shared = { ...trusting(cas?.pem), minVersion, maxVersion, ciphers, secureOptions };
   const server = ownCertificate(sources, prefix, shared);
   assert(server !== undefined, 'TLS settings name a certificate and a key');
   const client = ownCertificate(sources, `${prefix}client-`, shared);

@@ -257,3 +257,22 @@ test('a file that is missing or no certificate is named with its flag', async ()
   await expect(TlsDoor.open({ ...settings, caFile: path('key.pem') }, log)).rejects.toThrow('--trusted-ca-file: ');
   await expect(TlsDoor.open({ ...settings, crlFile: path('ca.pem') }, log)).rejects.toThrow('--client-crl-file: ');
 });
+
+test.each(['', 'peer-'] as const)('--%scert-file: renegotiation is refused, also after a reload', async (prefix) => {
+  const renegotiate = async () => {
+    const socket = connect({ host: '127.0.0.1', port: fixture.port, ca: ca.cert, ...client, maxVersion: 'TLSv1.2' });
+    await once(socket, 'secureConnect');
+    return await new Promise((resolve) => {
+      socket.on('error', resolve).resume();
+      socket.renegotiate({}, (error) => resolve(error ?? 'renegotiated'));
+    }).finally(() => socket.destroy());
+  };
+  put('reloaded.pem', `${member.cert}${member.key}`);
+  await start({ prefix, certFile: path('reloaded.pem'), keyFile: path('reloaded.pem') });
+  expect(String(await renegotiate())).toContain('no renegotiation');
+  const next = make('n2', 'host');
+  put('reloaded.pem', `${next.cert}${next.key}`);
+  await door.readAgain();
+  expect(told.join('\n')).toContain('new TLS files are used');
+  expect(String(await renegotiate())).toContain('no renegotiation');
+});
