@@ -168,7 +168,9 @@ class FileReader {
       const near = nearestName(key, section === '' ? [...flagNames, ...sections.keys()] : flagNames);
       const hint = near === undefined ? '' : ` (did you mean ${near}?)`;
       this.#warnings.push(`line ${line} of ${this.#path}: ${path} is no flag and is passed over${hint}`);
-      if (isSet(value)) this.#ignored.push({ path, line });
+      // A top-level key may exist only to define an anchor.
+      const definesAnchor = section === '' && given?.anchor !== undefined;
+      if (isSet(value) && !definesAnchor) this.#ignored.push({ path, line });
       return;
     }
     const text = this.#text(path, line, value);
@@ -203,9 +205,8 @@ class FileReader {
   }
 }
 
-/** False for an empty or negative value, and for one that is only there to be referred to by an alias. */
+/** False for an empty or negative value. */
 function isSet(node: Node | null | undefined): boolean {
-  if (node === null || node === undefined || node.anchor !== undefined) return false;
   if (isSeq(node) || isMap(node)) return node.items.length > 0;
   return isScalar(node) && !/^(|~|null|false|no?|off)$/i.test(String(node.value));
 }

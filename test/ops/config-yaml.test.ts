@@ -132,3 +132,15 @@ it.each([
 ])('%j is refused with its line', (text, line) => {
   expect(refusal(text)).toContain(line);
 });
+
+it.each([
+  'client-transport-security:\n  allowed-cns: &names [app]',
+  'x-names: &names [app]\nclient-transport-security:\n  allowed-cns: *names',
+  'x-names: &names [app]\nallowed-cns: *names',
+])('a misspelled restriction with an anchor or alias is an error: %j', (text) => {
+  expect(refusal(text)).toContain('allowed-cns is an unknown key');
+});
+
+it('an unknown top-level key may define an anchor', () => {
+  expect(read('x-allowed-cn: &name app\nname: *name').name).toBe('app');
+});
