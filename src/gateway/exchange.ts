@@ -39,6 +39,8 @@ export interface HttpConnections {
   mayKeep(request: HttpRequest, bytes: number): boolean;
   /** Whether so much is buffered that the next response need not be produced. */
   isFull(request: HttpRequest): boolean;
+  /** Resets the HTTP/2 stream, or closes the HTTP/1.1 connection without waiting for earlier pipelined responses. */
+  abort(request: HttpRequest): void;
 }
 
 /** A handler that reads the body must add its listeners before it returns. */

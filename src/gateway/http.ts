@@ -84,7 +84,7 @@ async function answer(
   const page = typeof found === 'string' ? apiPages[found] : await pageFor(request, url, options);
   if (!connections.mayKeep(request, page.body.length)) {
     // Only a faulty client requests megabytes of pages without reading them.
-    request.socket.destroy();
+    connections.abort(request);
     return;
   }
   response.writeHead(page.status, {

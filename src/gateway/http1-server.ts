@@ -134,6 +134,10 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     return this.#peers.get(request.socket)?.connection.full ?? false;
   }
 
+  abort(request: HttpRequest): void {
+    request.socket.destroy();
+  }
+
   /** Node closes idle connections only of servers that listen. */
   drain(): void {
     this.#draining = true;

@@ -104,6 +104,10 @@ class Http2Exchange extends EventEmitter implements HttpResponse, HttpConnection
     return this.#connection.full;
   }
 
+  abort(): void {
+    this.destroy();
+  }
+
   // StreamUser
 
   body(bytes: Uint8Array, from: number, to: number): void {

@@ -15,6 +15,8 @@ export class Http2Request extends EventEmitter implements HttpRequest {
   readonly #stream: Stream;
   #paused = false;
   #buffered: HeldBytes | undefined;
+  /** Emitted bytes that still count against the flow-control windows, because a paused listener may hold them. */
+  #uncreditedBytes = 0;
   #endPending = false;
 
   constructor(stream: Stream, head: RequestHead, socket: Socket) {
@@ -33,6 +35,7 @@ export class Http2Request extends EventEmitter implements HttpRequest {
   resume(): void {
     if (!this.#paused) return;
     this.#paused = false;
+    this.#returnCredit();
     queueMicrotask(() => this.#deliver());
   }
 
@@ -51,12 +54,20 @@ export class Http2Request extends EventEmitter implements HttpRequest {
     const chunk = this.#buffered?.bytes;
     this.#buffered = undefined;
     if (chunk !== undefined) {
-      this.#stream.took(chunk.length);
+      this.#uncreditedBytes += chunk.length;
       this.emit('data', chunk);
+      this.#returnCredit();
     }
     if (!this.#endPending) return;
     this.#endPending = false;
     this.emit('end');
+  }
+
+  #returnCredit(): void {
+    const bytes = this.#uncreditedBytes;
+    if (this.#paused || bytes === 0) return;
+    this.#uncreditedBytes = 0;
+    this.#stream.took(bytes);
   }
 }
 

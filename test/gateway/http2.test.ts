@@ -3,9 +3,12 @@ import { once } from 'node:events';
 import { connect, constants } from 'node:http2';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
+import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { BodyBudget, JsonBody } from '../../src/gateway/body.ts';
 import { consolePage } from '../../src/gateway/console-page.ts';
+import { Http2Request } from '../../src/gateway/http2-request.ts';
+import { SendBudget } from '../../src/grpc/send-budget.ts';
 import { Fixture, until } from '../services/wire-client.ts';
 
 async function start(options = {}, settings = {}) {
@@ -154,4 +157,30 @@ test('an incomplete body is copied, so that tiny chunks cost no more than their 
     return body.next(false);
   });
   expect(String(results.at(-1).json)).toBe('{"a":1}');
+});
+
+test('a chunk that pauses the request returns its window credit once, on resume', async () => {
+  const credits = [];
+  const request = new Http2Request({ took: (bytes) => credits.push(bytes) }, { fields: [] }, undefined);
+  request.on('data', () => request.pause());
+  request.receive(Buffer.alloc(10), 0, 10);
+  request.receive(Buffer.alloc(20), 0, 20);
+  expect(credits).toEqual([]);
+  for (const expected of [[10], [10, 20], [10, 20]]) {
+    request.resume();
+    await setImmediate();
+    expect(credits).toEqual(expected);
+  }
+  request.removeAllListeners('data').receive(Buffer.alloc(30), 0, 30);
+  expect(credits).toEqual([10, 20, 30]);
+});
+
+test('a page that exceeds the send budget resets only its stream', async () => {
+  const { call, post } = await start();
+  const admit = vi.spyOn(SendBudget.prototype, 'admit').mockReturnValueOnce(false);
+  onTestFinished(() => admit.mockRestore());
+  const stream = post('/version', { ':method': 'GET' }).on('error', () => {});
+  await until(() => stream.closed, 'the stream is closed');
+  expect(stream.rstCode).toBe(constants.NGHTTP2_CANCEL);
+  expect((await call('/version')).status).toBe(200);
 });
