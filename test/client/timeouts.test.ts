@@ -14,14 +14,14 @@ test('the timeout of register covers the grant, the read and the put', () =>
     });
   }));
 
-test('the timeout of a view covers all pages', () =>
+test('the timeout of a view applies to each page, and an outage ends the call after one timeout', () =>
   simulated(async ({ host, client, timed }) => {
-    for (let batch = 0; batch < 8; batch++)
-      await client
-        .txn()
-        .then((t) => Array.from({ length: 128 }, (_, i) => t.put(`k/${batch}/${i}`, '')))
-        .commit();
+    for (const key of ['k/a', 'k/b', 'k/c']) await client.put(key, '');
     host.slow(0, 400);
+    const slow = await timed(client.view({ prefix: 'k/' }, undefined, { timeout: '1s', pageSize: 1 }));
+    expect(slow.error).toBeUndefined();
+    expect(slow.ms).toBeGreaterThan(1_000);
+    host.isolate();
     expect(await timed(client.view({ prefix: 'k/' }, undefined, { timeout: '1s' }))).toMatchObject({
       ms: expect.closeTo(1_000, -1),
       error: { code: 'timeout' },

@@ -2,7 +2,6 @@
  * Reads a range page by page at one revision: that of the first page, or a given one. Throws `compacted` if that revision is compacted
  * before the last page, as the remaining pages could only be read at another revision.
  */
-import { budgetOf } from '../budget.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -28,12 +27,11 @@ const pageSizeDefault = 1_000;
 const attemptsMax = 5;
 const zero = Uint8Array.of(0);
 
-/** Yields at least one page; the last may be empty. By default the timeout applies to each page. Keys are in byte order. */
+/** Yields at least one page; the last may be empty. `settings` apply to each page. Keys are in byte order. */
 export async function* listPages<T>(
   { calls, namespace }: Core,
   range: KeyRange,
   { pageSize = pageSizeDefault, revision: asked = 0n, codec, keysOnly = false, ...settings }: ScanOptions<T>,
-  nextSettings: () => CallSettings = () => settings,
 ): AsyncGenerator<Page<T>, void, undefined> {
   if (!Number.isSafeInteger(pageSize) || pageSize < 1)
     throw new LeaseError('invalid_argument', `pageSize ${pageSize} is not a positive whole number`);
@@ -42,12 +40,7 @@ export async function* listPages<T>(
   let { key, rangeEnd } = wireRange(range, namespace);
   let revision = count64(asked, 'revision');
   for (;;) {
-    const answer = await calls.call(
-      'range',
-      { key, rangeEnd, limit, revision, keysOnly },
-      { kind: 'read' },
-      nextSettings(),
-    );
+    const answer = await calls.call('range', { key, rangeEnd, limit, revision, keysOnly }, { kind: 'read' }, settings);
     if (revision === 0n) revision = headerOf(answer).revision;
     yield { items: answer.kvs.map((kv) => new KeyValue(kv, reading)), revision };
     const last = answer.kvs.at(-1);
@@ -58,13 +51,11 @@ export async function* listPages<T>(
 
 /** Reads a whole range at one revision. Starts over if a compaction interrupts it, for up to five attempts. */
 export async function listAll<T>(core: Core, range: KeyRange, options: ScanOptions<T>): Promise<Page<T>> {
-  // The caller's timeout covers all pages. The default applies to each, so that a range of any size can be read.
-  const budget = options.timeout === undefined ? undefined : budgetOf(core, options);
   for (let attempt = 1; ; attempt++) {
     const items: KeyValue<T>[] = [];
     let revision = 0n;
     try {
-      for await (const page of listPages(core, range, options, budget)) {
+      for await (const page of listPages(core, range, options)) {
         items.push(...page.items);
         revision = page.revision;
       }
