@@ -59,7 +59,7 @@ function startFailure(program: string, { code = '', message }: NodeJS.ErrnoExcep
   return { text: `exec: ${JSON.stringify(program)}: ${startErrors[code] ?? message}`, code: 1 };
 }
 
-function exitFailure(code: number | null, signal: NodeJS.Signals | null): ChildFailure | undefined {
+export function exitFailure(code: number | null, signal: NodeJS.Signals | null): ChildFailure | undefined {
   if (signal !== null) return { text: `signal: ${signalNames[signal] ?? signal}`, code: 255 };
   return code === 0 || code === null ? undefined : { text: `exit status ${code}`, code };
 }

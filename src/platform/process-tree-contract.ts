@@ -6,6 +6,8 @@ export interface TreeId {
   readonly name: string;
   /** The process that starts the command. It is not part of the tree. */
   readonly owner: number;
+  /** The leader of the session that was created for the command, if any. It is part of the tree. */
+  readonly leader?: number | undefined;
   /** The command's PID; undefined until it has started. */
   readonly root?: number | undefined;
   /** The wall-clock time just before the command started. */

@@ -10,17 +10,21 @@ export class UnixProcessTree implements ProcessTree {
   readonly #id: TreeId;
   readonly #readTable: typeof readProcessTable;
   #owner: ProcessInfo | undefined;
-  /** Members by PID, the oldest first. Before the first scan, only the PID of the command is known. */
+  /** Members by PID, the oldest first. Before the first scan, only the PIDs of the command and its session leader are known. */
   #members = new Map<number, Partial<ProcessInfo>>();
   /** Sessions that members created. An empty one is dropped, because its ID can be reused. */
   #sessions = new Set<number>();
+  /** Sessions that the last scan dropped. It misses a child whose parent forks and exits meanwhile, so the next scan checks again. */
+  #dropped: readonly number[] = [];
 
   constructor(id: TreeId, readTable: typeof readProcessTable = readProcessTable) {
     this.#id = id;
     this.#readTable = readTable;
-    if (id.root === undefined) return;
-    this.#members.set(id.root, {});
-    this.#sessions.add(id.root);
+    for (const pid of [id.leader, id.root]) {
+      if (pid === undefined) continue;
+      this.#members.set(pid, {});
+      this.#sessions.add(pid);
+    }
   }
 
   scan(): readonly TreeMember[] {
@@ -30,7 +34,7 @@ export class UnixProcessTree implements ProcessTree {
       // For example, `ps` cannot start at the process limit. The known members can still be stopped.
       for (const pid of this.#members.keys()) if (!signalPid(pid, 0)) this.#members.delete(pid);
     }
-    const attached = [undefined, this.#id.root, this.#owner?.session];
+    const attached = [undefined, this.#id.leader, this.#id.root, this.#owner?.session];
     return [...this.#members].map(([pid, { session }]) => ({ pid, isDaemon: !attached.includes(session) }));
   }
 
@@ -54,6 +58,8 @@ export class UnixProcessTree implements ProcessTree {
 
   #update(table: readonly ProcessInfo[]): void {
     this.#owner ??= table.find(({ pid }) => pid === this.#id.owner);
+    const previous = [...this.#sessions];
+    for (const session of this.#dropped) if (!table.some(({ pid }) => pid === session)) this.#sessions.add(session);
     const candidates = table.toSorted((a, b) => a.started - b.started);
     const found = new Set(candidates.filter((each) => this.#isMember(each)));
     // The iteration includes the processes that it adds.
@@ -63,6 +69,10 @@ export class UnixProcessTree implements ProcessTree {
     const inOwnSession = members.filter(({ pid, session }) => pid === session || this.#sessions.has(session));
     this.#sessions = new Set(inOwnSession.map(({ session }) => session));
     this.#members = new Map(members.map((each) => [each.pid, each]));
+    // The command may create a session and exit before the next scan.
+    const { root } = this.#id;
+    if (root !== undefined && this.#members.has(root)) this.#sessions.add(root);
+    this.#dropped = previous.filter((session) => !this.#sessions.has(session));
   }
 
   #isMember({ pid, session, started, environment }: ProcessInfo): boolean {

@@ -1,6 +1,6 @@
 /**
  * A process tree on Windows. `taskkill /T` reaches the descendants of a running process. The children of a process that has exited keep
- * its PID as their parent, so they are looked up in the process table. That starts PowerShell, and so is done only when a member exits.
+ * its PID as their parent, so they are looked up in the process table. That starts PowerShell, and so is done only after the command exits.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -16,17 +16,19 @@ const clockTickMs = 20;
 export class WindowsProcessTree implements ProcessTree {
   readonly #readTable: () => readonly Row[];
   /** The start time of each known member, by PID. */
-  readonly #members = new Map<number, number>();
+  #members = new Map<number, number>();
+  /** The command's PID, until it exits. Its start time is only a lower bound. */
+  #root: number | undefined;
 
   constructor({ root, startedMs = 0 }: TreeId, readTable: () => readonly Row[] = readWindowsTable) {
     this.#readTable = readTable;
+    this.#root = root;
     if (root !== undefined) this.#members.set(root, startedMs - clockTickMs);
   }
 
   scan(): readonly TreeMember[] {
-    const exited = [...this.#members.keys()].filter((pid) => !signalPid(pid, 0));
-    if (exited.length > 0) this.#addDescendants(exited);
-    for (const pid of exited) this.#members.delete(pid);
+    const isRunning = this.#root !== undefined && signalPid(this.#root, 0);
+    if (!isRunning && this.#members.size > 0) this.#update();
     return [...this.#members.keys()].map((pid) => ({ pid, isDaemon: false }));
   }
 
@@ -37,15 +39,27 @@ export class WindowsProcessTree implements ProcessTree {
   }
 
   /** Windows reuses PIDs quickly, so a child counts only if it started while its parent's PID belonged to the member. */
-  #addDescendants(exited: readonly number[]): void {
+  #update(): void {
+    // Checked first, so that the table contains every child of a member that counts as exited.
+    const inUse = new Set([...this.#members.keys()].filter((pid) => pid !== this.#root && signalPid(pid, 0)));
     const table = this.#readTable();
+    const starts = new Map<number, number>(table.map(({ pid, started }) => [pid, started]));
+    const running = new Map<number, number>(
+      [...this.#members].filter(([pid, since]) => inUse.has(pid) && (starts.get(pid) ?? since) === since),
+    );
+    const parents = [...this.#members];
     // The iteration includes the processes that it adds.
-    for (const [member, since] of this.#members) {
-      const reused = exited.includes(member) ? table.find(({ pid }) => pid === member) : undefined;
-      const until = reused?.started ?? Number.POSITIVE_INFINITY;
-      for (const { pid, parent, started } of table)
-        if (parent === member && started >= since && started < until) this.#members.set(pid, started);
+    for (const [member, since] of parents) {
+      const current = starts.get(member) ?? since;
+      const until = current === since ? Number.POSITIVE_INFINITY : current;
+      for (const { pid, parent, started } of table) {
+        if (parent !== member || started < since || started >= until || running.has(pid)) continue;
+        running.set(pid, started);
+        parents.push([pid, started]);
+      }
     }
+    this.#members = running;
+    this.#root = undefined;
   }
 }
 

@@ -1,5 +1,4 @@
 /** Starts a command so that all its descendants can be found and stopped later, also by another process. */
-import type { SpawnOptions } from 'node:child_process';
 import { closeSync, constants, openSync } from 'node:fs';
 import type { ProcessTree, TreeId } from './process-tree-contract.ts';
 import { UnixProcessTree } from './process-tree-unix.ts';
@@ -18,21 +17,22 @@ export const stopSignals: readonly NodeJS.Signals[] = [
 /** Lists the names of the trees that a process belongs to. Trees can be nested. */
 const treeVariable = 'LEASEHOLD_PROCESS_TREE';
 
-/** The options with which to spawn the command. */
-export function treeSpawnOptions(name: string, env: NodeJS.ProcessEnv): SpawnOptions {
-  if (isWindows) return { env };
-  return {
-    env: { ...env, [treeVariable]: `${env[treeVariable] ?? ''} ${name}`.trim() },
-    // A new session makes descendants easier to find, but it has no controlling terminal.
-    detached: !hasControllingTerminal(),
-  };
+/** The environment with which to spawn the command. */
+export function treeEnvironment(name: string, env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  return isWindows ? env : { ...env, [treeVariable]: `${env[treeVariable] ?? ''} ${name}`.trim() };
+}
+
+/** Whether to run the command in a new session. That makes descendants easier to find, but it has no controlling terminal. */
+export function needsSession(): boolean {
+  return !isWindows && !hasControllingTerminal();
 }
 
 export function openTree(id: TreeId): ProcessTree {
   return isWindows ? new WindowsProcessTree(id) : new UnixProcessTree(id);
 }
 
-function hasControllingTerminal(): boolean {
+export function hasControllingTerminal(): boolean {
+  if (isWindows) return false;
   try {
     closeSync(openSync('/dev/tty', constants.O_RDONLY | constants.O_NONBLOCK));
     return true;

@@ -63,6 +63,23 @@ test('on Windows, orphans of the command are members, but children of other user
   expect(pidsOf(new WindowsProcessTree({ root, startedMs: 1_000 }, () => table))).toEqual([12, 8]);
 });
 
+test('on Windows, a member remains if the table is unavailable, but not if its PID is reused', () => {
+  const [root, pid] = [2 ** 30, process.pid];
+  const member = { pid, parent: root, started: 1_100 };
+  const reused = [
+    { pid, parent: 4, started: 2_000 },
+    { pid: 8, parent: pid, started: 1_500 },
+    { pid: 12, parent: pid, started: 2_100 },
+  ];
+  const tables = [[member], [member], [], reused];
+  const tree = new WindowsProcessTree({ root, startedMs: 1_000 }, () => tables.shift());
+  expect([...tables].map(() => pidsOf(tree))).toEqual([[pid], [pid], [pid], [8]]);
+});
+
+test('a session that the command creates between scans belongs to the tree', () => {
+  expect(scans([row(20, 10, 5)], [row(21, 1, 20)])).toEqual([[20], [21]]);
+});
+
 test('ps, as used on macOS, finds a detached process by its environment', async (ctx) => {
   if (process.platform === 'win32' || !existsSync('/bin/ps') || realpathSync('/bin/ps').endsWith('busybox'))
     ctx.skip('needs the ps of macOS, BSD or procps');
@@ -75,4 +92,8 @@ test('ps, as used on macOS, finds a detached process by its environment', async 
   tree.terminate();
   expect(await once(child, 'exit')).toEqual([null, 'SIGTERM']);
   expect(pidsOf(tree)).toEqual([]);
+});
+
+test('a session is forgotten after two empty scans, but not after one', () => {
+  expect(scans([], [row(21, 1, 20)], [], [], [row(22, 1, 20)])).toEqual([[], [21], [], [], []]);
 });

@@ -1,11 +1,12 @@
 /** Runs a command under a lock, and keeps its supervisor informed about the lease, the lock and signals. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { onAbort } from '../../client/abort.ts';
-import { treeSpawnOptions } from '../../platform/process-tree.ts';
-import { type ChildFailure, startChild } from '../child.ts';
+import { hasControllingTerminal, needsSession, treeEnvironment } from '../../platform/process-tree.ts';
+import type { ChildFailure } from '../child.ts';
 import type { Context } from '../context.ts';
 import { Exit, exitCodes } from '../exit.ts';
 import { type Deadline, deadlineIn, expiryGraceMs, killMarginMs, msUntil } from './deadline.ts';
+import { directLauncher, type Launcher, sessionLauncher } from './launcher.ts';
 import { type Holder, lossReason, notRenewed } from './loss.ts';
 import type { JobEvent, JobState } from './supervision.ts';
 import { Supervisor } from './supervisor.ts';
@@ -17,9 +18,12 @@ const shownPidsMax = 10;
 /** Settles when the command's process tree has exited. Throws an `Exit` if the command failed or the lock was lost. */
 export async function runJob(context: Context, holder: Holder, program: readonly string[]): Promise<void> {
   const supervisor = await Supervisor.start();
+  let launcher = directLauncher;
   try {
-    await new Job(context, holder, supervisor).run(program);
+    if (needsSession()) launcher = await sessionLauncher();
+    await new Job(context, holder, supervisor).run(program, launcher);
   } finally {
+    launcher.close();
     supervisor.close();
   }
 }
@@ -46,16 +50,16 @@ class Job {
     };
   }
 
-  async run(program: readonly string[]): Promise<void> {
-    const { tree } = this.#state;
-    const options = treeSpawnOptions(tree.name, this.#environment());
+  async run(program: readonly string[], launcher: Launcher): Promise<void> {
+    const tree = { ...this.#state.tree, leader: launcher.leader };
+    const env = treeEnvironment(tree.name, this.#environment());
     await this.#untilSafeToStart();
     // If leasectl is killed before it can send the PID, the supervisor finds the command by the tree's name.
-    this.#update({});
+    this.#update({ tree });
     const startedMs = Date.now();
-    const { pid, ended } = startChild(program, options);
+    const { pid, ended } = await launcher.start({ program, env });
     this.#update({ tree: { ...tree, root: pid, startedMs } });
-    const failure = await this.#supervise(ended, options.detached === false);
+    const failure = await this.#supervise(ended, hasControllingTerminal());
     if (this.#loss !== undefined) {
       await this.#loss;
       throw new Exit(failure?.code ?? exitCodes.error, `lock lost (${failure?.text ?? 'exit status 0'})`);

@@ -41,6 +41,9 @@ export class Supervision {
   #changedMs = monotonicMs();
   #graceEndMs = Number.POSITIVE_INFINITY;
   #wasEmpty = false;
+  /** The result of the last scan. */
+  #pids: readonly number[] = [];
+  #immediate: NodeJS.Immediate | undefined;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(state: JobState, listener: (event: JobEvent) => void, tree: ProcessTree = openTree(state.tree)) {
@@ -59,18 +62,24 @@ export class Supervision {
   }
 
   #schedule(delayMs: number): void {
+    clearImmediate(this.#immediate);
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.#step(), Math.max(0, delayMs));
   }
 
   #step(): void {
+    // A scan can block for seconds. Renewals are not received meanwhile, so the deadline is valid only before it.
+    if (this.#phase !== 'killing' && msUntil(this.#state.deadline) <= 0) this.#expire();
+    const isDue = this.#msUntilNextPhase() <= 0;
     const members = this.#tree.scan();
     const pids = members.map(({ pid }) => pid);
-    if (this.#phase === 'running' && this.#msUntilNextPhase() <= 0) this.#terminate(pids);
-    if (this.#phase === 'terminating' && this.#msUntilNextPhase() <= 0) this.#enter('killing');
-    if (this.#phase === 'killing' && pids.length > 0) this.#kill(pids);
+    this.#pids = pids;
+    if (isDue && this.#phase === 'running') this.#terminate(pids);
+    else if (isDue) this.#enter('killing');
+    if (this.#phase === 'killing') this.#kill(pids);
     const attached = members.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
-    const background = this.#state.leaveBackground ? [] : attached;
+    // If the session leader is killed, the command counts as exited although it may still run.
+    const background = this.#state.leaveBackground ? pids.filter((pid) => pid === this.#state.tree.root) : attached;
     this.#waitFor(this.#phase === 'running' ? background : pids);
   }
 
@@ -87,7 +96,8 @@ export class Supervision {
     const waitedMs = monotonicMs() - this.#changedMs;
     if (this.#phase === 'running' && exited && !isEmpty && waitedMs >= quietMs) this.#report('background', pids);
     const scanMs = isEmpty ? scanMsMin : Math.max(scanMsMin, waitedMs / 2);
-    this.#schedule(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase()));
+    // An immediate runs after pending messages have been received; a timer may run before.
+    this.#immediate = setImmediate(() => this.#schedule(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase())));
   }
 
   #msUntilNextPhase(): number {
@@ -97,10 +107,17 @@ export class Supervision {
     return Number.POSITIVE_INFINITY;
   }
 
+  /** Kills the known processes without waiting for a scan. */
+  #expire(): void {
+    if (this.#state.stop === undefined) this.#report('expiring', this.#pids);
+    this.#enter('killing');
+    this.#kill(this.#pids);
+  }
+
   #terminate(pids: readonly number[]): void {
-    const { stop, graceMs, deadline } = this.#state;
+    const { stop, graceMs } = this.#state;
     // Windows has no SIGTERM. Waiting helps there only after Ctrl-C, which the console also sends to the command.
-    const isGraceful = msUntil(deadline) > 0 && (this.#tree.terminate !== undefined || stop === 'interrupted');
+    const isGraceful = this.#tree.terminate !== undefined || stop === 'interrupted';
     if (isGraceful) this.#tree.terminate?.();
     this.#enter(isGraceful ? 'terminating' : 'killing');
     this.#graceEndMs = monotonicMs() + graceMs;
@@ -108,6 +125,7 @@ export class Supervision {
   }
 
   #kill(pids: readonly number[]): void {
+    if (pids.length === 0) return;
     this.#tree.kill();
     this.#report(monotonicMs() - this.#changedMs < quietMs ? 'killed' : 'unkillable', pids);
   }

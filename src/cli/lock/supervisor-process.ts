@@ -1,5 +1,11 @@
-/** The supervisor process of `leasectl lock`. It runs in its own session, so it can stop the command if leasectl is killed or suspended. */
+/**
+ * The supervisor process of `leasectl lock`. It runs in its own session, so it can stop the command if leasectl is killed or suspended.
+ * With the argument `session`, the process is the leader of the command's session instead.
+ */
+
 import { stopSignals } from '../../platform/process-tree.ts';
+import { msUntil } from './deadline.ts';
+import { leadSession } from './launcher.ts';
 import { type JobEvent, type JobState, Supervision } from './supervision.ts';
 
 let latest: JobState | undefined;
@@ -15,13 +21,24 @@ function send(message: JobEvent | 'ready'): void {
   process.send?.(message, () => {});
 }
 
-// A service manager signals all processes of a service at once. This one must outlive the command.
-for (const signal of stopSignals) process.on(signal, () => {});
-process.on('message', (state: JobState) => {
-  latest = state;
-  if (state.tree.root !== undefined || state.exited) supervise(state);
-});
-process.on('disconnect', () => {
-  if (latest !== undefined) supervise({ ...latest, stop: 'lost', exited: true });
-});
+function listen(): void {
+  let timer: NodeJS.Timeout | undefined;
+  // A service manager signals all processes of a service at once. This one must outlive the command.
+  for (const signal of stopSignals) process.on(signal, () => {});
+  process.on('message', (state: JobState) => {
+    latest = state;
+    clearTimeout(timer);
+    if (state.tree.root !== undefined || state.exited || supervision !== undefined) supervise(state);
+    // leasectl may be suspended before it can pass on the command's PID.
+    else if (state.tree.leader !== undefined)
+      timer = setTimeout(() => supervise(state), Math.min(2 ** 31 - 1, msUntil(state.deadline) - state.expiryGraceMs));
+  });
+  process.on('disconnect', () => {
+    clearTimeout(timer);
+    if (latest !== undefined) supervise({ ...latest, stop: 'lost', exited: true });
+  });
+}
+
+if (process.argv[2] === 'session') leadSession();
+else listen();
 send('ready');

@@ -1,8 +1,6 @@
 /** Starts the supervisor process and communicates with it. If that process dies, supervision continues inside leasectl. */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
-import { Exit, exitCodes } from '../exit.ts';
+import type { ChildProcess } from 'node:child_process';
+import { startProcess } from './subprocess.ts';
 import { type JobEvent, type JobState, Supervision } from './supervision.ts';
 
 export class Supervisor {
@@ -18,22 +16,8 @@ export class Supervisor {
   }
 
   /** Resolves when the process is ready to supervise. */
-  static start(): Promise<Supervisor> {
-    const root = dirname(createRequire(import.meta.url).resolve('leasehold/package.json'));
-    const program = join(root, 'dist', 'programs', 'lock-supervisor.cjs');
-    const child = spawn(process.execPath, [program], {
-      env: { ...process.env, NODE_OPTIONS: undefined, NODE_EXTRA_CA_CERTS: undefined },
-      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
-      detached: true,
-      windowsHide: true,
-    });
-    return new Promise((resolve, reject) => {
-      const fail = (cause: string): void =>
-        reject(new Exit(exitCodes.error, `cannot start ${program} (${cause}); the command was not run`));
-      child.once('message', () => resolve(new Supervisor(child)));
-      child.on('error', ({ message }) => fail(message));
-      child.on('exit', (code, signal) => fail(signal ?? `exit status ${code}`));
-    });
+  static async start(): Promise<Supervisor> {
+    return new Supervisor(await startProcess([], 'ignore'));
   }
 
   /** Passes events to `listener`, and resolves when the process tree has exited. */

@@ -44,7 +44,7 @@ test('the command gets standard input and the token, and its exit code is return
 test.each([
   ['no-such-program', /^Error: exec: "no-such-program": executable file not found in \$PATH\n$/],
   ['', /^Error: exec: "": .*\n$/],
-])('the lock is released if the program %j cannot start', async (program, error) => {
+])('the lock is released if the program %j cannot start', { tags: ['slow'] }, async (program, error) => {
   const run = host.lock(['missing', '--', program]);
   expect([await run.closed, run.err]).toEqual([1, expect.stringMatching(error)]);
   expect(await host.client.count({ prefix: 'missing/' })).toBe(0);

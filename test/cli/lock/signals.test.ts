@@ -96,9 +96,34 @@ test('--wait outlasts an outage in which the lease of the waiter expires', async
 
 test('leasectl takes over if the supervisor is killed', async () => {
   const run = await hold('alone');
-  process.kill(Number(execFileSync('pgrep', ['-P', String(run.child.pid), '-f', 'lock-supervisor'])), 'SIGKILL');
+  process.kill(Number(execFileSync('pgrep', ['-P', String(run.child.pid), '-f', 'lock-supervisor.cjs$'])), 'SIGKILL');
   run.child.kill('SIGTERM');
   await expectNoOverlap('alone', () => run.closed);
+});
+
+test('a command that calls setsid holds the lock, and so do its background processes', async () => {
+  const run = host.lock(['setsid', '--grace=500ms', '--', 'setsid', 'sh', '-c', 'env -i sh worker setsid a & exit 7']);
+  await until(() => run.err.includes('background processes') && host.read('setsid'));
+  run.child.kill('SIGTERM');
+  await expectNoOverlap('setsid', () => run.closed);
+  expect(await run.closed).toBe(7);
+});
+
+test('the lock is held while the command outlives its session leader', async () => {
+  const run = host.lock([
+    'leader',
+    '--leave-background',
+    '--grace=500ms',
+    '--',
+    'sh',
+    '-c',
+    'sleep 1; echo $PPID; exec sh worker leader a',
+  ]);
+  await until(() => run.out && host.read('leader'));
+  process.kill(Number(run.out), 'SIGKILL');
+  await until(() => run.err.includes('holding the lock'));
+  run.child.kill('SIGTERM');
+  await expectNoOverlap('leader', () => run.closed);
 });
 
 /** An interactive shell in a terminal of its own tmux server. */

@@ -82,3 +82,30 @@ test('a daemon outlives a command that exits by itself', () => {
   run(60_000, { exited: true });
   expect(Object.keys(times)).toEqual(['done']);
 });
+
+test('a renewal that arrives during a slow scan keeps the job running', () => {
+  const scan = vi
+    .fn(() => [{ pid: 7, isDaemon: false }])
+    .mockImplementationOnce(() => {
+      vi.setSystemTime(10_000);
+      return [{ pid: 7, isDaemon: false }];
+    });
+  const { times, run } = supervise({ scan });
+  run(0);
+  expect(scan).toHaveBeenCalledOnce();
+  run(3_000, { deadline: deadlineIn(() => 9_000) });
+  expect(times).toEqual({});
+});
+
+test('at the deadline, known processes are killed before the scan, and others after it', () => {
+  const calls = [];
+  const scan = () => {
+    calls.push('scan');
+    return [{ pid: 7, isDaemon: false }];
+  };
+  const { run } = supervise({ scan, kill: () => calls.push('kill') });
+  run(8_999);
+  calls.length = 0;
+  run(1);
+  expect(calls).toEqual(['kill', 'scan', 'kill']);
+});

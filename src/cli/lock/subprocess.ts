@@ -1,0 +1,24 @@
+/** Starts the program that acts as the supervisor or the session leader of a command. */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import { Exit, exitCodes } from '../exit.ts';
+
+/** Resolves when the process is ready for messages. It runs in a new session. */
+export function startProcess(args: readonly string[], streams: 'ignore' | 'inherit'): Promise<ChildProcess> {
+  const root = dirname(createRequire(import.meta.url).resolve('leasehold/package.json'));
+  const program = join(root, 'dist', 'programs', 'lock-supervisor.cjs');
+  const child = spawn(process.execPath, [program, ...args], {
+    env: { ...process.env, NODE_OPTIONS: undefined, NODE_EXTRA_CA_CERTS: undefined },
+    stdio: [streams, streams, streams, 'ipc'],
+    detached: true,
+    windowsHide: true,
+  });
+  return new Promise((resolve, reject) => {
+    const fail = (cause: string): void =>
+      reject(new Exit(exitCodes.error, `cannot start ${program} (${cause}); the command was not run`));
+    child.once('message', () => resolve(child));
+    child.on('error', ({ message }) => fail(message));
+    child.on('exit', (code, signal) => fail(signal ?? `exit status ${code}`));
+  });
+}
