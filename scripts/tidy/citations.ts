@@ -1,6 +1,6 @@
 /** Checks that pages which the project's files name exist in the project. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename, join, sep } from 'node:path';
 import type { Problem, Source } from './source.ts';
 
 /** Name of a page, unless a command writes to it. */
@@ -32,6 +32,6 @@ export function checkCitations(root: string, sources: readonly Source[]): readon
 function pagesAt(root: string, path: string): readonly string[] {
   if (path.endsWith('.md')) return [path];
   return readdirSync(join(root, path), { recursive: true })
-    .map((name) => join(path, String(name)))
-    .filter((name) => name.endsWith('.md') && !name.startsWith(join('docs', 'api')));
+    .map((name) => `${path}/${String(name).replaceAll(sep, '/')}`)
+    .filter((name) => name.endsWith('.md') && !name.startsWith('docs/api'));
 }

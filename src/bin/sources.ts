@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
-import { join, relative, resolve } from 'node:path';
+import { join, relative, resolve, sep } from 'node:path';
 import { nameOf } from './compiled.ts';
 
 /** `file`: the program, with its source map beside it. */
@@ -16,7 +16,7 @@ export function showSources(file: string): void {
     table ??= new SourceMap(JSON.parse(readFileSync(`${file}.sources`, 'utf8')));
     const found = table.findEntry(line - 1, column - 1);
     if (!('originalSource' in found)) return undefined;
-    const source = relative(root, join(file, '..', found.originalSource));
+    const source = relative(root, join(file, '..', found.originalSource)).replaceAll(sep, '/');
     return `${source}:${found.originalLine + 1}:${found.originalColumn + 1}`;
   };
   const named = (frame: NodeJS.CallSite): string => {

@@ -87,11 +87,11 @@ function parseUrl(flag: string, text: string): ListenUrl {
   if (scheme.toLowerCase() === 'unixs') throw wrong('asks for TLS on a socket of this machine; use unix://');
   if (scheme.toLowerCase() === 'unix') {
     const path = rest.replace(/^\/\//, '');
-    if (!hasUnixSockets)
-      throw wrong('is a Unix socket, which Node does not support on Windows; use http://127.0.0.1:PORT');
     if (path === '') throw wrong('names no file; write it as unix:///path/to/socket');
     if (Buffer.byteLength(path) > socketPathBytesMax)
       throw wrong(`has a path of more than ${socketPathBytesMax} bytes, which no socket can have; name a shorter one`);
+    if (!hasUnixSockets)
+      throw wrong('is a Unix socket, which Node does not support on Windows; use http://127.0.0.1:PORT');
     return { host: '', port: 0, path, secure, text: `unix://${path}` };
   }
   const match = /^\/\/(\[[^\]]+\]|[^:/]*)(?::(\d*))?(\/.*)?$/.exec(rest);

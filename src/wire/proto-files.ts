@@ -2,7 +2,7 @@
  * Reads the files in `proto/` into plain data that can be stored as text: types, methods and descriptors. This takes a tenth of a second,
  * so the build does it for the programs (`protos.ts`).
  */
-import { relative } from 'node:path';
+import { relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
 import { describeFiles, type FileTexts } from './file-descriptors.ts';
@@ -52,7 +52,9 @@ export function readProtoFiles(): Protos {
   root.loadSync([...protoFiles]);
   root.resolveAll();
   // Our files import each other by their paths within `proto/`.
-  const descriptors = describeFiles(root, (fileName) => relative(fileURLToPath(protoFolder), fileName));
+  const descriptors = describeFiles(root, (fileName) =>
+    relative(fileURLToPath(protoFolder), fileName).replaceAll(sep, '/'),
+  );
   return { types: root.toJSON(), methods: Object.fromEntries(methodsIn(root)), descriptors };
 }
 
