@@ -23,7 +23,7 @@ export const testTags: readonly TestTag[] = [
   { name: 'slow', description: 'takes long, or needs more than Node' },
   requirement('etcd', existsSync(builtEtcd(cacheHere)), 'needs etcd 3.7, which `npm run test:full` builds with Go'),
   requirement('linux', process.platform === 'linux', 'needs Linux (/proc, /dev/full, systemd or all of 127.0.0.0/8)'),
-  requirement('posix', process.platform !== 'win32', 'Windows has no POSIX signals, file modes, Unix sockets or sh'),
+  requirement('posix', process.platform !== 'win32', 'needs POSIX signals, file semantics, Unix sockets or sh'),
 ];
 
 const slowTags = ['slow', 'etcd'];

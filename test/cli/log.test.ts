@@ -173,7 +173,7 @@ describe('the log', () => {
     await overwrite(file, 4_096 + 200, Buffer.alloc(64, 0xff));
     const { code, out, err } = await log(paths);
     expect(code).toBe(1);
-    expect(err).toMatch(new RegExp(`^Error: ${file}: byte 4096: group \\d+ is damaged, [^\\n]*\\n$`));
+    expect(err.replace(file, 'FILE')).toMatch(/^Error: FILE: byte 4096: group \d+ is damaged, [^\n]*\n$/);
     const count = out.trimEnd().split('\n').length;
     expect(count).toBeGreaterThan(5);
     expect(out).toContain(`index=${count} `);

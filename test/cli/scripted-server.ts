@@ -2,6 +2,8 @@
  * A gRPC server that answers from a script, for tests of the tool: responses are made from our own proto files, requests are
  * kept for the test to look at.
  */
+
+import { fileURLToPath } from 'node:url';
 import {
   Server,
   ServerCredentials,
@@ -39,7 +41,7 @@ export class ScriptedServer {
 
   static async start(script: Script): Promise<ScriptedServer> {
     const root = new protobuf.Root();
-    const folder = new URL('../../proto/', import.meta.url).pathname;
+    const folder = fileURLToPath(new URL('../../proto/', import.meta.url));
     root.resolvePath = (_origin, target) => (target.startsWith('google/api/') ? null : `${folder}${target}`);
     root.loadSync('etcd/rpc.proto', { keepCase: true });
     const server = new Server();

@@ -91,7 +91,7 @@ it('misses nothing on etcd when the connection breaks between two batches', {
   }
 });
 
-it('runs a command for each event, and ends with it if it fails', async () => {
+it('runs a command for each event, and ends with it if it fails', { tags: ['posix'] }, async () => {
   const server = await serving(() => ({ header: { revision: 7 }, events: [put, put] }));
   const run = await tool([
     '--endpoints',

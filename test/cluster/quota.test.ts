@@ -217,6 +217,7 @@ test('under load: a snapshot holds all that was acknowledged, hashes agree, and 
     expect((await tool(['snapshot', 'status', file])).out).toMatch(/^[0-9a-f]{1,8}, \d+, \d+, \d+(\.\d)? MB\n$/);
 
     const defrag = tool(['--endpoints', cluster.endpoints.join(','), 'defrag']);
+    let renewals = 0;
     const renewing = (async () => {
       for (let done = false; !done; renewals++) {
         expect(await keepAlive(caller, lease)).toBe(3_600);

@@ -112,7 +112,7 @@ describe('layout', () => {
     ]);
     expect(layout({ members: 5, basePort: undefined, dataDir: 'd' })[4]).toMatchObject({
       clientPort: 52379,
-      logFile: 'd/n5.log',
+      logFile: join('d', 'n5.log'),
     });
   });
 
@@ -165,7 +165,9 @@ describe('start', () => {
     expect(readFileSync(join(dir, 'n3.log'), 'utf8')).toBe('member n3 starts fresh\nmember n3 finds its data\n');
   });
 
-  it('says who died, with the end of its log and how to bring it back; ends when none is left', async () => {
+  it('says who died, with the end of its log and how to bring it back; ends when none is left', {
+    tags: ['posix'],
+  }, async () => {
     const base = await freeBase();
     const started = new Started([`--base-port=${base}`, `--data-dir=${dir}`]);
     await started.heard('Ctrl-C stops everything.');
@@ -179,7 +181,9 @@ describe('start', () => {
     expect(started.lines.at(-1)).toBe('! leasehold: no member is left');
   });
 
-  it('the command that brings a member back is one for a shell, whatever its paths are called', async () => {
+  it('the command that brings a member back is one for a shell, whatever its paths are called', {
+    tags: ['posix'],
+  }, async () => {
     const base = await freeBase();
     const data = join(dir, "it's mine");
     const started = new Started([`--base-port=${base}`, `--data-dir=${data}`]);

@@ -53,7 +53,7 @@ describe('making a member', () => {
     }
   });
 
-  test('where a member lives none is made; rights are ours alone', async () => {
+  test('where a member lives none is made; rights are ours alone', { tags: ['posix'] }, async () => {
     const paths = await freshMember();
     await expect(createMember(paths, creation)).rejects.toThrow(`${paths.member}: already holds a member`);
     for (const path of [paths.member, generationOf(paths).log, generationOf(paths).image]) {

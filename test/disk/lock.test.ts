@@ -20,7 +20,9 @@ async function otherProcess(paths: DataPaths): Promise<{ child: ChildProcess; li
   return { child, line: bytes.toString().trim() };
 }
 
-test('a second holder is refused in one line that names directory, process, host and remedy; releasing frees it', async () => {
+test('a second holder is refused in one line that names directory, process, host and remedy; releasing frees it', {
+  tags: ['posix'],
+}, async () => {
   const paths = dataPaths(join(await scratchDirectory(), 'not', 'there', 'yet'));
   const lock = await lockDataDir(paths);
   expect((await stat(paths.root)).mode & 0o777).toBe(0o700);
@@ -69,7 +71,7 @@ test('on a full disk it says so', () => {
   expect(fileSystemError('/d/LOCK', doing, full).message).toMatch(/; free some space on its disk$/);
 });
 
-test('a data directory that cannot be one is refused with its path', async () => {
+test('a data directory that cannot be one is refused with its path', { tags: ['posix'] }, async () => {
   const file = join(await scratchDirectory(), 'file');
   await writeFile(file, '');
   const refused = lockDataDir(dataPaths(file));

@@ -28,7 +28,7 @@ test('who lives there is told without starting it', async () => {
   expect(await readdir(paths.root)).toEqual(['member']);
 });
 
-test('damage, a later format and a disowned directory are refused by file', async () => {
+test('damage, a later format and a disowned directory are refused by file', { tags: ['posix'] }, async () => {
   const paths = await freshMember();
   const { identity, disowned } = memberPaths(paths.member);
   expect(disownMember(paths, 'nobody of ours has started yet', undefined)).toBe(false);

@@ -69,7 +69,7 @@ test('a table cut short: refused by name, and the process lives', async () => {
   await expectRefused(/it has 5000 bytes instead of \d+/);
 });
 
-test('a table cut to nothing, or gone: refused by name', async () => {
+test('a table cut to nothing, or gone: refused by name', { tags: ['posix'] }, async () => {
   await truncate(table, 0);
   await expectRefused(/it has 0 bytes/);
   await rm(table);

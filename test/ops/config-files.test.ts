@@ -23,13 +23,15 @@ it('a directory that is there, or can be made, passes and is not made', () => {
 
 it('a file in its place, or above it', () => {
   writeFileSync(join(dir, 'file'), '');
-  expect(dataDirMistake(join(dir, 'file'))).toBe(`leasehold: --data-dir: ${dir}/file is not a directory; name another`);
+  expect(dataDirMistake(join(dir, 'file'))).toBe(
+    `leasehold: --data-dir: ${join(dir, 'file')} is not a directory; name another`,
+  );
   expect(dataDirMistake(join(dir, 'file/x'))).toBe(
-    `leasehold: --data-dir: ${dir}/file/x cannot be created: ${dir}/file is not a directory`,
+    `leasehold: --data-dir: ${join(dir, 'file/x')} cannot be created: ${join(dir, 'file')} is not a directory`,
   );
 });
 
-it('no permission', () => {
+it('no permission', { tags: ['posix'] }, () => {
   const locked = join(dir, 'locked');
   mkdirSync(locked);
   chmodSync(locked, 0o555);
@@ -68,7 +70,9 @@ it('a listener’s error becomes a line', async () => {
   ).toContain('this machine has no such address');
 });
 
-it('a directory that an earlier release made with a line end in its name goes on, unless there is one of the name that was meant', () => {
+it('a directory that an earlier release made with a line end in its name goes on, unless there is one of the name that was meant', {
+  tags: ['posix'],
+}, () => {
   const dataDir = join(dir, 'data');
   const marked = { dataDir, markedDataDir: `${dataDir}\r` };
   expect(keptDataDir(marked)).toBe(dataDir);

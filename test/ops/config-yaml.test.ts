@@ -1,7 +1,8 @@
 /** `--config-file`: what etcd reads from such a file, as people save it; and every mistake with its line. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, sep } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type MemberConfig, readConfig } from '../../src/ops/config.ts';
 
@@ -11,7 +12,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
-const sample = new URL('files/etcd-defaults.conf', import.meta.url).pathname;
+const sample = fileURLToPath(new URL('files/etcd-defaults.conf', import.meta.url));
 
 function fileOf(text: string | Uint8Array): string {
   const path = join(home, 'member.yml');
@@ -27,7 +28,7 @@ function refusal(text: string): string {
   const found = readConfig(['--config-file', fileOf(text)], {});
   if (found.type !== 'refused') throw new Error(`not refused: ${text}`);
   expect(found.line).not.toContain('\n');
-  return found.line.replaceAll(home, '');
+  return found.line.replaceAll(home + sep, '/');
 }
 
 describe('what is read', () => {
@@ -109,7 +110,7 @@ listen-client-urls: [http://127.0.0.1:1, http://127.0.0.1:2]
   });
 
   it('unknown keys, keys that stand there twice and an empty file are said', () => {
-    const warned = (text: string) => read(text).warnings.map((line) => line.replaceAll(home, ''));
+    const warned = (text: string) => read(text).warnings.map((line) => line.replaceAll(home + sep, '/'));
     expect(warned('nmae: n1\nname: n2')).toEqual([
       'line 1 of /member.yml: nmae is no flag and is passed over (did you mean name?)',
     ]);

@@ -12,7 +12,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(home, { recursive: true }));
 
-test('every file has every line, behind what was there, also after it was cut short', () => {
+test('every file has every line, behind what was there, also after it was cut short', { tags: ['posix'] }, () => {
   const files = ['a.log', 'b.log'].map((name) => join(home, name));
   writeFileSync(join(home, 'a.log'), 'old\n');
   const log = openLogPlaces(files, gap);

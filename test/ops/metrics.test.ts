@@ -143,7 +143,9 @@ test('addresses have a series each, up to a limit, and certificates their end', 
   expect(lines).toContain('tls_certificate_end_timestamp_seconds{flag="cert-file"} 1.5');
 });
 
-test('every name that etcd’s alerts and dashboards read is there, before anything has happened', async () => {
+test('every name that etcd’s alerts and dashboards read is there, before anything has happened', {
+  tags: ['linux'],
+}, async () => {
   const metrics = new Metrics({ processMetrics: true });
   metrics.observeNode(() => figures);
   metrics.peers.observe(0xdefn, () => [

@@ -145,11 +145,12 @@ test('a connection cut inside a message delivers no part of it; later ones arriv
   for (let bytes = 1; bytes < 60; bytes += 7) {
     const lostBefore = b.lost.length;
     const heard = b.messages.length;
+    const { reconnects } = a.outgoing(2n);
     ab.cutAfter('up', 20_000 + bytes);
     a.peers.send(2n, append(1n, 2n, Buffer.alloc(100_000, bytes)));
     await until('link lost', () => b.lost.length > lostBefore);
     expect(b.messages.length).toBe(heard);
-    await until('reconnected', () => a.outgoing(2n).up);
+    await until('reconnected', () => a.outgoing(2n).reconnects > reconnects && a.outgoing(2n).up);
     a.say(2n, bytes);
     await until('the next message', () => b.messages.length === heard + 1);
     expect(b.heard().at(-1)).toBe(bytes);

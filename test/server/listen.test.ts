@@ -47,7 +47,9 @@ test('a machine without ::1 has one address; a port that is taken at one of the 
   );
 });
 
-test('the file of a socket that was left behind is taken over; a living one, and a file of another kind, are not', async () => {
+test('the file of a socket that was left behind is taken over; a living one, and a file of another kind, are not', {
+  tags: ['posix'],
+}, async () => {
   const home = mkdtempSync(join(tmpdir(), 'listen-'));
   try {
     const path = join(home, 'client:1');

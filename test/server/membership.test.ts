@@ -54,7 +54,7 @@ describe('a first start', () => {
     expect(membership.configuration.voters).toContain(memberId);
   });
 
-  it('refuses strict mistakes, and to begin beside the data that it looks for', () => {
+  it('refuses strict mistakes, and to begin beside the data that it looks for', { tags: ['posix'] }, () => {
     expect(() => checkBeginning(config('--name=n9', list))).toThrow('does not name this member: --name is n9');
     mkdirSync(join(home, 'data\r', 'member'), { recursive: true });
     expect(() => checkBeginning(config())).toThrow(/holds no member, but ".*data\\r" does/);

@@ -124,7 +124,7 @@ test('what is not known is an error of code 5, and the stream goes on; asking fo
   expect(await stream.raw.status).toMatchObject({ code: 3, text: expect.stringContaining('asks for nothing') });
 });
 
-test('a client that never reads is not answered without end', async () => {
+test('a client that never reads is not answered without end', { tags: ['slow'] }, async () => {
   const stream = open();
   stream.raw.stream.pause();
   const asked = wire.ReflectionRequest.encode({ fileByFilename: 'etcd/rpc.proto' });

@@ -76,7 +76,7 @@ describe.each([
 });
 
 describe('writing', () => {
-  test('the kernel takes what it can, and nothing passes the rest', async () => {
+  test('the kernel takes what it can, and nothing passes the rest', { tags: ['posix'] }, async () => {
     const { here, there } = await connected();
     const direct = new DirectSocket(here);
     const sent = randomBytes(32 * 1024 * 1024);

@@ -72,7 +72,7 @@ async function run(events: readonly Event[], chances: readonly number[]): Promis
   return looks;
 }
 
-test('held means not ended', async () => {
+test('held means not ended', { tags: ['slow'] }, async () => {
   let looks = 0;
   await fc.assert(
     fc.asyncProperty(

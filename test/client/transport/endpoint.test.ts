@@ -28,7 +28,7 @@ test.each(['', 'h', 'h:port', 'ftp://h:1', 'h:1/path', '::1:2379', 'http://', 'h
   expect(() => parseEndpoint(endpoint, false)).toThrow(/^endpoint /);
 });
 
-test('a call through a Unix socket', async () => {
+test('a call through a Unix socket', { tags: ['posix'] }, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'endpoint-'));
   const path = join(folder, 'member.sock');
   const server = new Server();
