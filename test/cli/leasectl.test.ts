@@ -1,5 +1,6 @@
 /** The tool's outputs, exit codes and requests against a server that answers from a script; `compare.test.ts` has etcdctl beside it. */
 import { type AddressInfo, createServer } from 'node:net';
+import { resolve as resolvePath } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { prefixEnd } from '../../src/cli/key-requests.ts';
 import { leasectl } from '../../src/cli/leasectl.ts';
@@ -282,7 +283,7 @@ describe('mistakes and failures', () => {
       1,
       'invalid argument "5" for "--command-timeout" flag: use a duration such as 5s or 300ms',
     ],
-    ['get a --cacert=/none', 128, "--cacert: ENOENT: no such file or directory, open '/none'"],
+    ['get a --cacert=/none', 128, `--cacert: ENOENT: no such file or directory, open '${resolvePath('/none')}'`],
     [
       'get a --prefix --count-only --keys-only',
       128,
@@ -412,7 +413,7 @@ describe('environment', () => {
     expect((await tool(['lease', 'grant', '5'], env)).out).toContain('"TTL":5');
     expect((await tool(['lease', 'grant', '5', '-w', 'simple'], env)).out).toContain('granted with TTL(5s)');
     expect((await tool(['get', 'a'], { ...env, ETCDCTL_CACERT: '/x' })).err).toContain(
-      "--cacert: ENOENT: no such file or directory, open '/x'",
+      `--cacert: ENOENT: no such file or directory, open '${resolvePath('/x')}'`,
     );
   });
 });
