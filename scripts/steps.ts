@@ -14,7 +14,7 @@ export const root: string = fileURLToPath(new URL('..', import.meta.url));
 export interface Step {
   readonly name: string;
   readonly args: readonly string[];
-  /** It takes only the processor time that nobody else wants. */
+  /** Runs at a lower priority. The lowest one could starve it until its tests time out. */
   readonly yields?: boolean;
 }
 
@@ -42,7 +42,7 @@ export function runStep(step: Step, show = false, env: NodeJS.ProcessEnv = proce
   const began = performance.now();
   return new Promise((resolve) => {
     const child = spawn(process.execPath, step.args, { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
-    if (step.yields === true && child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_LOW);
+    if (step.yields === true && child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
     const chunks: Buffer[] = [];
     const take = (chunk: Buffer): void => {
       chunks.push(chunk);

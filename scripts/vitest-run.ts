@@ -62,7 +62,7 @@ async function runClockLanes(suite: Suite): Promise<Counts> {
   return sum([await runLane(suite, 'apart'), await runLane(suite, 'shared')]);
 }
 
-/** The slow suite's long simulations get the lowest priority. In the quick suite that would starve them on a busy machine. */
+/** The slow suite's long simulations get a lower priority. In the quick suite that would starve them on a busy machine. */
 function runLane(suite: Suite, lane: Lane): Promise<Counts> {
   const args = [...laneFlags[lane], `--tagsFilter=${tagsFilterOf(suite)}`, ...filesOf(suite, lane)];
   return runVitest(args, suite === 'slow' && lane === 'computing', { [suiteVariable]: suite });

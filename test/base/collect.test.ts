@@ -10,6 +10,6 @@ test('V8 collects memory that it does not count, each time', { tags: ['slow'] },
     giveUp();
     await pause(50);
     collectSoon();
-    await expect.poll(() => collected, { timeout: 5_000 }).toBe(round);
+    await expect.poll(() => collected).toBe(round);
   }
 });

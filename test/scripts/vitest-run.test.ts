@@ -30,9 +30,9 @@ it('a run that broke is not hidden by the one beside it', () => {
   expect(sum(runs)).toEqual({ passed: 7, failed: 1, skipped: 1 });
 });
 
-it('a step that yields has the lowest priority', async () => {
+it('a step that yields has a lower priority', async () => {
   const args = ['-e', 'setTimeout(() => console.log(os.getPriority()), 500)'];
-  expect((await runStep({ name: 'priority', args, yields: true })).output).toMatch(/\b19\b/);
+  expect((await runStep({ name: 'priority', args, yields: true })).output).toMatch(/\b10\b/);
 });
 
 it('ends with the line CI reads', () => {
