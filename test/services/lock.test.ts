@@ -113,7 +113,7 @@ describe('C70', () => {
     await unlock('m/1');
     expect(await second).toMatchObject({ key: 'm/2' });
     expect(member.barriers - before).toBe(1);
-    expect(member.hub.count).toBe(4);
+    await waiting(2);
     await unlock('m/2');
     await unlock('m/3');
     await unlock('m/4');
@@ -129,7 +129,7 @@ describe('C70', () => {
     await waiting(2);
     revoke(2);
     expect(await second).toEqual(expired);
-    expect(member.hub.count).toBe(2);
+    await waiting(1);
     await unlock('m/1');
     expect(await third).toMatchObject({ key: 'm/3' });
   });
