@@ -53,8 +53,10 @@ function text(source: Buffer): string {
   return wrap(source.toString('latin1'));
 }
 
+/** V8's tag alone is not enough: two builds of Node can share it and still crash on each other's code. */
 function codeFile(file: string): string {
-  return `${file}.${cachedDataVersionTag().toString(16)}.code`;
+  const runtime = JSON.stringify([cachedDataVersionTag(), process.arch, process.versions]);
+  return `${file}.${crc32(runtime).toString(16)}.code`;
 }
 
 function read(path: string, source: Buffer): Buffer | undefined {
