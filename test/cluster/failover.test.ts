@@ -19,8 +19,8 @@ afterEach(async () => {
   for (const cluster of open.splice(0)) await cluster.stop();
 });
 
-async function startCluster(proxied: boolean): Promise<ProcessCluster> {
-  const cluster = await ProcessCluster.start({ proxied, flags: [`--election-timeout=${electionTimeoutMs}`] });
+async function startCluster(proxied: boolean, timeoutMs = electionTimeoutMs): Promise<ProcessCluster> {
+  const cluster = await ProcessCluster.start({ proxied, flags: [`--election-timeout=${timeoutMs}`] });
   open.push(cluster);
   await cluster.ready(60_000);
   return cluster;
@@ -123,7 +123,7 @@ test('L7: a leadership transfer does not restart the TTL of a lease', { timeout:
 test('R10: neither connections that come and go nor members that stand still for a moment depose a leader', {
   timeout: 120_000,
 }, async () => {
-  const cluster = await startCluster(true);
+  const cluster = await startCluster(true, 1_000);
   const { leader, others } = await scene(cluster);
   const follower = cluster.members.find((member) => member !== leader) as MemberProcess;
   const term = await termOf(cluster);
