@@ -19,12 +19,9 @@ import { Configurations } from './configurations.ts';
 import { RaftLog } from './log.ts';
 import type { Message, SnapshotHead } from './message.ts';
 import type { RaftOptions, RaftRestored } from './options.ts';
-import { type Campaign, type Held, type Installing, type Leading, lastFed, newTickets, type Tickets } from './parts.ts';
+import { type Campaign, type Held, type Installing, type Leading, newTickets, type Tickets } from './parts.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
 import type { Role } from './types.ts';
-
-/** Each takes time to be made again, so smaller entries are not shelved. */
-const shelvedPerAppendMax = 1_024;
 
 export class Core {
   readonly id: MemberId;
@@ -280,14 +277,13 @@ export class Core {
 
   /**
    * The next committed entries to apply, within a turn's budget. Only entries on our own disk, so that the image, which follows the applied
-   * state, never runs ahead of the log. None while the image is missing. Shelves those that no follower is about to get.
+   * state, never runs ahead of the log. None while the image is missing.
    */
   takeCommitted(): readonly Entry[] {
     if (!this.hasCommitted) return [];
     const upTo = Math.min(this.commit, this.log.persisted);
     const entries = this.log.slice(this.handedOut + 1, upTo, applyBytesPerTurnMax);
     this.handedOut += entries.length;
-    this.log.shelve(Math.min(this.handedOut, lastFed(this.leading)), this.appendBytesMax / shelvedPerAppendMax);
     return entries;
   }
 }

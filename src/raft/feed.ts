@@ -63,19 +63,16 @@ function serves({ spares }: Due, fed: Fed): boolean {
 
 /** Payload bytes of a probe; a larger entry waits until the follower has answered. */
 const probeBytesMax = 2 * appendBytesMax;
-/** Appends of shelved entries for one follower in a turn, as those are copied. Each answer brings a turn, so the window still fills. */
-const shelvedAppendsMax = 2;
 
 function feed(core: Core, leading: Leading, member: MemberId, progress: Progress): void {
   const { log } = core;
-  for (let shelvedLeft = shelvedAppendsMax; progress.state !== 'snapshot'; ) {
+  while (progress.state !== 'snapshot') {
     if (progress.next <= log.base.index) {
       progress.becomeSnapshot();
       return;
     }
     const more = progress.next <= log.lastIndex;
     if (progress.state === 'probe' ? progress.paused : !more || progress.full) return;
-    if (progress.next <= log.shelved && shelvedLeft-- === 0) return;
     let entries = more ? log.slice(progress.next, log.lastIndex, core.appendBytesMax) : [];
     let bytes = 0;
     for (const entry of entries) bytes += entry.payload.length;

@@ -5,39 +5,12 @@
  * Invariants: R3, R6, R9 (callers cut only at a conflict, so matching entries stay).
  */
 import { assert } from '../base/assert.ts';
-import { ByteShelf } from '../base/byte-shelf.ts';
-import { Viewed } from '../base/viewed.ts';
-import type { Entry, EntryKind, Index, LogBase, Term } from '../store/entry.ts';
-
-/** A call of `shelve` ends once it has copied so many bytes. A larger payload stays where it is. */
-const shelvedBytesMax = 2 * 1024 * 1024;
-
-/** An entry is as much work as so many. */
-const entryWorkBytes = 1_024;
-
-/** An entry whose payload stands on the shelf. */
-class Shelved {
-  readonly term: Term;
-  readonly kind: EntryKind;
-  readonly position: number;
-  readonly size: number;
-
-  constructor({ term, kind, payload }: Entry, shelf: ByteShelf) {
-    this.term = term;
-    this.kind = kind;
-    this.position = shelf.add(payload);
-    this.size = payload.length;
-  }
-}
-
-type Kept = Entry | Shelved;
+import type { Entry, Index, LogBase, Term } from '../store/entry.ts';
 
 /** Entries base.index + 1 … lastIndex, without a gap. */
 export class RaftLog {
   #base: LogBase;
-  #entries: Kept[];
-  readonly #shelf = new ByteShelf();
-  #shelved: Index;
+  #entries: Entry[];
   #bytes: number;
   #written: Index;
   #persisted: Index;
@@ -55,7 +28,6 @@ export class RaftLog {
     this.#written = this.lastIndex;
     this.#persisted = this.lastIndex;
     this.#underWay = this.lastIndex;
-    this.#shelved = this.lastIndex;
   }
 
   get base(): LogBase {
@@ -70,10 +42,6 @@ export class RaftLog {
   /** Payload bytes of all entries. */
   get bytes(): number {
     return this.#bytes;
-  }
-  /** No entry behind this index is shelved. */
-  get shelved(): Index {
-    return this.#shelved;
   }
   /** Last index handed to the disk. */
   get written(): Index {
@@ -124,48 +92,18 @@ export class RaftLog {
     let stop = start;
     let bytes = 0;
     while (stop < end) {
-      bytes += sizeOf(this.#entries[stop] as Kept);
+      bytes += (this.#entries[stop] as Entry).payload.length;
       if (bytes > bytesMax && stop > start) break;
       stop++;
     }
-    const entries = this.#entries.slice(start, stop);
-    return from > this.#shelved ? (entries as Entry[]) : this.#fetched(entries, from);
-  }
-
-  /** Whole entries, from index `from` on. The shelved ones share one copy. */
-  #fetched(all: readonly Kept[], from: Index): Entry[] {
-    const first = all.find(isShelved);
-    const last = all.findLast(isShelved);
-    if (first === undefined || last === undefined) return all as Entry[];
-    const copy = new Viewed(this.#shelf.copyOf(first.position, last.position + last.size - first.position));
-    return all.map((kept, i) => {
-      if (!isShelved(kept)) return kept;
-      const start = kept.position - first.position;
-      return { index: from + i, term: kept.term, kind: kept.kind, payload: copy.part(start, start + kept.size) };
-    });
-  }
-
-  /**
-   * Copies the payloads up to an index to memory that is used again; call it for those that are seldom needed. Their own memory then dies
-   * young. Else V8 would mark its whole heap after each 64 MiB of them. Those below `sizeMin` stay where they are.
-   */
-  shelve(upTo: Index, sizeMin = 0): void {
-    for (let left = shelvedBytesMax; this.#shelved < upTo && left > 0; ) {
-      const at = this.#shelved++ - this.#base.index;
-      const entry = this.#entries[at] as Entry;
-      const { length } = entry.payload;
-      left -= entryWorkBytes;
-      if (length < sizeMin || length > shelvedBytesMax) continue;
-      this.#entries[at] = new Shelved(entry, this.#shelf);
-      left -= length;
-    }
+    return this.#entries.slice(start, stop);
   }
 
   /** Payload bytes of the entries `from` … `to`. */
   payloadBytes(from: Index, to: Index): number {
     let bytes = 0;
     for (let i = from - this.#base.index - 1; i < to - this.#base.index; i++) {
-      bytes += sizeOf(this.#entries[i] as Kept);
+      bytes += (this.#entries[i] as Entry).payload.length;
     }
     return bytes;
   }
@@ -175,7 +113,7 @@ export class RaftLog {
     const lowest = Math.max(0, this.#entries.length - entriesMax);
     let bytes = 0;
     for (let i = this.#bytes <= bytesMax ? 0 : this.#entries.length; i > lowest; i--) {
-      bytes += sizeOf(this.#entries[i - 1] as Kept);
+      bytes += (this.#entries[i - 1] as Entry).payload.length;
       if (bytes > bytesMax) return this.#base.index + i;
     }
     return this.#base.index + lowest;
@@ -198,7 +136,6 @@ export class RaftLog {
     this.#written = Math.min(this.#written, index - 1);
     this.#persisted = Math.min(this.#persisted, index - 1);
     this.#underWay = Math.min(this.#underWay, index - 1);
-    this.#shelved = Math.min(this.#shelved, index - 1);
   }
 
   /** Takes the entries for the next write: at most `bytesMax` payload bytes, but at least one entry if any waits. */
@@ -224,42 +161,24 @@ export class RaftLog {
     if (to.index <= this.#base.index) return;
     assert(this.term(to.index) === to.term, 'R3: the image and the log name another term for one index');
     assert(to.index <= this.#persisted, 'compaction of what is not on disk yet');
-    this.#bytes -= bytesOf(this.#drop(to.index - this.#base.index));
+    this.#bytes -= bytesOf(this.#entries.splice(0, to.index - this.#base.index));
     this.#base = to;
-    this.#shelved = Math.max(this.#shelved, to.index);
   }
 
   /** Starts the log at an installed snapshot's `base`. Later entries stay if this log held (`base.index`, `base.term`). */
   install(base: LogBase): void {
     const kept = this.term(base.index) === base.term ? this.#entries.slice(base.index - this.#base.index) : [];
-    this.#drop(this.#entries.length - kept.length);
-    this.#shelved = kept.length === 0 ? base.index : Math.max(this.#shelved, base.index);
     this.#base = base;
+    this.#entries = kept;
     this.#bytes = bytesOf(kept);
     this.#written = this.lastIndex;
     this.#persisted = this.lastIndex;
     this.#underWay = this.lastIndex;
   }
-
-  /** Removes the first entries, and returns them. */
-  #drop(count: number): Kept[] {
-    const dropped = this.#entries.splice(0, count);
-    const last = dropped.findLast(isShelved);
-    if (last !== undefined) this.#shelf.dropBelow(last.position + last.size);
-    return dropped;
-  }
 }
 
-function isShelved(kept: Kept): kept is Shelved {
-  return kept instanceof Shelved;
-}
-
-function sizeOf(kept: Kept): number {
-  return isShelved(kept) ? kept.size : kept.payload.length;
-}
-
-function bytesOf(entries: readonly Kept[]): number {
+function bytesOf(entries: readonly Entry[]): number {
   let bytes = 0;
-  for (const kept of entries) bytes += sizeOf(kept);
+  for (const { payload } of entries) bytes += payload.length;
   return bytes;
 }

@@ -99,11 +99,3 @@ export interface Held {
   /** The highest log index that must be on disk first; 0 for none. */
   readonly vouchesFor: Index;
 }
-
-/** The last entry that has gone to all followers that keep up. */
-export function lastFed(leading: Leading | undefined): Index {
-  let last = Number.POSITIVE_INFINITY;
-  if (leading === undefined) return last;
-  for (const { state, next } of leading.followers.values()) if (state === 'replicate') last = Math.min(last, next - 1);
-  return last;
-}
