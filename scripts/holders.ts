@@ -18,7 +18,7 @@ Clients of leasehold/client compete for one lock, on virtual time, while their p
 their wall clocks jump, and members die. Checked at every step: a running process believes to hold only what the cluster gave to nobody
 else; the first look after a pause says lost where it is; a store that checks tokens takes nothing stale; at the end the lock is
 free for who wants it, and closed clients leave nothing behind. A semaphore never exceeds its limit, and no reader holds beside a
-writer. docs/TESTING.md has more.
+writer. docs/internals/testing.md has more.
 
   --rounds=N        so many rounds from a random seed, or from --seed   (default 200)
   --seed=0x…        this one; with --rounds: N from here

@@ -1,6 +1,6 @@
 /**
  * Sends random valid and invalid requests one by one to etcd and to leasehold: code, text and answer must be equal, apart from ids, terms,
- * running clocks, and the differences in docs/WIRE.md. test/services defines the requests and the allowed differences. After a difference
+ * running clocks, and the differences in docs/reference/etcd-differences.md. test/services defines the requests and the allowed differences. After a difference
  * that may have left different states, both clusters start anew.
  */
 import { parseArgs } from 'node:util';
@@ -139,7 +139,7 @@ const help = `Usage: npm run compat -- requests [flags]
   --seed=N      the same requests again                            (default: another each time)
   --members=N   of ours, asked in turn                             (default 1)
 
-Prints each difference that docs/WIRE.md does not have, with the request that shows it; exit 1 if there is one.
+Prints each difference that docs/reference/etcd-differences.md does not have, with the request that shows it; exit 1 if there is one.
 `;
 
 /** Runs the command with the arguments after its name. Resolves with its exit code. */

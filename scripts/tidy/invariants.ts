@@ -1,5 +1,5 @@
 /**
- * Invariants by id. `docs/INVARIANTS.md` is a table: id, sentence, tests. Every id that a header or an assert in `src/` names must be a
+ * Invariants by id. `docs/internals/invariants.md` is a table: id, sentence, tests. Every id that a header or an assert in `src/` names must be a
  * row, every row must be named there, and its tests must exist.
  */
 import { existsSync, readFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import ts from 'typescript';
 import { lineOf, type Problem, type Source, walk } from './source.ts';
 
-const page = 'docs/INVARIANTS.md';
+const page = 'docs/internals/invariants.md';
 
 /** R Raft, L leases, F locks, K keys, W watch, D determinism, S storage, V liveness. */
 const idPattern = /\b[ARLFKWDSV]\d{1,2}\b/g;

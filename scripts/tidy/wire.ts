@@ -1,12 +1,12 @@
 /**
- * Compares `docs/WIRE.md` with `proto/`: every declared method has one line, and every line names a declared method. The
+ * Compares `docs/reference/etcd-differences.md` with `proto/`: every declared method has one line, and every line names a declared method. The
  * test `test/services/wire-page.test.ts` checks what the lines say.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Problem } from './source.ts';
 
-const page = 'docs/WIRE.md';
+const page = 'docs/reference/etcd-differences.md';
 /** `package.Service/Method` at the start of a line, before its path. */
 const linePattern = /^([\w.]+\/\w+) +[/-]/;
 

@@ -26,7 +26,7 @@ const lock: Command = {
   about: `If the lock is lost or leasectl is told to stop, the command and all its descendants get SIGTERM, and SIGKILL after
 --grace. The lock is released after they have exited. The command's environment contains ETCD_LOCK_KEY,
 ETCD_LOCK_REV and the fencing token LEASEHOLD_LOCK_TOKEN. The exit code is the command's, never 0 if the lock was
-lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/LOCK_COMMAND.md.`,
+lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop/lock-command.md.`,
   examples: [
     'lock backup -- ./backup.sh  # one at a time, on any host',
     'lock --no-wait report -- ./report.sh  # skip it if it is running',

@@ -1,6 +1,6 @@
 /**
  * What is in a snapshot file: one in etcd's format, counted and hashed as `etcdutl snapshot status` does, or one in the format of release
- * 0.1.0 (FORMATS.md), whose head says it.
+ * 0.1.0 (formats.md), whose head says it.
  */
 import { randomInt } from 'node:crypto';
 import { emptyBytes } from '../base/bytes.ts';

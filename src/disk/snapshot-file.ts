@@ -1,5 +1,5 @@
 /**
- * A snapshot file (FORMATS.md) of the image at one moment, in pieces of a fixed size: the format of etcd, so that its tools and leasehold's
+ * A snapshot file (formats.md) of the image at one moment, in pieces of a fixed size: the format of etcd, so that its tools and leasehold's
  * read it alike. It reads that moment twice: first to verify the records, so that a damaged image is never sent (S2), and to count the
  * file's pages; then to make them. Holds a few pages, a few tables and a million leases at most, however slow the reader is.
  */

@@ -198,7 +198,7 @@ export class Primary<Key> {
   }
 
   /**
-   * The ack rule (docs/LEASES.md). Conditions 1 and 2 hold for every question that arrives here: a round begun after its arrival was
+   * The ack rule (lease-protocol.md). Conditions 1 and 2 hold for every question that arrives here: a round begun after its arrival was
    * answered, and everything committed at that round's start is applied, the own term's first entry included. Undefined if the question
    * must wait; it then starts here again from the beginning.
    */

@@ -1,5 +1,5 @@
 /**
- * The state of a leasehold member that is stopped, from its data directory, or of a member that wrote a snapshot file (FORMATS.md). Changes
+ * The state of a leasehold member that is stopped, from its data directory, or of a member that wrote a snapshot file (formats.md). Changes
  * neither: a start repairs logs and images, so it is done on a copy.
  */
 import { cp } from 'node:fs/promises';

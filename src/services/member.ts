@@ -121,7 +121,7 @@ export interface StateDigest {
   readonly revision: number;
 }
 
-/** A snapshot file (FORMATS.md) for one reader. Always close it. */
+/** A snapshot file (formats.md) for one reader. Always close it. */
 export interface MemberSnapshot {
   /** Size without the hash at the end. */
   readonly totalBytes: number;

@@ -97,7 +97,7 @@ test.each([
   ['etcdserver: user name is empty', '--user=NAME'],
   [
     'etcdserver: authentication failed, invalid user ID or password',
-    'docs/AUTHENTICATION.md#recovering-a-lost-password',
+    'docs/operate/authentication.md#recovering-a-lost-password',
   ],
   ['etcdserver: no leader', 'lacks a leader or its state'],
   ['etcdserver: no leader', 'docs/BACKUPS.md#when-a-majority-is-lost'],

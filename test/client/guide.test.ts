@@ -1,5 +1,5 @@
 /**
- * The pages for users against the library: every example of `docs/CLIENT.md`, `docs/LOCKS.md` and `README.md` compiles as a file of its
+ * The pages for users against the library: every example of `docs/develop/client.md`, `docs/develop/locks.md` and `README.md` compiles as a file of its
  * own, and those of the guide are run on a test cluster, where they print what the page says (`// prints …`). Those
  * marked `no-run` need what a test has not: certificates, a service.
  * @module-tag slow
@@ -33,7 +33,7 @@ function examplesOf(path: string): readonly Example[] {
   return found;
 }
 
-const examples = ['docs/CLIENT.md', 'docs/LOCKS.md'].flatMap(examplesOf);
+const examples = ['docs/develop/client.md', 'docs/develop/locks.md'].flatMap(examplesOf);
 
 /** What examples find around them. */
 const around = `import type { Client as AnyClient } from 'leasehold/client';

@@ -1,5 +1,5 @@
 /**
- * docs/TOKENS.md refuses late holders: its SQL on SQLite, and its files. Both are run as the page has them.
+ * docs/develop/fencing-tokens.md refuses late holders: its SQL on SQLite, and its files. Both are run as the page has them.
  * @module-tag slow
  */
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 
-const page = readFileSync(new URL('../../docs/TOKENS.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../docs/develop/fencing-tokens.md', import.meta.url), 'utf8');
 const blocks = (language: string): readonly string[] =>
   [...page.matchAll(new RegExp(`^\`\`\`${language}\n([\\s\\S]*?)^\`\`\`$`, 'gm'))].map(([, code]) => code ?? '');
 

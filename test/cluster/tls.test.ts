@@ -116,7 +116,7 @@ const password = 'everybody';
 
 /** The commands of the page for operators that make users and let them count. */
 function usersAsTyped(): readonly string[] {
-  const page = readFileSync(new URL('../../docs/AUTHENTICATION.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/operate/authentication.md', import.meta.url), 'utf8');
   const [, typed = ''] = /```\n(leasectl user add root [^`]*auth enable)/.exec(page) ?? [];
   const commands = typed.split(/\n|&&/).map((line) => line.replace(/#.*/, '').trim());
   return commands.filter((line) => line !== '').map((line) => line.replace(/^leasectl /, ''));

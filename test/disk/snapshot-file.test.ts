@@ -1,4 +1,4 @@
-/** The snapshot file (FORMATS.md): all that the image has, of one moment, and no damaged image; and merging tables. */
+/** The snapshot file (formats.md): all that the image has, of one moment, and no damaged image; and merging tables. */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
  * The same HTTP requests to etcd 3.7 and to us: status, headers and body are equal but for ids, terms, running clocks, dates, and what
- * errors say besides for clients of older etcds. Left out is what differs knowingly (docs/WIRE.md). SEED and DIFF_COUNT by
+ * errors say besides for clients of older etcds. Left out is what differs knowingly (docs/reference/etcd-differences.md). SEED and DIFF_COUNT by
  * environment.
  * @module-tag slow
  */

@@ -7,8 +7,7 @@ import { expect, test } from 'vitest';
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const pages = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md', 'examples/README.md']
   .concat(readdirSync(join(root, 'cluster'), { recursive: true }).map((name) => `cluster/${name}`))
-  .concat(readdirSync(join(root, 'docs')).map((name) => `docs/${name}`))
-  .concat(readdirSync(join(root, 'docs/decisions')).map((name) => `docs/decisions/${name}`))
+  .concat(readdirSync(join(root, 'docs'), { recursive: true }).map((name) => `docs/${name}`))
   .filter((path) => path.endsWith('.md'));
 
 /** As code hosts make them of headings: no punctuation, hyphens for blanks. */
@@ -45,7 +44,7 @@ test('every heading that a message names', () => {
   const sources = readdirSync(join(root, 'src'), { recursive: true }).map(String);
   const named = sources
     .filter((path) => path.endsWith('.ts'))
-    .flatMap((path) => [...readFileSync(join(root, 'src', path), 'utf8').matchAll(/(docs\/\w+\.md)#([\w-]+)/g)]);
+    .flatMap((path) => [...readFileSync(join(root, 'src', path), 'utf8').matchAll(/(docs\/[\w/-]+\.md)#([\w-]+)/g)]);
   for (const [text, page = '', anchor] of named) expect(anchorsOf(join(root, page)), text).toContain(anchor);
   expect(named.length).toBeGreaterThan(5);
 });

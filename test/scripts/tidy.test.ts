@@ -15,7 +15,7 @@ afterEach(() => {
 function complaints(files: Readonly<Record<string, string>>): readonly string[] {
   const root = mkdtempSync(join(tmpdir(), 'tidy-'));
   dirs.push(root);
-  for (const [path, text] of Object.entries({ 'docs/INVARIANTS.md': '# none\n', ...files })) {
+  for (const [path, text] of Object.entries({ 'docs/internals/invariants.md': '# none\n', ...files })) {
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), text);
   }
@@ -214,35 +214,37 @@ describe('invariants', () => {
   const page = (rows: string): string => `# Invariants\n\n| id | sentence | tests |\n|---|---|---|\n${rows}`;
   it('wants every id that src names on the page', () => {
     const found = complaints({
-      'docs/INVARIANTS.md': page('| R1 | one leader | `test/raft/log.test.ts` |\n'),
+      'docs/internals/invariants.md': page('| R1 | one leader | `test/raft/log.test.ts` |\n'),
       'src/raft/log.ts':
         "/** Keeps R1 and R2; V8 is an engine. */\nassert(true, 'R9: next > match');\nassert(true, 'R1: yes');\n",
       'test/raft/log.test.ts': header,
     });
     expect(found).toEqual([
-      'src/raft/log.ts:1 R2 is not in docs/INVARIANTS.md',
-      'src/raft/log.ts:2 R9 is not in docs/INVARIANTS.md',
+      'src/raft/log.ts:1 R2 is not in docs/internals/invariants.md',
+      'src/raft/log.ts:2 R9 is not in docs/internals/invariants.md',
     ]);
   });
 
   it('wants every row to name a test that exists', () => {
     const found = complaints({
-      'docs/INVARIANTS.md': page('| R1 | a | |\n| R2 | b | `test/gone.test.ts` |\n| R2 | c | `src/raft/log.ts` |\n'),
+      'docs/internals/invariants.md': page(
+        '| R1 | a | |\n| R2 | b | `test/gone.test.ts` |\n| R2 | c | `src/raft/log.ts` |\n',
+      ),
       'src/raft/log.ts': '/** Keeps R2. */\n',
     });
     expect(found).toEqual([
-      'docs/INVARIANTS.md:5 R1: names no test',
-      'docs/INVARIANTS.md:5 R1: no header or assert in src/ names it',
-      'docs/INVARIANTS.md:6 R2: test test/gone.test.ts does not exist',
-      'docs/INVARIANTS.md:7 R2: listed twice',
-      'docs/INVARIANTS.md:7 R2: src/raft/log.ts is no test',
+      'docs/internals/invariants.md:5 R1: names no test',
+      'docs/internals/invariants.md:5 R1: no header or assert in src/ names it',
+      'docs/internals/invariants.md:6 R2: test test/gone.test.ts does not exist',
+      'docs/internals/invariants.md:7 R2: listed twice',
+      'docs/internals/invariants.md:7 R2: src/raft/log.ts is no test',
     ]);
   });
 
   it('wants the page', () => {
     const root = mkdtempSync(join(tmpdir(), 'tidy-'));
     dirs.push(root);
-    expect(tidy(root)).toEqual([{ file: 'docs/INVARIANTS.md', line: 1, reason: 'is missing' }]);
+    expect(tidy(root)).toEqual([{ file: 'docs/internals/invariants.md', line: 1, reason: 'is missing' }]);
   });
 });
 
@@ -263,13 +265,15 @@ describe('the page of the wire', () => {
 
   it('has one line for each method, and no other', () => {
     const files = { 'proto/a/b.proto': proto };
-    expect(complaints(files)).toEqual(['docs/WIRE.md:1 is missing']);
-    expect(complaints({ ...files, 'docs/WIRE.md': line('a.b.S/M') + line('a.b.S/N') })).toEqual([]);
+    expect(complaints(files)).toEqual(['docs/reference/etcd-differences.md:1 is missing']);
+    expect(complaints({ ...files, 'docs/reference/etcd-differences.md': line('a.b.S/M') + line('a.b.S/N') })).toEqual(
+      [],
+    );
     const page = line('a.b.S/M') + line('a.b.S/M') + line('a.b.S/O');
-    expect([...complaints({ ...files, 'docs/WIRE.md': page })].sort()).toEqual([
-      'docs/WIRE.md:1 a.b.S/N has no line',
-      'docs/WIRE.md:2 a.b.S/M listed twice',
-      'docs/WIRE.md:3 a.b.S/O is not declared in proto/',
+    expect([...complaints({ ...files, 'docs/reference/etcd-differences.md': page })].sort()).toEqual([
+      'docs/reference/etcd-differences.md:1 a.b.S/N has no line',
+      'docs/reference/etcd-differences.md:2 a.b.S/M listed twice',
+      'docs/reference/etcd-differences.md:3 a.b.S/O is not declared in proto/',
     ]);
   });
 });

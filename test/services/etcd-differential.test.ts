@@ -1,6 +1,6 @@
 /**
  * The same random requests, valid and invalid, to etcd 3.7 and to a member of ours: equal answers, but for the differences that
- * docs/WIRE.md lists. `scripts/compat/requests.ts` has more of them. By environment: REQUESTS, SEED, and MEMBERS for a cluster whose
+ * docs/reference/etcd-differences.md lists. `scripts/compat/requests.ts` has more of them. By environment: REQUESTS, SEED, and MEMBERS for a cluster whose
  * members are asked in turn.
  * @module-tag slow
  */

@@ -1,5 +1,5 @@
 /**
- * Answers in which we differ from etcd knowingly: why, and how to tell. Each has its row in docs/WIRE.md. What is not asked at all because of
+ * Answers in which we differ from etcd knowingly: why, and how to tell. Each has its row in docs/reference/etcd-differences.md. What is not asked at all because of
  * a difference is in `comparable.ts`.
  */
 import type { Step } from './random-calls.ts';

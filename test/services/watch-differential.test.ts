@@ -1,6 +1,6 @@
 /**
  * The same script of watch requests and writes to a real etcd and to us: after every step the responses of each watcher must be
- * equal but for ids and terms. What stays different on purpose (WIRE.md) is left out of the script or masked: starts below
+ * equal but for ids and terms. What stays different on purpose (etcd-differences.md) is left out of the script or masked: starts below
  * 0, and the header of a creation in the past. Runs where `etcd` is installed. SEED and DIFF_STEPS by environment.
  * @module-tag slow
  */

@@ -1,5 +1,5 @@
 /**
- * docs/WIRE.md names every method, and the path where HTTP reaches it, and which pages there are.
+ * docs/reference/etcd-differences.md names every method, and the path where HTTP reaches it, and which pages there are.
  * @module-tag slow
  */
 import { readFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { wire } from '../../src/wire/messages.ts';
 import { otherMember } from './fake-member.ts';
 import { Fixture, type Status } from './wire-client.ts';
 
-const text = readFileSync(new URL('../../docs/WIRE.md', import.meta.url), 'utf8');
+const text = readFileSync(new URL('../../docs/reference/etcd-differences.md', import.meta.url), 'utf8');
 /** Methods, each with its path or a hyphen. */
 const lines = [...text.matchAll(/^([\w.]+\/\w+) +([/-]\S*)/gm)].map(([, name, path]) => [`/${name}`, path] as const);
 

@@ -1,5 +1,5 @@
 /**
- * How a check fails, and nothing else: a `Violation` names the invariant (INVARIANTS.md) and says what was
+ * How a check fails, and nothing else: a `Violation` names the invariant (invariants.md) and says what was
  * seen. Whoever replays or shrinks a run compares the names.
  */
 

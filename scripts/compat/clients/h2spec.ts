@@ -8,7 +8,7 @@ import type { Cluster } from '../cluster.ts';
 import { goPrograms } from '../go-module.ts';
 import { ask, until } from '../tell.ts';
 
-/** RFC 9113 §3.3 and §3.4 allow this; see docs/NETWORKING.md. */
+/** RFC 9113 §3.3 and §3.4 allow this; see docs/operate/networking.md. */
 const allowedFailure = 'cleartext http2/3.5 Sends invalid connection preface';
 
 export const h2spec: Client = {

@@ -1,4 +1,4 @@
-/** Runs HAProxy and nginx with the configurations of docs/NETWORKING.md, replacing only addresses and paths. */
+/** Runs HAProxy and nginx with the configurations of docs/operate/networking.md, replacing only addresses and paths. */
 import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '../../../cluster/layout.ts';
@@ -41,9 +41,9 @@ function proxy(name: string, kind: 'haproxy' | 'nginx', heading: string): Client
 }
 
 function configuration(heading: string, address: string, { endpoints, folder }: Cluster): string {
-  const section = readFileSync(join(root, 'docs', 'NETWORKING.md'), 'utf8').split(`### ${heading}\n`)[1] ?? '';
+  const section = readFileSync(join(root, 'docs/operate/networking.md'), 'utf8').split(`### ${heading}\n`)[1] ?? '';
   const text = /```\w+\n(.*?)```/s.exec(section)?.[1];
-  if (text === undefined) throw new Error(`docs/NETWORKING.md has no configuration under "${heading}"`);
+  if (text === undefined) throw new Error(`docs/operate/networking.md has no configuration under "${heading}"`);
   return text
     .replace(/(bind|listen) :?2379/, `$1 ${address}`)
     .replace(/10\.0\.0\.(\d):2379/g, (_, member) => endpoints[Number(member) - 1] ?? '')

@@ -144,7 +144,7 @@ function fixOf(silent: readonly Silent[], isLeaderless: boolean): string {
   const says = (text: string): boolean => silent.some(({ error }) => error.includes(text));
   if (says('user name is empty')) return 'say who you are: --user=NAME';
   if (says('authentication failed'))
-    return 'root sets a new password; if it is that of root: docs/AUTHENTICATION.md#recovering-a-lost-password';
+    return 'root sets a new password; if it is that of root: docs/operate/authentication.md#recovering-a-lost-password';
   const start = 'start what is down, or check that its address is the one that it advertises';
   const runs = 'who says "no leader" runs, but lacks a leader or its state: see its log, and ask the other members';
   const lost = 'if it is lost for good: docs/BACKUPS.md#when-a-majority-is-lost';

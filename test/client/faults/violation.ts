@@ -1,6 +1,6 @@
 /** A promise to holders that was broken. */
 export class Violation extends Error {
-  /** The row of `docs/INVARIANTS.md`. */
+  /** The row of `docs/internals/invariants.md`. */
   readonly invariant: string;
   readonly atMs: number;
 
