@@ -1,7 +1,7 @@
 /**
  * Sends random valid and invalid requests one by one to etcd and to leasehold: code, text and answer must be equal, apart from ids, terms,
- * running clocks, and the differences in docs/reference/etcd-differences.md. test/services defines the requests and the allowed differences. After a difference
- * that may have left different states, both clusters start anew.
+ * running clocks, and the differences in docs/reference/etcd-differences.md. test/services defines the requests and the allowed
+ * differences. After a difference that may have left different states, both clusters start anew.
  */
 import { parseArgs } from 'node:util';
 import { ProcessCluster } from '../../cluster/cluster.ts';

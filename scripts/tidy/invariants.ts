@@ -1,6 +1,6 @@
 /**
- * Invariants by id. `docs/internals/invariants.md` is a table: id, sentence, tests. Every id that a header or an assert in `src/` names must be a
- * row, every row must be named there, and its tests must exist.
+ * Invariants by id. `docs/internals/invariants.md` is a table: id, sentence, tests. Every id that a header or an assert in `src/` names
+ * must be a row, every row must be named there, and its tests must exist.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

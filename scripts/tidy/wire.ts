@@ -1,6 +1,6 @@
 /**
- * Compares `docs/reference/etcd-differences.md` with `proto/`: every declared method has one line, and every line names a declared method. The
- * test `test/services/wire-page.test.ts` checks what the lines say.
+ * Compares `docs/reference/etcd-differences.md` with `proto/`: every declared method has one line, and every line names a declared method.
+ * The test `test/services/wire-page.test.ts` checks what the lines say.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

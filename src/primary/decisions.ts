@@ -1,7 +1,7 @@
 /**
- * Tracks the leases about which this leader has decided something that is not yet applied: condition 3 of the ack rule (lease-protocol.md). A
- * decision counts from the moment it is made, before it is proposed, and for the life (stamp) it was made for. Each lease has at most one,
- * so never two checkpoints pending (L7) and never an expire beside a clear.
+ * Tracks the leases about which this leader has decided something that is not yet applied: condition 3 of the ack rule (lease-protocol.md).
+ * A decision counts from the moment it is made, before it is proposed, and for the life (stamp) it was made for. Each lease has at most
+ * one, so never two checkpoints pending (L7) and never an expire beside a clear.
  */
 import { assert } from '../base/assert.ts';
 import { Float64Column, Uint8Column } from '../base/columns.ts';
