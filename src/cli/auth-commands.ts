@@ -14,7 +14,7 @@ function noArguments({ args }: Context, mistake: string): void {
 const status: Command = {
   name: 'auth status',
   usage: '',
-  summary: 'Say whether users are asked who they are',
+  summary: 'Show whether authentication is enabled',
   flags: [],
   async run(context) {
     noArguments(context, 'auth status command does not accept any arguments');
@@ -32,7 +32,7 @@ const status: Command = {
 const enable: Command = {
   name: 'auth enable',
   usage: '',
-  summary: 'Ask everybody from now on; there must be a user root',
+  summary: 'Enable authentication; the user root must exist',
   flags: [],
   prints: 'anything',
   async run(context) {
@@ -53,7 +53,7 @@ const enable: Command = {
 const disable: Command = {
   name: 'auth disable',
   usage: '',
-  summary: 'Ask nobody any more',
+  summary: 'Disable authentication',
   flags: [],
   prints: 'anything',
   async run(context) {
@@ -88,8 +88,8 @@ const userAdd: Command = {
   summary: 'Add a user',
   examples: ['user add anna', 'user add svc --new-user-password="$PASSWORD"'],
   flags: [
-    valueFlag('new-user-password', '', 'The password'),
-    switchFlag('no-password', 'One who comes with a certificate'),
+    valueFlag('new-user-password', '', 'Password of the new user'),
+    switchFlag('no-password', 'Create a user that authenticates with a client certificate'),
     interactive,
   ],
   async run(context) {
@@ -120,8 +120,8 @@ const userDelete: Command = {
 const userGet: Command = {
   name: 'user get',
   usage: '<name>',
-  summary: 'Say which roles a user has',
-  flags: [switchFlag('detail', 'And what each role may')],
+  summary: 'Show the roles of a user',
+  flags: [switchFlag('detail', 'Also show the permissions of each role')],
   async run(context) {
     const name = onlyArgument(context, 'user get command requires user name as its argument');
     const message = await context.call('userGet', { name }, 'read');
@@ -181,7 +181,7 @@ const userPasswd: Command = {
 const userGrantRole: Command = {
   name: 'user grant-role',
   usage: '<name> <role>',
-  summary: 'Give a user a role',
+  summary: 'Grant a role to a user',
   flags: [],
   async run(context) {
     const [user, role, ...more] = context.args;
@@ -195,7 +195,7 @@ const userGrantRole: Command = {
 const userRevokeRole: Command = {
   name: 'user revoke-role',
   usage: '<name> <role>',
-  summary: 'Take a role from a user',
+  summary: 'Revoke a role from a user',
   flags: [],
   async run(context) {
     const [name, role, ...more] = context.args;

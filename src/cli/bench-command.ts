@@ -30,16 +30,16 @@ interface Road {
 const bench: Command = {
   name: 'bench',
   usage: '',
-  summary: 'Measure how fast leases are granted and renewed, and keys written and read',
-  about: `Makes each kind of call for a while, as often as the cluster answers. Others who use it will notice: --rate sets a limit.
-At the end, or when interrupted, it revokes its leases, and its keys go with them. Exits with 1 if calls failed or took long.`,
-  examples: ['bench', 'bench --rate=500 --duration=1m  # beside clients at work', 'bench -w json'],
+  summary: 'Measure the throughput and latency of grants, renewals, writes and reads',
+  about: `Sends each kind of request as fast as the cluster responds. Use --rate to limit the effect on other clients.
+Revokes its leases, and with them its keys, when it ends or is interrupted. Exits with 1 if requests failed or were slow.`,
+  examples: ['bench', 'bench --rate=500 --duration=1m  # on a cluster that is in use', 'bench -w json'],
   flags: [
-    valueFlag('duration', '5s', 'How long each kind of call is made', 'duration'),
-    valueFlag('clients', '50', 'Calls under way at the same time', 'number'),
-    valueFlag('rate', '0', 'Calls a second at most; 0 for no limit', 'number'),
-    valueFlag('val-size', '256', 'Bytes of a value', 'number'),
-    valueFlag('prefix', '/leasectl-bench/', 'What its keys begin with'),
+    valueFlag('duration', '5s', 'Duration of each workload', 'duration'),
+    valueFlag('clients', '50', 'Number of concurrent requests', 'number'),
+    valueFlag('rate', '0', 'Maximum requests per second; 0 for no limit', 'number'),
+    valueFlag('val-size', '256', 'Value size in bytes', 'number'),
+    valueFlag('prefix', '/leasectl-bench/', 'Prefix of the test keys'),
   ],
   prints: 'rows',
   typedWhole: true,

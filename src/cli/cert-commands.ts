@@ -11,7 +11,7 @@ import { switchFlag, valueFlag } from './flags.ts';
 const cert: Command = {
   name: 'cert',
   usage: '[name=host,…]…',
-  summary: 'Make certificates for members and clients',
+  summary: 'Create TLS certificates for members and clients',
   about: `Creates a folder for each member and client. Two CAs in the folder authority sign the certificates; keep their keys secret.
 Run it again to add members and clients. Certificates are valid for a year, and members reload changed files without a restart.`,
   examples: [
@@ -21,8 +21,8 @@ Run it again to add members and clients. Certificates are valid for a year, and 
   ],
   flags: [
     valueFlag('out', 'certs', 'Output folder'),
-    valueFlag('client', '', 'Names of clients, with commas (default: client, with the first members)', 'list'),
-    valueFlag('at', '/etc/leasehold/tls', "Where each member's folder is copied to, for its tls.env"),
+    valueFlag('client', '', 'Comma-separated client names (default on the first run: client)', 'list'),
+    valueFlag('at', '/etc/leasehold/tls', 'Folder that will hold the files on each member, for the paths in tls.env'),
     switchFlag('renew', `Renew certificates that expire within ${renewBelowDays} days`),
   ],
   typedWhole: true,

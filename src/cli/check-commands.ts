@@ -23,8 +23,8 @@ const loadFlag = (summary: string): Flag => ({
   choices: ['s', 'm', 'l', 'xl'],
 });
 const afterwards: readonly Flag[] = [
-  switchFlag('auto-compact', 'Compact history when it is done'),
-  switchFlag('auto-defrag', 'Defragment the endpoints when it is done'),
+  switchFlag('auto-compact', 'Compact the history afterwards'),
+  switchFlag('auto-defrag', 'Defragment the endpoints afterwards'),
 ];
 
 function loadOf({ values }: Context): (typeof loads)[keyof typeof loads] {
@@ -37,14 +37,14 @@ function loadOf({ values }: Context): (typeof loads)[keyof typeof loads] {
 const perf: Command = {
   name: 'check perf',
   usage: '',
-  summary: 'Write for a minute, and say whether the cluster keeps up',
+  summary: 'Check that the cluster sustains a write load',
   about:
-    'Passes if nine tenths of the puts get through, none takes over 0.5 s, and their times differ little. Deletes its keys.',
+    'Passes if throughput reaches 90 % of the target, no put takes over 0.5 s, and latency varies little. Deletes its keys.',
   examples: ['check perf --load=m --auto-compact'],
   flags: [
     loadFlag('s, m, l, xl: 150, 1,000, 8,000, 15,000 puts a second'),
-    valueFlag('prefix', '/etcdctl-check-perf/', 'What its keys begin with'),
-    valueFlag('duration', '60s', 'How long', 'duration'),
+    valueFlag('prefix', '/etcdctl-check-perf/', 'Prefix of the test keys'),
+    valueFlag('duration', '60s', 'Duration of the test', 'duration'),
     ...afterwards,
   ],
   endsItself: true,
@@ -72,11 +72,11 @@ const perf: Command = {
 const datascale: Command = {
   name: 'check datascale',
   usage: '',
-  summary: 'Write many keys, and say how much memory they take',
-  about: 'Looks at the first endpoint. Deletes its keys.',
+  summary: 'Write many keys and report their memory use',
+  about: 'Measures the first endpoint. Deletes its keys.',
   flags: [
     loadFlag('s, m, l, xl: 10,000, 100,000, 1,000,000, 3,000,000 keys of 1 KiB'),
-    valueFlag('prefix', '/etcdctl-check-datascale/', 'What its keys begin with'),
+    valueFlag('prefix', '/etcdctl-check-datascale/', 'Prefix of the test keys'),
     ...afterwards,
   ],
   endsItself: true,

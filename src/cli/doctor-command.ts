@@ -12,9 +12,9 @@ import { tlsOf } from './tls.ts';
 const doctor: Command = {
   name: 'doctor',
   usage: '',
-  summary: 'Look for what is wrong with the cluster, and say what to do about it',
-  about: `Asks every member that the cluster has, by the addresses that they advertise. A line tells the worst value of all members
-since they started. Exits with 1 if something is wrong.`,
+  summary: 'Diagnose the cluster and suggest remedies',
+  about: `Queries every member at its advertised client URL. Each line shows the worst value among the members since they started.
+Exits with 1 if it finds a problem.`,
   examples: ['doctor --endpoints 10.0.0.1:2379', 'doctor -w json'],
   flags: [],
   prints: 'rows',

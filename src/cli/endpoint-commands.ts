@@ -12,7 +12,7 @@ import { bytesText, durationText } from './go-text.ts';
 import { messageJson, some } from './output/message.ts';
 import { table } from './output/table.ts';
 
-const cluster = switchFlag('cluster', 'Ask all members that the cluster has, not only the endpoints');
+const cluster = switchFlag('cluster', 'Use all members of the cluster instead of --endpoints');
 
 const statusColumns = [
   'ENDPOINT',
@@ -46,9 +46,9 @@ function statusRow(endpoint: string, status: StatusResponse): readonly string[] 
 const status: Command = {
   name: 'endpoint status',
   usage: '',
-  summary: 'Say who leads, how large each member is and how far its log',
-  about: `The simple format has, with commas: ${statusColumns.join(', ').toLowerCase()}. json and fields
-have more: quota, space in use, storage version.`,
+  summary: 'Show the role, size and log position of each endpoint',
+  about: `The simple format prints these columns: ${statusColumns.join(', ').toLowerCase()}.
+The json and fields formats add the quota, the space in use and the storage version.`,
   examples: ['endpoint status --cluster -w table'],
   flags: [cluster],
   prints: 'rows',
@@ -91,8 +91,8 @@ have more: quota, space in use, storage version.`,
 const hashKv: Command = {
   name: 'endpoint hashkv',
   usage: '',
-  summary: 'Print a hash of all keys, which is the same on members that agree',
-  flags: [cluster, valueFlag('rev', '0', 'Up to this revision; 0: the newest', 'number')],
+  summary: 'Print a hash of the key history, to compare members',
+  flags: [cluster, valueFlag('rev', '0', 'Hash up to this revision; 0 for the latest', 'number')],
   prints: 'rows',
   async run(context) {
     const request = { revision: context.values.number('rev') };
@@ -131,7 +131,7 @@ interface Health {
 const health: Command = {
   name: 'endpoint health',
   usage: '',
-  summary: 'Ask each endpoint for a read that needs a leader and a majority, and for alarms',
+  summary: 'Check that each endpoint serves linearizable reads and has no alarm',
   examples: ['endpoint health --cluster'],
   flags: [cluster],
   prints: 'rows',

@@ -10,12 +10,12 @@ import { done } from './output/done.ts';
 const freeze: Command = {
   name: 'lease freeze',
   usage: '<duration>',
-  summary: 'Let no lease run out for a while, an hour at most',
-  about: `For maintenance: clients that stand still or are cut off keep their keys and locks on the cluster. Leases can be renewed,
-granted and revoked as ever. It ends by itself; each lease then has the time that it had before. The price: whoever really dies meanwhile
-is not replaced until then, unless you revoke his lease. A client that is cut off still gives up its locks after their TTL.`,
+  summary: 'Suspend lease expiry for up to an hour',
+  about: `Use it before maintenance, so that paused or disconnected clients keep their keys. Renewals, grants and revocations continue.
+When the freeze ends, each lease has the time left that it had before. A holder that crashes meanwhile is not replaced
+unless you revoke its lease. A disconnected client still considers its locks lost after their TTL.`,
   examples: ['lease freeze 20m --why="new switch"', 'lease thaw'],
-  flags: [valueFlag('why', '', 'For the logs of all members')],
+  flags: [valueFlag('why', '', 'Reason to record in the log of every member')],
   async run(context) {
     const text = onlyArgument(context, 'lease freeze command needs a duration such as 20m');
     const forMs = parseDurationMs(text);
@@ -30,7 +30,7 @@ is not replaced until then, unless you revoke his lease. A client that is cut of
 const thaw: Command = {
   name: 'lease thaw',
   usage: '',
-  summary: 'End a freeze: leases run out again',
+  summary: 'End a freeze and resume lease expiry',
   flags: [],
   async run(context) {
     if (context.args.length > 0) throw badArgs('lease thaw command accepts no arguments');

@@ -30,11 +30,11 @@ export function overview(groups: readonly Group[], style: Style): string {
   });
   const flags = globalFlags.filter(({ name }) => firstFlags.includes(name));
   return [
-    `leasectl talks to a leasehold or etcd v3 cluster. What etcdctl takes, it takes.\n\n${usage('<command> [flags]', style)}\n`,
+    `leasectl is a client for leasehold and etcd v3. It accepts etcdctl's commands and flags.\n\n${usage('<command> [flags]', style)}\n`,
     ...sections,
-    section('Flags of every command', flags.map(flagRow), style),
-    section('For a start', firstSteps.map(exampleRow), style),
-    `${style.name('leasectl <command> --help')} has examples and flags of a command, ${style.name('leasectl options')} those of all.\n`,
+    section('Global flags', flags.map(flagRow), style),
+    section('Examples', firstSteps.map(exampleRow), style),
+    `${style.name('leasectl <command> --help')} describes a command. ${style.name('leasectl options')} lists all global flags.\n`,
   ].join('\n');
 }
 
@@ -42,7 +42,7 @@ export function overview(groups: readonly Group[], style: Style): string {
 export function familyHelp(family: string, commands: readonly Command[], style: Style): string {
   const own = commands.filter(({ name }) => name.startsWith(`${family} `));
   const rows = own.map(({ name, summary }): Row => [name, summary]);
-  const more = `${style.name(`leasectl ${family} <command> --help`)} has examples and flags.\n`;
+  const more = `${style.name(`leasectl ${family} <command> --help`)} shows examples and flags.\n`;
   return [`${usage(`${family} <command> [flags]`, style)}\n`, section('Commands', rows, style), more].join('\n');
 }
 
@@ -54,15 +54,15 @@ export function commandHelp({ name, summary, about, examples = [], flags, ...com
     ...(about === undefined ? [] : [`${about}\n`]),
     ...(examples.length === 0 ? [] : [section('Examples', examples.map(exampleRow), style)]),
     ...(flags.length === 0 ? [] : [section('Flags', flags.map(flagRow), style)]),
-    `${style.name('leasectl options')} has the flags of every command, such as --endpoints and -w json.\n`,
+    `${style.name('leasectl options')} lists the global flags, such as --endpoints and -w json.\n`,
   ].join('\n');
 }
 
 /** All global flags. */
 export function optionsHelp(style: Style): string {
   return [
-    section('Flags of every command', globalFlags.map(flagRow), style),
-    'Each can be a variable too: LEASECTL_ENDPOINTS, or ETCDCTL_ENDPOINTS. A flag counts more than a variable.\n',
+    section('Global flags', globalFlags.map(flagRow), style),
+    'Each can also be set as a variable, such as LEASECTL_ENDPOINTS or ETCDCTL_ENDPOINTS. A flag overrides a variable.\n',
   ].join('\n');
 }
 

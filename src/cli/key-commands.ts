@@ -15,11 +15,11 @@ const put: Command = {
   name: 'put',
   usage: '<key> [value]',
   summary: 'Write a key',
-  about: 'Without [value] it is read from standard input. Put -- in front of a key or value that begins with a dash.',
+  about: 'Without [value], reads the value from standard input. Put -- before a key or value that starts with a dash.',
   examples: [
     'put config/db db-1:5432',
-    'put worker/7 alive --lease=694d81417acd4c0a  # gone when the lease is',
-    'put cache/42 page --ttl=30s  # gone by itself after 30 s',
+    'put worker/7 alive --lease=694d81417acd4c0a  # deleted when the lease ends',
+    'put cache/42 page --ttl=30s  # expires after 30 s',
     'put config/tls.pem < tls.pem',
   ],
   flags: [...putFlags, valueFlag('ttl', '0s', 'Delete the key after this time, unless it is put again', 'duration')],
@@ -44,14 +44,14 @@ const put: Command = {
 const get: Command = {
   name: 'get',
   usage: '<key> [range_end]',
-  summary: 'Read a key, or many',
+  summary: 'Read a key or a range of keys',
   examples: [
     'get config/db',
     'get config/ --prefix --keys-only',
-    'get config/db --rev=42  # as it was then',
-    'get "" --prefix --count-only -w fields  # how many keys there are',
+    'get config/db --rev=42  # the value at revision 42',
+    'get "" --prefix --count-only -w fields  # count all keys',
   ],
-  flags: [...getFlags, switchFlag('stream', 'Have a long answer sent in pieces, where the server can (etcd 3.7)')],
+  flags: [...getFlags, switchFlag('stream', 'Stream a large response in parts, if the server supports it (etcd 3.7)')],
   async run(context) {
     const { args, values, output } = context;
     const request = getRequest(args, values);
@@ -89,8 +89,8 @@ async function streamedRange(
 const del: Command = {
   name: 'del',
   usage: '<key> [range_end]',
-  summary: 'Delete a key, or many',
-  examples: ['del config/db', 'del tmp/ --prefix --prev-kv  # and print what was there'],
+  summary: 'Delete a key or a range of keys',
+  examples: ['del config/db', 'del tmp/ --prefix --prev-kv  # also print the deleted keys'],
   flags: deleteFlags,
   async run(context) {
     const request = deleteRequest(context.args, context.values);
@@ -101,9 +101,9 @@ const del: Command = {
 const compaction: Command = {
   name: 'compaction',
   usage: '<revision>',
-  summary: 'Forget what keys were before a revision',
-  examples: ['compact 4711 --physical  # and then, to have the space back: defrag'],
-  flags: [switchFlag('physical', 'Wait until the space is given back')],
+  summary: 'Discard key history before a revision',
+  examples: ['compact 4711 --physical  # then run defrag to free the disk space'],
+  flags: [switchFlag('physical', 'Wait until the old versions have been removed')],
   prints: 'anything',
   async run(context) {
     const parsed = parseInt64(onlyArgument(context, 'compaction command needs 1 argument'), 10);

@@ -7,9 +7,9 @@ import type { Values } from './global-flags.ts';
 
 export const putFlags: readonly Flag[] = [
   valueFlag('lease', '0', 'Lease ID (in hexadecimal) to attach to the key'),
-  switchFlag('prev-kv', 'Print what was there before'),
-  switchFlag('ignore-value', 'Keep the value that the key has'),
-  switchFlag('ignore-lease', 'Keep the lease that the key has'),
+  switchFlag('prev-kv', 'Print the previous key and value'),
+  switchFlag('ignore-value', 'Keep the current value'),
+  switchFlag('ignore-lease', 'Keep the current lease'),
 ];
 
 const needsValue = 'put command needs 1 argument and input from stdin or 2 arguments';
@@ -44,22 +44,22 @@ const sortTargets: readonly string[] = ['KEY', 'VERSION', 'CREATE', 'MODIFY', 'V
 
 export const getFlags: readonly Flag[] = [
   switchFlag('prefix', 'All keys that begin with <key>'),
-  switchFlag('from-key', 'All keys from <key> on, in the order of their bytes'),
-  valueFlag('limit', '0', 'At most so many; 0: all', 'number'),
-  { ...valueFlag('order', '', 'ASCEND or DESCEND'), choices: sortOrders.slice(1) },
-  { ...valueFlag('sort-by', '', 'CREATE, KEY, MODIFY, VALUE, or VERSION'), choices: sortTargets },
-  switchFlag('keys-only', 'Leave the values out'),
-  switchFlag('count-only', 'Only how many there are (shown by json and fields)'),
-  switchFlag('print-value-only', 'Leave the keys out (simple format)'),
-  valueFlag('rev', '0', 'As of this revision; 0: now', 'number'),
+  switchFlag('from-key', 'All keys greater than or equal to <key>, in byte order'),
+  valueFlag('limit', '0', 'Maximum number of keys; 0 for no limit', 'number'),
+  { ...valueFlag('order', '', 'Sort order: ASCEND or DESCEND'), choices: sortOrders.slice(1) },
+  { ...valueFlag('sort-by', '', 'Sort field: CREATE, KEY, MODIFY, VALUE or VERSION'), choices: sortTargets },
+  switchFlag('keys-only', 'Print only the keys'),
+  switchFlag('count-only', 'Print only the number of keys (json and fields formats)'),
+  switchFlag('print-value-only', 'Print only the values (simple format)'),
+  valueFlag('rev', '0', 'Read at this revision; 0 for the latest', 'number'),
   {
-    ...valueFlag('consistency', 'l', 'l: what is acknowledged; s: what the asked member knows'),
+    ...valueFlag('consistency', 'l', 'l for linearizable, or s for serializable (local, possibly stale)'),
     choices: ['l', 's'],
   },
-  valueFlag('min-create-rev', '0', 'Created at this revision or later', 'number'),
-  valueFlag('max-create-rev', '0', 'Created at this revision or before', 'number'),
-  valueFlag('min-mod-rev', '0', 'Written last at this revision or later', 'number'),
-  valueFlag('max-mod-rev', '0', 'Written last at this revision or before', 'number'),
+  valueFlag('min-create-rev', '0', 'Minimum create revision', 'number'),
+  valueFlag('max-create-rev', '0', 'Maximum create revision', 'number'),
+  valueFlag('min-mod-rev', '0', 'Minimum modification revision', 'number'),
+  valueFlag('max-mod-rev', '0', 'Maximum modification revision', 'number'),
 ];
 
 export function getRequest(args: readonly string[], values: Values): RequestOf<'range'> {
@@ -103,9 +103,9 @@ export function isSerializable(values: Values): boolean {
 
 export const deleteFlags: readonly Flag[] = [
   switchFlag('prefix', 'All keys that begin with <key>'),
-  switchFlag('from-key', 'All keys from <key> on, in the order of their bytes'),
-  switchFlag('prev-kv', 'Print what was deleted'),
-  switchFlag('range', 'Delete up to [range_end] at once; accepted for etcdctl, which waits without it'),
+  switchFlag('from-key', 'All keys greater than or equal to <key>, in byte order'),
+  switchFlag('prev-kv', 'Print the deleted keys and values'),
+  switchFlag('range', 'Accepted for compatibility with etcdctl; ranges are always deleted without delay'),
 ];
 
 export function deleteRequest(args: readonly string[], values: Values): RequestOf<'deleteRange'> {

@@ -13,7 +13,7 @@ import type { Piece } from './output/text.ts';
 const grant: Command = {
   name: 'lease grant',
   usage: '<ttl>',
-  summary: 'Make a lease that lives for so many seconds',
+  summary: 'Create a lease with a TTL in seconds',
   examples: ['lease grant 60'],
   flags: [],
   async run(context) {
@@ -35,7 +35,7 @@ const grant: Command = {
 const revoke: Command = {
   name: 'lease revoke',
   usage: '<leaseID>',
-  summary: 'End a lease and delete its keys',
+  summary: 'Revoke a lease and delete its keys',
   flags: [],
   async run(context) {
     const id = leaseArgument(onlyArgument(context, 'lease revoke command needs 1 argument'));
@@ -48,9 +48,9 @@ const revoke: Command = {
 const timeToLive: Command = {
   name: 'lease timetolive',
   usage: '<leaseID>',
-  summary: 'Say how long a lease has to live',
+  summary: 'Show the remaining time of a lease',
   examples: ['lease timetolive 694d81417acd4c0a --keys'],
-  flags: [switchFlag('keys', 'And which keys end with it')],
+  flags: [switchFlag('keys', 'Also list the attached keys')],
   async run(context) {
     const id = leaseArgument(onlyArgument(context, 'lease timetolive command needs lease ID as argument'));
     const keys = context.values.isOn('keys');
@@ -85,7 +85,7 @@ const keepAlive: Command = {
   usage: '<leaseID>',
   summary: 'Renew a lease until interrupted',
   examples: ['lease keep-alive 694d81417acd4c0a', 'lease keep-alive --once 694d81417acd4c0a'],
-  flags: [switchFlag('once', 'Renew it once')],
+  flags: [switchFlag('once', 'Renew once and exit')],
   async run(context) {
     const id = leaseArgument(onlyArgument(context, 'lease keep-alive command needs lease ID as argument'));
     const client = await context.client();

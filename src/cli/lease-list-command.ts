@@ -15,13 +15,13 @@ const isWide = (values: Values): boolean =>
 export const leaseList: Command = {
   name: 'lease list',
   usage: '',
-  summary: 'List all leases that live',
-  about: `With --wide, or a flag that chooses some: how long each has left, of how much, and its keys; those that end first come first.`,
+  summary: 'List all active leases',
+  about: 'With --wide or a filter, prints the remaining time, TTL and keys of each lease, sorted by remaining time.',
   examples: ['lease list --wide', 'lease list --prefix=workers/ --left-below=5s', 'lease list --without-keys -w json'],
   flags: [
-    switchFlag('wide', 'With times and keys'),
-    valueFlag('prefix', '', 'Only leases with a key that begins so'),
-    valueFlag('left-below', '0s', 'Only leases with less time left', 'duration'),
+    switchFlag('wide', 'Show remaining times and keys'),
+    valueFlag('prefix', '', 'Only leases that have a key with this prefix'),
+    valueFlag('left-below', '0s', 'Only leases with less than this time remaining', 'duration'),
     switchFlag('without-keys', 'Only leases without keys'),
   ],
   prints: (values) => (isWide(values) ? 'rows' : 'answers'),

@@ -84,10 +84,10 @@ async function withLock(
 const elect: Command = {
   name: 'elect',
   usage: '<name> [proposal]',
-  summary: 'Lead an election until interrupted, or with -l see who leads',
-  examples: ['elect scheduler host-7  # prints when it leads', 'elect -l scheduler'],
+  summary: 'Campaign in an election and lead until interrupted, or observe it',
+  examples: ['elect scheduler host-7  # prints its key once elected', 'elect -l scheduler'],
   flags: [
-    switchFlag('listen', 'Print each leader', 'l'),
+    switchFlag('listen', 'Observe the election and print each leader', 'l'),
     valueFlag('ttl', '60', 'How long leadership outlives a failed leader: seconds, or a duration', 'seconds'),
   ],
   endsItself: true,

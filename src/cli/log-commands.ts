@@ -10,15 +10,14 @@ const chunkLength = 64 * 1024;
 const log: Command = {
   name: 'log',
   usage: '<data-dir>',
-  summary: "Print the commands in a stopped member's log",
-  about:
-    'It reads the directory that the member has as --data-dir, and changes nothing there. One line is one entry; with -w json it is\n' +
-    'an object, which has the values of keys too. Entries that the image holds are dropped from the log after a while.',
+  summary: "Print the commands in a stopped member's write-ahead log",
+  about: `Reads the data directory without changing it, and prints one entry per line. With -w json, entries include their values.
+Old entries are missing, because the log is truncated once the backend has stored their effects.`,
   examples: ['log /var/lib/leasehold --last=20', 'log /var/lib/leasehold --from=1200 --to=1300 -w json'],
   flags: [
-    valueFlag('from', '0', 'The first entry, by its index', 'number'),
-    valueFlag('to', '0', 'The last entry', 'number'),
-    valueFlag('last', '0', 'So many entries, up to the last one', 'number'),
+    valueFlag('from', '0', 'Index of the first entry', 'number'),
+    valueFlag('to', '0', 'Index of the last entry', 'number'),
+    valueFlag('last', '0', 'Print only the last N entries', 'number'),
   ],
   typedWhole: true,
   async run(context) {

@@ -44,7 +44,7 @@ const alarmList: Command = {
 const alarmDisarm: Command = {
   name: 'alarm disarm',
   usage: '',
-  summary: 'Take all alarms back, and print them',
+  summary: 'Clear all alarms and print them',
   flags: [],
   async run(context) {
     if (context.args.length > 0) throw badArgs('alarm disarm command accepts no arguments');
@@ -61,11 +61,11 @@ const alarmDisarm: Command = {
 const defrag: Command = {
   name: 'defrag',
   usage: '',
-  summary: 'Give space that compactions left back to the disk, member by member',
+  summary: 'Release the disk space of compacted history, one member at a time',
   examples: ['defrag --cluster --command-timeout=1m'],
   flags: [
-    switchFlag('cluster', 'All members that the cluster has, not only the endpoints'),
-    valueFlag('data-dir', '', "Of etcdctl up to 3.5, for etcd's files: `etcdutl defrag` does that"),
+    switchFlag('cluster', 'Use all members of the cluster instead of --endpoints'),
+    valueFlag('data-dir', '', "Not supported; use `etcdutl defrag` for etcd's files"),
   ],
   prints: 'anything',
   async run(context) {
@@ -95,8 +95,8 @@ const defrag: Command = {
 const moveLeader: Command = {
   name: 'move-leader',
   usage: '<memberID>',
-  summary: 'Have another member lead, whose ID is given in hexadecimal',
-  about: 'It is the leader that is asked: --endpoints must have it among them.',
+  summary: 'Transfer leadership to the member with this hexadecimal ID',
+  about: '--endpoints must include the current leader.',
   flags: [],
   async run(context) {
     const target = parseUint64(onlyArgument(context, 'move-leader command needs 1 argument'), 16);
@@ -118,9 +118,9 @@ const moveLeader: Command = {
 
 /** etcd's DowngradeAction by verb. */
 const downgrades = [
-  { verb: 'validate', action: 0, summary: 'Ask whether the cluster could go back to a version' },
-  { verb: 'enable', action: 1, summary: 'Begin to go back to a version' },
-  { verb: 'cancel', action: 2, summary: 'Take that back' },
+  { verb: 'validate', action: 0, summary: 'Check whether the cluster can be downgraded to a version' },
+  { verb: 'enable', action: 1, summary: 'Start a downgrade of etcd; leasehold needs no preparation' },
+  { verb: 'cancel', action: 2, summary: 'Cancel a downgrade' },
 ] as const;
 
 const downgradeCommands = downgrades.map(

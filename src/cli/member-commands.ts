@@ -25,11 +25,11 @@ const list: Command = {
   name: 'member list',
   usage: '',
   summary: 'List the members of the cluster',
-  about: `The simple format has, with commas: ${columns.join(', ').toLowerCase()}.`,
+  about: `The simple format prints these columns: ${columns.join(', ').toLowerCase()}.`,
   examples: ['member list -w table'],
   flags: [
     {
-      ...valueFlag('consistency', 'l', 'l: as the cluster has agreed; s: as the asked member knows'),
+      ...valueFlag('consistency', 'l', 'l for linearizable, or s for serializable (local, possibly stale)'),
       choices: ['l', 's'],
     },
   ],
@@ -80,11 +80,11 @@ const add: Command = {
   name: 'member add',
   usage: '<name> --peer-urls=<urls>',
   summary: 'Add a member',
-  about: 'Prints the variables with which the new member is to be started.',
+  about: 'Prints the environment variables for starting the new member.',
   examples: ['member add n4 --peer-urls=http://10.0.0.4:2380 --learner'],
   flags: [
-    valueFlag('peer-urls', '', 'Where the others reach it, with commas'),
-    switchFlag('learner', 'It is sent everything and does not vote yet'),
+    valueFlag('peer-urls', '', 'Comma-separated peer URLs of the member'),
+    switchFlag('learner', 'Add a learner, which does not vote until it is promoted'),
   ],
   async run(context) {
     const [name, ...more] = context.args;
@@ -159,8 +159,8 @@ const remove: Command = {
 const update: Command = {
   name: 'member update',
   usage: '<memberID> --peer-urls=<urls>',
-  summary: 'Say where else the others reach a member',
-  flags: [valueFlag('peer-urls', '', 'Where the others reach it, with commas')],
+  summary: 'Change the peer URLs of a member',
+  flags: [valueFlag('peer-urls', '', 'Comma-separated peer URLs of the member')],
   async run(context) {
     const request = { ID: idOf(context), peerURLs: peerUrlsOf(context) };
     const message = await context.call('memberUpdate', request, 'once');
@@ -171,7 +171,7 @@ const update: Command = {
 const promote: Command = {
   name: 'member promote',
   usage: '<memberID>',
-  summary: 'Let a learner vote',
+  summary: 'Promote a learner to a voting member',
   flags: [],
   async run(context) {
     const ID = idOf(context);

@@ -19,22 +19,21 @@ const makeMirror: Command = {
   name: 'make-mirror',
   usage: '<destination>',
   summary: 'Copy keys to another cluster, and keep the copy up to date',
-  about: `Prints how many keys it has written, every ${countMs / 1_000} s. Leases are not copied. What one revision
-changed is changed at once, unless it is more than --max-txn-ops. It ends when history that it needs is compacted: begin
-anew without --rev then.`,
+  about: `Prints the number of keys written every ${countMs / 1_000} s. Leases are not copied. Each revision is applied atomically
+unless it exceeds --max-txn-ops. Exits if the history that it needs has been compacted; restart it without --rev.`,
   examples: ['make-mirror --prefix=config/ 10.1.0.1:2379'],
   flags: [
-    valueFlag('prefix', '', 'Only keys that begin with this'),
-    valueFlag('dest-prefix', '', 'What stands there in place of the prefix; the same, if not given'),
-    switchFlag('no-dest-prefix', 'Nothing stands there in its place'),
-    valueFlag('rev', '0', 'Copy nothing of what there is, only changes from this revision on', 'number'),
-    valueFlag('max-txn-ops', '128', 'Changes that are made at once at the most', 'number'),
-    valueFlag('dest-user', '', 'Who asks there: name, or name:password'),
+    valueFlag('prefix', '', 'Copy only keys with this prefix'),
+    valueFlag('dest-prefix', '', 'Replace --prefix with this prefix in the destination'),
+    switchFlag('no-dest-prefix', 'Remove --prefix from the keys in the destination'),
+    valueFlag('rev', '0', 'Skip the initial copy, and mirror changes from this revision on', 'number'),
+    valueFlag('max-txn-ops', '128', 'Maximum operations per transaction in the destination', 'number'),
+    valueFlag('dest-user', '', 'User in the destination, as name or name:password'),
     valueFlag('dest-password', '', 'The password of --dest-user'),
-    { ...switchFlag('dest-insecure-transport', 'Without TLS'), fallback: 'true' },
-    valueFlag('dest-cacert', '', 'CAs of its members, in PEM: connect with TLS'),
-    valueFlag('dest-cert', '', 'The certificate to show to them'),
-    valueFlag('dest-key', '', 'Its key'),
+    { ...switchFlag('dest-insecure-transport', 'Connect to the destination without TLS'), fallback: 'true' },
+    valueFlag('dest-cacert', '', 'CA file that verifies the destination, in PEM; enables TLS'),
+    valueFlag('dest-cert', '', 'Client certificate file for the destination'),
+    valueFlag('dest-key', '', 'Private key of --dest-cert'),
   ],
   async run(context) {
     const { args, values } = context;

@@ -71,7 +71,7 @@ const remove: Command = {
 const get: Command = {
   name: 'role get',
   usage: '<role>',
-  summary: 'Say what a role may',
+  summary: 'Show the permissions of a role',
   flags: [],
   async run(context) {
     const role = onlyArgument(context, 'role get command requires role name as its argument');
@@ -98,7 +98,7 @@ const list: Command = {
 
 const rangeFlags: readonly Flag[] = [
   switchFlag('prefix', 'All keys that begin with <key>'),
-  switchFlag('from-key', 'All keys from <key> on'),
+  switchFlag('from-key', 'All keys greater than or equal to <key>, in byte order'),
 ];
 
 /** The key range of a permission; an empty key means the first possible one. */
@@ -114,7 +114,7 @@ function permissionRange({ values }: Context, key: string, end: string | undefin
 const grant: Command = {
   name: 'role grant-permission',
   usage: '<role> <read|write|readwrite> <key> [endkey]',
-  summary: 'Let a role read or write keys',
+  summary: 'Grant a role access to a key or range',
   examples: ['role grant-permission ops readwrite config/ --prefix'],
   flags: rangeFlags,
   async run(context) {
@@ -132,7 +132,7 @@ const grant: Command = {
 const revoke: Command = {
   name: 'role revoke-permission',
   usage: '<role> <key> [endkey]',
-  summary: 'Take that back',
+  summary: "Revoke a role's access to a key or range",
   flags: rangeFlags,
   async run(context) {
     const [role, given, end] = context.args;

@@ -16,8 +16,8 @@ import { checkHash, contentsOf, failure } from './snapshot-contents.ts';
 const save: Command = {
   name: 'snapshot save',
   usage: '<file>',
-  summary: 'Save all that a member has to a file',
-  about: 'Of one endpoint. It takes as long as it takes, unless --command-timeout is given.',
+  summary: 'Save a backup to a file',
+  about: 'Requires exactly one endpoint. There is no timeout unless --command-timeout is given.',
   examples: ['snapshot save backup.db --endpoints=10.0.0.1:2379'],
   flags: [],
   prints: 'anything',
@@ -70,8 +70,8 @@ async function receive(context: Context, part: string): Promise<string> {
 const status: Command = {
   name: 'snapshot status',
   usage: '<file>',
-  summary: 'Check a snapshot file, and say what is in it',
-  about: 'From leasehold or etcd. `leasehold restore` makes a cluster of it.',
+  summary: 'Verify a snapshot file and summarize its contents',
+  about: 'Accepts snapshots of leasehold and etcd. To restore one, use `leasehold restore`.',
   flags: [],
   prints: 'rows',
   async run(context) {
@@ -93,7 +93,7 @@ const status: Command = {
 const restore: Command = {
   name: 'snapshot restore',
   usage: '<file>',
-  summary: 'See `leasehold restore`, which makes the data directories of a new cluster',
+  summary: 'Not supported; use `leasehold restore`',
   flags: [],
   async run() {
     throw new Exit(exitCodes.error, 'the member itself does that: leasehold restore FILE --data-dir=DIR');

@@ -13,7 +13,7 @@ const apiVersion = '3.7';
 const version: Command = {
   name: 'version',
   usage: '',
-  summary: 'Print the version of leasectl and of the API it speaks',
+  summary: 'Print the versions of leasectl and its API',
   flags: [],
   async run({ sink }) {
     sink.out(`leasectl version: ${toolVersion}\nAPI version: ${apiVersion}\n`);
@@ -23,7 +23,7 @@ const version: Command = {
 const options: Command = {
   name: 'options',
   usage: '',
-  summary: 'Print the flags that every command takes',
+  summary: 'Print the global flags',
   flags: [],
   async run({ sink, style }) {
     sink.out(optionsHelp(style));
@@ -33,7 +33,7 @@ const options: Command = {
 const completion: Command = {
   name: 'completion',
   usage: `<${Object.keys(completionScripts).join('|')}>`,
-  summary: 'Print what makes a shell complete command lines',
+  summary: 'Print a shell completion script',
   examples: [
     'completion bash > /etc/bash_completion.d/leasectl',
     'completion zsh > ~/.zfunc/_leasectl',

@@ -21,11 +21,11 @@ const clearBelow = '\u001b[J';
 const top: Command = {
   name: 'top',
   usage: '',
-  summary: 'Watch members and the leases that end first, until interrupted',
-  about: `On a terminal it is drawn again and again; elsewhere it prints one page. Any member answers for all. Rates are those of the
-last interval: renewals that a member answered, leases that it ended as the leader, and how late on average.`,
+  summary: 'Show a live view of the members and the leases that expire next',
+  about: `Refreshes until interrupted on a terminal, and prints once otherwise. One endpoint is enough. Renewal rates, expiry rates
+and the average expiry delay cover the last interval.`,
   examples: ['top', 'top --interval=5s', 'top > page.txt'],
-  flags: [valueFlag('interval', '1s', 'Time between two looks', 'duration')],
+  flags: [valueFlag('interval', '1s', 'Refresh interval', 'duration')],
   prints: 'rows',
   typedWhole: true,
   endsItself: true,

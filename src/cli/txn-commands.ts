@@ -9,11 +9,12 @@ import { parseCompare, parseRequest } from './txn-syntax.ts';
 const txn: Command = {
   name: 'txn',
   usage: '',
-  summary: 'Do several things at once, if conditions hold',
-  about: `Reads three parts from standard input, each up to an empty line: conditions, what to do if all of them hold, and what if not.
+  summary: 'Run a transaction',
+  about: `Reads three sections from standard input, each ended by an empty line: conditions, requests to run if all conditions hold,
+and requests to run otherwise.
 
-  conditions:  TARGET("key") SIGN "value", with value, version, create, mod or lease as target and =, !=, < or > as sign
-  requests:    put, get and del as on the command line`,
+  conditions:  TARGET("key") OP "value"; TARGET is value, version, create, mod or lease, and OP is =, !=, < or >
+  requests:    put, get and del, as on the command line`,
   examples: [
     `txn <<'END'  # puts "config" if it is not there, and reads it if it is
   create("config") = "0"
@@ -23,9 +24,9 @@ const txn: Command = {
   get config
 
   END`,
-    'txn -i  # says what it waits for',
+    'txn -i  # prompts for each section',
   ],
-  flags: [switchFlag('interactive', 'Say what is read next', 'i')],
+  flags: [switchFlag('interactive', 'Prompt for each section', 'i')],
   async run(context) {
     if (context.args.length > 0) throw badArgs('txn command does not accept argument');
     const { output, sink } = context;

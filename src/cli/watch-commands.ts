@@ -16,10 +16,10 @@ import { isProgress, Watching } from './watching.ts';
 
 const watchFlags: readonly Flag[] = [
   switchFlag('prefix', 'All keys that begin with <key>'),
-  valueFlag('rev', '0', 'From this revision on; 0: from now', 'number'),
-  switchFlag('prev-kv', 'Print what was there before each event'),
+  valueFlag('rev', '0', 'Start at this revision; 0 for the next change', 'number'),
+  switchFlag('prev-kv', 'Print the previous key and value with each event'),
   switchFlag('cause', 'Print why keys were deleted: deleted, expired, revoked or unknown'),
-  switchFlag('progress-notify', 'Print how far it is, when the server says so'),
+  switchFlag('progress-notify', 'Print periodic progress notifications'),
   switchFlag('interactive', 'Read `watch …` and `progress` from standard input', 'i'),
 ];
 
@@ -27,12 +27,12 @@ const watch: Command = {
   name: 'watch',
   usage: '[key] [range_end] [--] [command args...]',
   summary: 'Print changes of keys as they happen',
-  about: `With a command behind --, it is run for each event; it finds ETCD_WATCH_KEY, ETCD_WATCH_VALUE, ETCD_WATCH_EVENT_TYPE and
-ETCD_WATCH_REVISION in its environment. ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END name keys where no argument does.`,
+  about: `A command after -- runs for each event, with ETCD_WATCH_KEY, ETCD_WATCH_VALUE, ETCD_WATCH_EVENT_TYPE and ETCD_WATCH_REVISION
+in its environment. Without arguments, ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END select the keys.`,
   examples: [
     'watch config/ --prefix',
-    'watch config/db --rev=42  # with all that happened since',
-    'watch workers/ --prefix --cause  # tells who crashed from who left',
+    'watch config/db --rev=42  # replay the changes from revision 42',
+    'watch workers/ --prefix --cause  # distinguish crashes from clean exits',
     `watch config/ --prefix -- sh -c 'echo "$ETCD_WATCH_KEY changed"'`,
   ],
   flags: watchFlags,

@@ -21,9 +21,9 @@ interface WireWitness extends Witness {
 const why: Command = {
   name: 'why',
   usage: '<leaseID or key>',
-  summary: 'Say why a lease ended or a lock was lost, or who keeps it',
-  about: `Asks every member, as each remembers what it saw: ends of leases, the last renewal and whose it was, changes of leader,
-freezes. They remember it until they are started again. Of a key or a lock it names the last holders, back to the last compaction.`,
+  summary: 'Explain why a lease or lock was lost, or show its holder',
+  about: `Combines what each member has recorded since its start: ended leases, last renewals, leader changes and freezes.
+For a key or lock, lists the most recent holders since the last compaction.`,
   examples: ['why lock/invoice', 'why 694d81417acd4c0a  # as lease list prints it'],
   flags: [],
   prints: 'rows',

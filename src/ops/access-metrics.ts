@@ -18,9 +18,9 @@ export class AccessMetrics {
 
   constructor(registry: Registry) {
     this.#registry = registry;
-    const refused = new Tallies(registry, 'auth_refused_total', 'Calls refused because of who calls.');
+    const refused = new Tallies(registry, 'auth_refused_total', 'Calls rejected by authentication or authorization.');
     this.#refused = new Map(refusals.map((reason) => [reason, refused.series({ reason })] as const));
-    const help = 'Calls without a user from addresses where nobody logs in: refused once users are switched on.';
+    const help = 'Anonymous calls from addresses without a login, which authentication would reject.';
     this.#withoutUser = new Tallies(registry, 'auth_calls_without_user_total', help);
   }
 
@@ -37,7 +37,7 @@ export class AccessMetrics {
   observeCertificates(endsMs: () => Iterable<readonly [string, number]>): void {
     new Gauge({
       name: 'tls_certificate_end_timestamp_seconds',
-      help: 'When the certificates of a file end, in Unix time.',
+      help: 'Expiry of the certificates in a file, in Unix time.',
       labelNames: ['flag'],
       registers: [this.#registry],
       collect() {

@@ -27,18 +27,18 @@ export class CallTimes {
   readonly #readsSlow: Tally;
 
   constructor(registry: Registry) {
-    const requests = 'From the arrival of a request of keys or leases to its answer.';
+    const requests = 'Latency of key-value and lease requests.';
     this.#requests = new Distributions(registry, 'etcd_server_request_duration_seconds', requests, diskBuckets);
-    const ranges = 'From the arrival of a range to its answer.';
+    const ranges = 'Latency of range requests.';
     const fine = powersOfTwo(1e-4, 20);
     this.#ranges = new Distributions(registry, 'etcd_server_range_duration_seconds', ranges, fine);
     const coarse = powersOfTwo(0.01, 15);
     this.#unlabelled = {
-      Hash: distribution(registry, 'etcd_mvcc_hash_duration_seconds', 'Hashes of all there is.', coarse),
-      HashKV: distribution(registry, 'etcd_mvcc_hash_rev_duration_seconds', 'Hashes up to a revision.', coarse),
-      Snapshot: distribution(registry, 'etcd_disk_backend_snapshot_duration_seconds', 'Snapshots sent.', coarse),
+      Hash: distribution(registry, 'etcd_mvcc_hash_duration_seconds', 'Latency of Hash requests.', coarse),
+      HashKV: distribution(registry, 'etcd_mvcc_hash_rev_duration_seconds', 'Latency of HashKV requests.', coarse),
+      Snapshot: distribution(registry, 'etcd_disk_backend_snapshot_duration_seconds', 'Duration of backups.', coarse),
     };
-    const failed = 'Reads for which no leader was there.';
+    const failed = 'Range requests that failed with Unavailable.';
     this.#readsFailed = tally(registry, 'etcd_server_read_indexes_failed_total', failed);
     this.#readsSlow = tally(registry, 'etcd_server_slow_read_indexes_total', 'Reads that took over half a second.');
   }

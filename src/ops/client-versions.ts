@@ -17,7 +17,7 @@ export class ClientVersions {
   readonly #known = { unary: new Map<string | undefined, Tally>(), stream: new Map<string | undefined, Tally>() };
 
   constructor(registry: Registry) {
-    const help = 'Calls by what the client says of its version.';
+    const help = 'Calls by the API version that the client reports.';
     this.#tallies = new Tallies(registry, 'etcd_server_client_requests_total', help);
   }
 

@@ -7,32 +7,35 @@ import { type MemberFlag, unused } from './config-flag.ts';
 const off: readonly string[] = ['false'];
 const on: readonly string[] = ['true'];
 
-const storage = 'leasehold stores data its own way';
-const compared = 'members compare their states by themselves';
+const storage = 'leasehold uses a different storage engine';
+const compared = 'members always compare their states';
 const proxy = 'there is no proxy';
 const noV2 = 'there is no v2 API';
 
 /** For the log and the database. */
 const storageFlags: readonly MemberFlag[] = [
-  ...unused('warned', 'decided by size here', 'snapshot-count', { harmless: ['10000', '100000'] }),
-  ...unused('warned', 'decided by size here', 'snapshot-catchup-entries', { experimental: true, harmless: ['5000'] }),
-  ...unused('warned', 'decided by size here', 'experimental-snapshot-catch-up-entries', { harmless: ['5000'] }),
+  ...unused('warned', 'the log is truncated by size', 'snapshot-count', { harmless: ['10000', '100000'] }),
+  ...unused('warned', 'the log is truncated by size', 'snapshot-catchup-entries', {
+    experimental: true,
+    harmless: ['5000'],
+  }),
+  ...unused('warned', 'the log is truncated by size', 'experimental-snapshot-catch-up-entries', { harmless: ['5000'] }),
   ...unused('warned', 'the log is kept under --data-dir', 'wal-dir'),
   ...unused('warned', storage, 'max-snapshots max-wals', { harmless: ['5'] }),
   ...unused('warned', storage, 'backend-batch-interval', { kind: 'duration', harmless: ['0', '0s'] }),
   ...unused('warned', storage, 'backend-batch-limit', { harmless: ['0'] }),
   ...unused('warned', storage, 'backend-bbolt-freelist-type', { experimental: true, harmless: ['map'] }),
   ...unused('warned', storage, 'bootstrap-defrag-threshold-megabytes', { experimental: true, harmless: ['0'] }),
-  ...unused('warned', 'the system decides what stays in memory', 'memory-mlock', {
+  ...unused('warned', 'memory is not locked', 'memory-mlock', {
     kind: 'switch',
     experimental: true,
     harmless: off,
   }),
-  ...unused('warned', 'compaction goes on in small steps here', 'compaction-batch-limit', {
+  ...unused('warned', 'compaction always runs in small steps', 'compaction-batch-limit', {
     experimental: true,
     harmless: ['0', '1000'],
   }),
-  ...unused('warned', 'compaction goes on in small steps here', 'compaction-sleep-interval', {
+  ...unused('warned', 'compaction always runs in small steps', 'compaction-sleep-interval', {
     kind: 'duration',
     experimental: true,
     harmless: ['0', '0s', '10ms'],
@@ -48,15 +51,15 @@ const storageFlags: readonly MemberFlag[] = [
 
 /** For members and the connections between them. */
 const clusterFlags: readonly MemberFlag[] = [
-  ...unused('silent', 'always so', 'pre-vote initial-election-tick-advance', {
+  ...unused('silent', 'always enabled', 'pre-vote initial-election-tick-advance', {
     kind: 'switch',
     harmless: on,
   }),
-  ...unused('warned', 'leasehold has limits of its own', 'raft-read-timeout raft-write-timeout', {
+  ...unused('warned', 'leasehold uses fixed timeouts', 'raft-read-timeout raft-write-timeout', {
     kind: 'duration',
     harmless: ['5s'],
   }),
-  ...unused('warned', 'a release is left as UPGRADING.md says', 'downgrade-check-time', {
+  ...unused('warned', 'to downgrade, see docs/UPGRADING.md', 'downgrade-check-time', {
     kind: 'duration',
     experimental: true,
     harmless: ['5s'],
@@ -66,16 +69,16 @@ const clusterFlags: readonly MemberFlag[] = [
     'etcd 3.7 has no discovery by URL either; use --discovery-token and --discovery-endpoints, or --initial-cluster',
     'discovery',
   ),
-  ...unused('warned', 'leasehold has limits of its own', 'discovery-dial-timeout discovery-keepalive-time', {
+  ...unused('warned', 'leasehold uses fixed timeouts', 'discovery-dial-timeout discovery-keepalive-time', {
     kind: 'duration',
     harmless: ['2s'],
   }),
-  ...unused('warned', 'leasehold has limits of its own', 'discovery-keepalive-timeout', {
+  ...unused('warned', 'leasehold uses fixed timeouts', 'discovery-keepalive-timeout', {
     kind: 'duration',
     harmless: ['6s'],
   }),
-  ...unused('warned', 'it was for --discovery', 'discovery-proxy'),
-  ...unused('warned', 'it was for --discovery', 'discovery-fallback', { harmless: ['exit', 'proxy'] }),
+  ...unused('warned', 'it applies only to --discovery', 'discovery-proxy'),
+  ...unused('warned', 'it applies only to --discovery', 'discovery-fallback', { harmless: ['exit', 'proxy'] }),
   ...unused('refused', proxy, 'proxy', { harmless: ['off'] }),
   ...unused('warned', proxy, 'proxy-failure-wait', { harmless: ['5000'] }),
   ...unused('warned', proxy, 'proxy-refresh-interval', { harmless: ['30000'] }),
@@ -86,20 +89,20 @@ const clusterFlags: readonly MemberFlag[] = [
 
 /** For clients and their connections. */
 const clientFlags: readonly MemberFlag[] = [
-  ...unused('warned', 'leasehold has limits of its own', 'grpc-keepalive-min-time', {
+  ...unused('warned', 'leasehold uses fixed timeouts', 'grpc-keepalive-min-time', {
     kind: 'duration',
     harmless: ['5s'],
   }),
-  ...unused('warned', 'leasehold has limits of its own', 'grpc-keepalive-interval', {
+  ...unused('warned', 'leasehold uses fixed timeouts', 'grpc-keepalive-interval', {
     kind: 'duration',
     harmless: ['2h', '2h0m0s'],
   }),
-  ...unused('warned', 'leasehold has limits of its own', 'grpc-keepalive-timeout', {
+  ...unused('warned', 'leasehold uses fixed timeouts', 'grpc-keepalive-timeout', {
     kind: 'duration',
     harmless: ['20s'],
   }),
-  ...unused('silent', 'always so', 'socket-reuse-address', { kind: 'switch', harmless: ['true', 'false'] }),
-  ...unused('warned', 'a port belongs to one process here', 'socket-reuse-port', { kind: 'switch', harmless: off }),
+  ...unused('silent', 'always enabled', 'socket-reuse-address', { kind: 'switch', harmless: ['true', 'false'] }),
+  ...unused('warned', 'processes cannot share a port', 'socket-reuse-port', { kind: 'switch', harmless: off }),
   ...unused('warned', noV2, 'enable-v2', { kind: 'switch', harmless: off }),
   ...unused('warned', noV2, 'experimental-enable-v2v3'),
   ...unused('warned', noV2, 'v2-deprecation', { harmless: ['not-yet', 'write-only'] }),
@@ -108,18 +111,18 @@ const clientFlags: readonly MemberFlag[] = [
 /** For logs, metrics and tracing. */
 const reportFlags: readonly MemberFlag[] = [
   ...unused('warned', 'use --log-outputs', 'log-output', { harmless: ['default', 'stderr'] }),
-  ...unused('warned', 'an earlier release of leasehold starts without it', 'next-cluster-version-compatible', {
+  ...unused('warned', 'a downgrade needs no preparation', 'next-cluster-version-compatible', {
     kind: 'switch',
     harmless: off,
   }),
-  ...unused('warned', 'let logrotate do it, with copytruncate', 'enable-log-rotation', {
+  ...unused('warned', 'use logrotate with copytruncate', 'enable-log-rotation', {
     kind: 'switch',
     harmless: off,
   }),
-  ...unused('warned', 'let logrotate do it, with copytruncate', 'log-rotation-config-json', {
+  ...unused('warned', 'use logrotate with copytruncate', 'log-rotation-config-json', {
     harmless: ['{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'],
   }),
-  ...unused('warned', 'logs are JSON lines or console', 'logger', { harmless: ['zap', 'capnslog'] }),
+  ...unused('warned', 'use --log-format', 'logger', { harmless: ['zap', 'capnslog'] }),
   ...unused('warned', 'use --log-level', 'log-package-levels'),
   ...unused('warned', 'there is one set of metrics', 'metrics', { harmless: ['basic'] }),
   ...unused('warned', 'Node has its own profiler (node --cpu-prof)', 'enable-pprof', { kind: 'switch', harmless: off }),
@@ -145,7 +148,7 @@ const reportFlags: readonly MemberFlag[] = [
 
 const relics: readonly MemberFlag[] = unused(
   'warned',
-  'etcd passes it over too',
+  'etcd ignores it too',
   [
     'cluster-active-size cluster-remove-delay cluster-sync-interval config force max-result-buffer max-retry-attempts',
     'peer-heartbeat-interval peer-election-timeout retry-interval snapshot v vv',

@@ -5,7 +5,7 @@
 import { type MemberFlag, unused, used } from './config-flag.ts';
 
 const off: readonly string[] = ['false'];
-const isNoClient = 'this member calls nobody as a client';
+const isNoClient = 'the JSON gateway needs no client certificate';
 
 export const securityFlags: readonly MemberFlag[] = [
   used('cert-file', '', 'Server certificate of the client ports, in PEM; reloaded when it changes'),
@@ -21,7 +21,7 @@ export const securityFlags: readonly MemberFlag[] = [
   used('tls-min-version', 'TLS1.2', 'Lowest TLS version: TLS1.2 or TLS1.3'),
   used('tls-max-version', '', 'Highest TLS version; TLS1.3 by default'),
   ...unused('warned', isNoClient, 'client-cert-file client-key-file'),
-  ...unused('refused', 'write --trusted-ca-file', 'ca-file'),
+  ...unused('refused', 'use --trusted-ca-file', 'ca-file'),
   used('peer-cert-file', '', 'Certificate for connections between members, in both directions'),
   used('peer-key-file', '', 'Private key of --peer-cert-file'),
   used('peer-trusted-ca-file', '', 'Require peer certificates issued by one of these CAs'),
@@ -35,26 +35,30 @@ export const securityFlags: readonly MemberFlag[] = [
     kind: 'switch',
     experimental: true,
   }),
-  ...unused('refused', 'write --peer-trusted-ca-file', 'peer-ca-file'),
+  ...unused('refused', 'use --peer-trusted-ca-file', 'peer-ca-file'),
   used('auto-tls', 'false', 'Without --cert-file: encrypt with a self-signed certificate and verify nobody', {
     kind: 'switch',
   }),
-  used('peer-auto-tls', 'false', 'The same between members', { kind: 'switch' }),
+  used('peer-auto-tls', 'false', 'Like --auto-tls, for connections between members', { kind: 'switch' }),
   used('self-signed-cert-validity', '1', 'Validity of self-signed certificates, in years'),
-  used('auth-token', 'simple', "Users' tokens: simple, or jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m"),
-  used('auth-token-ttl', '300', 'Seconds until a simple token ends that is not used'),
-  used('bcrypt-cost', '10', 'Work to hash a password, 4 to 31: each step doubles it'),
+  used(
+    'auth-token',
+    'simple',
+    'Authentication token type: simple, or jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m',
+  ),
+  used('auth-token-ttl', '300', 'Seconds after its last use until a simple token expires'),
+  used('bcrypt-cost', '10', 'Cost of password hashing, 4 to 31; each step doubles the time'),
   ...unused(
     'refused',
-    'discovery speaks neither TLS nor as a user yet',
+    'discovery supports neither TLS nor authentication',
     'discovery-cert discovery-key discovery-cacert',
   ),
-  ...unused('refused', 'discovery speaks neither TLS nor as a user yet', 'discovery-user discovery-password'),
-  ...unused('refused', 'discovery speaks neither TLS nor as a user yet', 'discovery-insecure-transport', {
+  ...unused('refused', 'discovery supports neither TLS nor authentication', 'discovery-user discovery-password'),
+  ...unused('refused', 'discovery supports neither TLS nor authentication', 'discovery-insecure-transport', {
     kind: 'switch',
     harmless: ['true'],
   }),
-  ...unused('warned', 'discovery speaks no TLS yet', 'discovery-insecure-skip-tls-verify', {
+  ...unused('warned', 'discovery does not support TLS', 'discovery-insecure-skip-tls-verify', {
     kind: 'switch',
     harmless: off,
   }),

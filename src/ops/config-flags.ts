@@ -9,93 +9,111 @@ import { securityFlags } from './config-flags-security.ts';
 import { gateFlags } from './config-gates.ts';
 
 const usedFlags: readonly MemberFlag[] = [
-  used('name', 'default', "This member's name"),
-  used('data-dir', '', 'Where everything is kept (default <name>.leasehold)'),
-  used(
-    'config-file',
-    '',
-    'Read what follows from this file, in YAML as etcd has it; flags and ETCD_* are then passed over',
-  ),
-  used('listen-peer-urls', 'http://127.0.0.1:2380', 'Where this member listens for the others'),
-  used('listen-client-urls', 'http://127.0.0.1:2379', 'Where clients reach this member'),
-  used('listen-client-http-urls', '', 'Serve JSON, health and metrics here, and only gRPC at listen-client-urls'),
-  used('listen-metrics-urls', '', 'More places that serve /metrics and /health'),
-  used('advertise-client-urls', '', 'Client URLs told to the cluster (default: listen-client-urls)'),
-  used('initial-advertise-peer-urls', '', 'Where other members reach this one (default: listen-peer-urls)'),
-  used('initial-cluster', '', 'First start only. All members: n1=http://host:2380,n2=… (default: this one alone)'),
+  used('name', 'default', 'Name of this member'),
+  used('data-dir', '', 'Data directory (default: <name>.leasehold)'),
+  used('config-file', '', "Configuration file in etcd's YAML format; etcd's flags and ETCD_* are then ignored"),
+  used('listen-peer-urls', 'http://127.0.0.1:2380', 'URLs to listen on for other members'),
+  used('listen-client-urls', 'http://127.0.0.1:2379', 'URLs to listen on for clients'),
+  used('listen-client-http-urls', '', 'URLs for JSON, health and metrics; --listen-client-urls then serves only gRPC'),
+  used('listen-metrics-urls', '', 'Additional URLs that serve /metrics and the health checks'),
+  used('advertise-client-urls', '', 'Client URLs to publish in the member list (default: --listen-client-urls)'),
+  used('initial-advertise-peer-urls', '', 'URLs at which other members reach this one (default: --listen-peer-urls)'),
+  used('initial-cluster', '', 'First start only. All members, as n1=http://host:2380,n2=… (default: only this member)'),
   used(
     'peer-dial',
     '',
-    'Reach members elsewhere than at their peer URLs: n2=http://host:port,n3=… (tunnels, proxies)',
+    'Addresses to dial instead of the peer URLs, for tunnels and proxies: n2=http://host:port,n3=…',
     {
       own: true,
     },
   ),
-  used('initial-cluster-state', 'new', 'First start only. new or existing'),
-  used('initial-cluster-token', 'etcd-cluster', 'First start only. Keeps clusters with the same members apart'),
-  used('force-new-cluster', 'false', 'The others are lost for good: go on alone, as a new cluster with the same data', {
-    kind: 'switch',
-  }),
-  used('discovery-endpoints', '', 'First start only. An etcd or leasehold through which the members find each other'),
-  used('discovery-token', '', 'First start only. What they look for there'),
-  used('discovery-request-timeout', '5s', 'How long to wait for an answer there', { kind: 'duration' }),
-  used('discovery-srv', '', 'First start only. The members are those of this domain (DNS SRV, _etcd-server._tcp)'),
-  used('discovery-srv-name', '', 'Of _etcd-server-<name>._tcp instead'),
+  used('initial-cluster-state', 'new', 'With an empty data directory: new creates a cluster, existing joins one'),
+  used(
+    'initial-cluster-token',
+    'etcd-cluster',
+    'First start only. Distinguishes clusters that have the same member list',
+  ),
+  used(
+    'force-new-cluster',
+    'false',
+    'Start a one-member cluster from this data directory, after a majority is permanently lost',
+    {
+      kind: 'switch',
+    },
+  ),
+  used('discovery-endpoints', '', 'First start only. Endpoints of the etcd or leasehold cluster used for discovery'),
+  used('discovery-token', '', 'First start only. Cluster identifier in the discovery service'),
+  used('discovery-request-timeout', '5s', 'Timeout of requests to the discovery service', { kind: 'duration' }),
+  used('discovery-srv', '', 'First start only. Domain whose _etcd-server._tcp SRV records list the members'),
+  used('discovery-srv-name', '', 'Query _etcd-server-<name>._tcp for --discovery-srv'),
   used('heartbeat-interval', '100', 'Milliseconds between heartbeats of the leader'),
   used('election-timeout', '1000', 'Milliseconds without a leader before an election'),
   used(
     'quota-backend-bytes',
     String(2 * 1024 * 1024 * 1024),
-    'Bytes of keys and leases before writes are refused (0: the default, negative: never)',
+    'Data size above which puts and grants are rejected (0: the default; negative: no quota)',
   ),
-  used('auto-compaction-mode', 'periodic', 'What the retention counts: periodic (time) or revision'),
+  used('auto-compaction-mode', 'periodic', 'Unit of --auto-compaction-retention: periodic (time) or revision'),
   used(
     'auto-compaction-retention',
     '0',
-    'History the leader keeps when it compacts by itself: 30m, 8 (hours), or revisions (0: all)',
+    'History to keep: a duration such as 30m, hours, or revisions (0: no automatic compaction)',
   ),
-  used('max-learners', '1', 'Learners that wait for `member promote`'),
+  used('max-learners', '1', 'Maximum number of learners that wait for `member promote`'),
   used(
     'strict-reconfig-check',
     'true',
-    'A working member is removed only once enough others have been connected for 5 s',
+    'Reject the removal of a working member unless enough others have been connected for 5 s',
     { kind: 'switch' },
   ),
-  used('max-txn-ops', String(txnOpsMax), 'Operations in a transaction'),
-  used('max-request-bytes', String(requestBytesMax), 'Bytes of a request'),
-  used('max-concurrent-streams', String(streamsPerConnectionMax), 'Calls at a time on one connection'),
-  used('request-timeout', '', 'How long a request may wait, as in 7s (default: 5 s and two election timeouts)', {
+  used('max-txn-ops', String(txnOpsMax), 'Maximum number of operations in a transaction'),
+  used(
+    'max-request-bytes',
+    String(requestBytesMax),
+    'Maximum request size in bytes; use the same value on all members',
+  ),
+  used(
+    'max-concurrent-streams',
+    String(streamsPerConnectionMax),
+    'Maximum number of concurrent calls on one connection',
+  ),
+  used('request-timeout', '', 'Server-side request timeout, such as 7s (default: 5 s plus two election timeouts)', {
     kind: 'duration',
     own: true,
   }),
-  used('watch-progress-notify-interval', '', 'How often idle watchers that want it are told how far they are (10m)', {
-    kind: 'duration',
-    experimental: true,
-  }),
-  used('enable-grpc-gateway', 'true', 'Serve JSON under /v3/', { kind: 'switch' }),
-  used('enable-console', 'true', 'Serve a page for people at /console; it needs --enable-grpc-gateway', {
+  used(
+    'watch-progress-notify-interval',
+    '',
+    'Interval of progress notifications to idle watchers that request them (default: 10m)',
+    {
+      kind: 'duration',
+      experimental: true,
+    },
+  ),
+  used('enable-grpc-gateway', 'true', 'Serve the JSON API', { kind: 'switch' }),
+  used('enable-console', 'true', 'Serve the web console at /console; requires --enable-grpc-gateway', {
     kind: 'switch',
     own: true,
   }),
-  used('host-whitelist', '*', 'Host names by which HTTP clients may call this member, with commas between them'),
-  used('cors', '*', 'Origins whose pages may read answers in a browser, with commas between them'),
-  used('feature-gates', '', "etcd's, as in InitialCorruptCheck=true; what they switch on is always on here"),
-  used('insecure-peer-transport', 'false', 'Peers beyond loopback without TLS are meant: no warning', {
+  used('host-whitelist', '*', 'Comma-separated host names accepted in HTTP requests without TLS'),
+  used('cors', '*', 'Comma-separated origins allowed by CORS'),
+  used('feature-gates', '', "etcd's feature gates, such as InitialCorruptCheck=true; accepted, but without effect"),
+  used('insecure-peer-transport', 'false', 'Suppress the warning about unencrypted peer connections', {
     kind: 'switch',
     own: true,
   }),
-  used('log-level', 'info', 'debug, info, warn, error, panic or fatal'),
+  used('log-level', 'info', 'Log level: debug, info, warn, error, panic or fatal'),
   used('debug', 'false', 'The same as --log-level=debug', { kind: 'switch' }),
-  used('log-format', 'json', 'json or console'),
-  used('warning-apply-duration', '', 'The log speaks of turns that take longer (100ms)', {
+  used('log-format', 'json', 'Log format: json or console'),
+  used('warning-apply-duration', '', 'Warn when an apply iteration exceeds this duration (default: 100ms)', {
     kind: 'duration',
     experimental: true,
   }),
-  used('warning-unary-request-duration', '', 'The log speaks of calls that take longer (300ms)', {
+  used('warning-unary-request-duration', '', 'Warn when a unary request exceeds this duration (default: 300ms)', {
     kind: 'duration',
     experimental: true,
   }),
-  used('log-outputs', 'default', 'Where the log goes: stderr, stdout or files, with commas between them'),
+  used('log-outputs', 'default', 'Comma-separated log destinations: stderr, stdout or file paths'),
 ];
 
 /** All tables together. */
@@ -121,17 +139,17 @@ export function memberHelp(): string {
   return `leasehold: a member of a lease cluster that speaks etcd v3
 
 Usage:
-  leasehold [flags]        with none: a cluster of one, clients on http://127.0.0.1:2379
+  leasehold [flags]        Run a member; by default, a one-member cluster on http://127.0.0.1:2379
   leasehold restore SOURCE [flags]
-                           makes a member's data from a backup, also from one of etcd; restore --help says more
+                           Create a data directory from a leasehold or etcd backup; see restore --help
   leasehold --version
 
-Every flag is also read from LEASEHOLD_<FLAG> or ETCD_<FLAG> (--data-dir: LEASEHOLD_DATA_DIR); a flag wins over
-LEASEHOLD_*, which wins over ETCD_*. Other flags of etcd are accepted with a warning, or refused where to ignore them would
-be unsafe. TTLs: at most ${leaseTtlSecondsMax} seconds.
+Each flag can also be set as LEASEHOLD_<FLAG> or ETCD_<FLAG>, such as LEASEHOLD_DATA_DIR. A flag overrides LEASEHOLD_*,
+which overrides ETCD_*. Other flags of etcd are ignored with a warning, or rejected if ignoring them would be unsafe.
+The maximum lease TTL is ${leaseTtlSecondsMax} seconds.
 
-What begins with --initial- counts at the first start only. From then on the data directory says who the members are, and these
-flags may change or be left out; a member that has moved tells the others so by --initial-advertise-peer-urls.
+After the first start, the member list comes from the data directory, and the --initial-* flags can be omitted.
+A member that has moved announces its new address with --initial-advertise-peer-urls.
 
 Flags and their defaults:
 ${lines.join('')}`;

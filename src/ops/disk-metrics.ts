@@ -15,22 +15,25 @@ export class DiskMetrics {
       distribution(registry, name, help, buckets);
     // A log write includes its sync.
     this.#logWritten = [
-      histogram('etcd_disk_wal_fsync_duration_seconds', 'Log write and sync.'),
-      histogram('etcd_disk_wal_write_duration_seconds', 'Log write and sync.'),
+      histogram('etcd_disk_wal_fsync_duration_seconds', 'Latency of a WAL write, including its sync.'),
+      histogram('etcd_disk_wal_write_duration_seconds', 'Latency of a WAL write, including its sync.'),
     ];
     const logBytes = (): number => this.#logBytes;
     new Gauge({
       name: 'etcd_disk_wal_write_bytes_total',
-      help: 'Bytes of entries written to the log.',
+      help: 'Bytes of entries written to the WAL.',
       registers: [registry],
       collect() {
         this.set(logBytes());
       },
     });
-    this.#imageWritten = histogram('etcd_disk_backend_commit_duration_seconds', 'Image write and sync.');
-    const defragmented = 'Defragmentations of the image that clients asked for.';
+    this.#imageWritten = histogram(
+      'etcd_disk_backend_commit_duration_seconds',
+      'Latency of a backend write, including its sync.',
+    );
+    const defragmented = 'Duration of requested defragmentations.';
     this.#defragmented = histogram('etcd_disk_backend_defrag_duration_seconds', defragmented, powersOfTwo(0.1, 13));
-    const defragmenting = { name: 'etcd_disk_defrag_inflight', help: 'The image is being defragmented.' };
+    const defragmenting = { name: 'etcd_disk_defrag_inflight', help: 'Defragmentations in progress.' };
     this.#defragmenting = new Gauge({ ...defragmenting, registers: [registry] });
   }
 

@@ -31,13 +31,13 @@ export class EtcdCounters {
       put: operation('put', 'Puts applied.'),
       delete: operation('delete', 'Deletes applied.'),
       range: operation('range', 'Ranges read.'),
-      txn: operation('txn', 'Txns applied that did more than one thing.'),
+      txn: operation('txn', 'Applied transactions with more than one operation.'),
     };
-    const streams = { name: 'etcd_debugging_mvcc_watch_stream_total', help: 'Watch streams.' };
+    const streams = { name: 'etcd_debugging_mvcc_watch_stream_total', help: 'Open watch streams.' };
     this.#watchStreams = new Gauge({ ...streams, registers: [registry] });
-    this.#swept = counter('etcd_debugging_mvcc_db_compaction_keys_total', 'Versions taken away after compactions.');
-    this.#healthy = counter('etcd_server_health_success', 'Health checks that said yes.');
-    this.#ill = counter('etcd_server_health_failures', 'Health checks that said no.');
+    this.#swept = counter('etcd_debugging_mvcc_db_compaction_keys_total', 'Key versions removed by compaction.');
+    this.#healthy = counter('etcd_server_health_success', 'Successful health checks.');
+    this.#ill = counter('etcd_server_health_failures', 'Failed health checks.');
   }
 
   /** Counts an applied command by its result; a long txn soon afterwards. */

@@ -81,29 +81,44 @@ export class Metrics {
   readonly #rpc: RpcMetrics;
   readonly #granted = this.#counter('etcd_debugging_lease_granted_total', 'Leases granted by this member.');
   readonly #revoked = this.#counter('etcd_debugging_lease_revoked_total', 'Leases revoked by clients of this member.');
-  readonly #renewed = this.#counter('etcd_debugging_lease_renewed_total', 'Renewals answered by this member.');
+  readonly #renewed = this.#counter('etcd_debugging_lease_renewed_total', 'Lease renewals served by this member.');
   readonly #expired = this.#counter('etcd_debugging_server_lease_expired_total', 'Leases expired.');
   readonly #checkpoints = this.#counter('lease_checkpoint_total', 'Remaining TTLs written to the log.');
-  readonly #refused = this.#counter('client_connections_refused_total', 'Connections turned away because of a cap.');
-  readonly #ttl = this.#histogram('etcd_debugging_lease_ttl_total', 'TTLs granted, seconds.', powersOfTwo(1, 24));
-  readonly #lag = this.#histogram('lease_expiry_lag_seconds', 'From deadline to the expiry applied.', lagBuckets);
+  readonly #refused = this.#counter(
+    'client_connections_refused_total',
+    'Client connections rejected at a connection limit.',
+  );
+  readonly #ttl = this.#histogram(
+    'etcd_debugging_lease_ttl_total',
+    'TTLs of granted leases, in seconds.',
+    powersOfTwo(1, 24),
+  );
+  readonly #lag = this.#histogram(
+    'lease_expiry_lag_seconds',
+    'Delay between the deadline of a lease and its expiry.',
+    lagBuckets,
+  );
   readonly #margin = this.#histogram(
     'lease_keepalive_margin_seconds',
-    'What was left of a lease when its renewal was asked for, seconds.',
+    'Remaining time of a lease when a renewal arrived.',
     powersOfTwo(0.125, 16),
   );
   readonly #marginShare = this.#histogram(
     'lease_keepalive_margin_ratio',
-    'What was left of a lease when its renewal was asked for, as a share of its TTL.',
+    'Remaining time of a lease when a renewal arrived, as a fraction of its TTL.',
     shareBuckets,
   );
 
   /** `processMetrics`: adds memory, CPU and event loop lag; for one instance per process. */
   constructor(options: { readonly processMetrics?: boolean; readonly slowCalls?: SlowCalls } = {}) {
     this.#rpc = new RpcMetrics(this.registry, this.etcd, options.slowCalls);
-    this.#constant('etcd_server_version', 'The etcd version spoken.', { server_version: etcdVersion });
+    this.#constant('etcd_server_version', 'The etcd version that this member reports.', {
+      server_version: etcdVersion,
+    });
     const clusterVersion = etcdClusterVersion.split('.').slice(0, 2).join('.');
-    this.#constant('etcd_cluster_version', 'The etcd cluster version spoken.', { cluster_version: clusterVersion });
+    this.#constant('etcd_cluster_version', 'The etcd cluster version that this member reports.', {
+      cluster_version: clusterVersion,
+    });
     if (options.processMetrics === true) this.#observeProcess();
   }
 
@@ -179,46 +194,70 @@ export class Metrics {
         },
       });
     };
-    this.#constant('etcd_server_id', 'This member.', { server_id: figures().memberId.toString(16) });
-    gauge('etcd_server_has_leader', 'A leader is known.', (now) => now.hasLeader);
-    gauge('etcd_server_is_leader', 'This member leads.', (now) => now.isLeader);
-    gauge('etcd_server_is_learner', 'This member does not vote.', (now) => now.isLearner);
-    counter('etcd_server_leader_changes_seen_total', 'Leaders seen to change.', (now) => now.leaderChanges);
-    gauge('etcd_server_proposals_committed_total', 'Log index committed.', (now) => now.commitIndex);
-    gauge('etcd_server_proposals_applied_total', 'Log index applied.', (now) => now.appliedIndex);
-    gauge('etcd_server_proposals_pending', 'Requests that wait for an outcome.', (now) => now.proposalsPending);
-    counter('etcd_server_proposals_failed_total', 'Requests without an outcome.', (now) => now.proposalsFailed);
-    counter('etcd_server_slow_apply_total', 'Turns that took long.', (now) => now.slowTurns);
-    const late = 'Times that this member led and its heartbeats were late.';
+    this.#constant('etcd_server_id', 'ID of this member.', { server_id: figures().memberId.toString(16) });
+    gauge('etcd_server_has_leader', '1 if this member knows a leader.', (now) => now.hasLeader);
+    gauge('etcd_server_is_leader', '1 if this member is the leader.', (now) => now.isLeader);
+    gauge('etcd_server_is_learner', '1 if this member is a learner.', (now) => now.isLearner);
+    counter('etcd_server_leader_changes_seen_total', 'Leader changes seen.', (now) => now.leaderChanges);
+    gauge('etcd_server_proposals_committed_total', 'Raft commit index.', (now) => now.commitIndex);
+    gauge('etcd_server_proposals_applied_total', 'Raft applied index.', (now) => now.appliedIndex);
+    gauge('etcd_server_proposals_pending', 'Requests waiting for a result.', (now) => now.proposalsPending);
+    counter('etcd_server_proposals_failed_total', 'Requests that got no result.', (now) => now.proposalsFailed);
+    counter(
+      'etcd_server_slow_apply_total',
+      'Apply iterations longer than --warning-apply-duration.',
+      (now) => now.slowTurns,
+    );
+    const late = 'Times that this member sent heartbeats late as the leader.';
     counter('etcd_server_heartbeat_send_failures_total', late, (now) => now.lateHeartbeats);
-    const snapshot = 'This member waits for the state of another.';
+    const snapshot = '1 while this member needs a snapshot from another member.';
     gauge('etcd_server_snapshot_apply_in_progress_total', snapshot, (now) => now.needsSnapshot);
-    gauge('etcd_server_quota_backend_bytes', 'Bytes of state above which growth is refused.', (now) => now.quotaBytes);
-    gauge('etcd_mvcc_db_total_size_in_bytes', 'Bytes of state.', (now) => now.sizeBytes);
-    gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'Bytes of state.', (now) => now.sizeBytes);
+    gauge('etcd_server_quota_backend_bytes', 'Storage quota.', (now) => now.quotaBytes);
+    gauge('etcd_mvcc_db_total_size_in_bytes', 'Data size, as counted against the quota.', (now) => now.sizeBytes);
+    gauge(
+      'etcd_mvcc_db_total_size_in_use_in_bytes',
+      'Data size, as counted against the quota.',
+      (now) => now.sizeBytes,
+    );
     // Name before 3.4, which the dashboard in etcd's own guide still uses.
-    gauge('etcd_debugging_mvcc_db_total_size_in_bytes', 'Bytes of state.', (now) => now.sizeBytes);
-    gauge('etcd_debugging_mvcc_keys_total', 'Keys.', (now) => now.keys);
-    gauge('etcd_debugging_mvcc_watcher_total', 'Watchers.', (now) => now.watchers);
-    gauge('etcd_debugging_mvcc_slow_watcher_total', 'Watchers that lag.', (now) => now.laggingWatchers);
-    counter('etcd_debugging_mvcc_events_total', 'Events handed to watchers.', (now) => now.eventsSent);
-    gauge('etcd_debugging_mvcc_current_revision', 'Revision of the store.', (now) => now.revision);
-    gauge('etcd_debugging_mvcc_compact_revision', 'Revision compacted.', (now) => now.compactRevision);
-    gauge('etcd_debugging_mvcc_pending_events_total', 'Watchers with events to be sent.', (now) => now.laggingWatchers);
-    gauge('lease_active', 'Leases alive.', (now) => now.leases);
+    gauge(
+      'etcd_debugging_mvcc_db_total_size_in_bytes',
+      'Data size, as counted against the quota.',
+      (now) => now.sizeBytes,
+    );
+    gauge('etcd_debugging_mvcc_keys_total', 'Number of keys.', (now) => now.keys);
+    gauge('etcd_debugging_mvcc_watcher_total', 'Number of watchers.', (now) => now.watchers);
+    gauge('etcd_debugging_mvcc_slow_watcher_total', 'Watchers with unsent events.', (now) => now.laggingWatchers);
+    counter('etcd_debugging_mvcc_events_total', 'Events sent to watchers.', (now) => now.eventsSent);
+    gauge('etcd_debugging_mvcc_current_revision', 'Current revision.', (now) => now.revision);
+    gauge('etcd_debugging_mvcc_compact_revision', 'Revision of the last compaction.', (now) => now.compactRevision);
+    gauge('etcd_debugging_mvcc_pending_events_total', 'Watchers with unsent events.', (now) => now.laggingWatchers);
+    gauge('lease_active', 'Number of active leases.', (now) => now.leases);
     gauge('lease_keys_attached', 'Keys attached to leases.', (now) => now.leaseKeys);
-    gauge('lease_expiry_backlog', 'Leases due and not yet gone.', (now) => now.expiryBacklog);
-    gauge('lease_clock_stalled_seconds', 'Time that this member stood still.', (now) => now.stalledMs / 1000);
-    gauge('lease_expiry_frozen_seconds', 'Since when no lease runs out.', (now) => now.frozenForMs / 1000);
-    gauge('space_heap_used_bytes', 'Heap in use at the last full collection.', (now) => now.heapUsedBytes);
-    gauge('space_heap_limit_bytes', 'Heap that there may be.', (now) => now.heapLimitBytes);
-    const forecast = 'Until the quota is full at the rate of late; +Inf: not in sight.';
+    gauge(
+      'lease_expiry_backlog',
+      'Leases past their deadline that the leader has not yet removed.',
+      (now) => now.expiryBacklog,
+    );
+    gauge('lease_clock_stalled_seconds', 'Total time that this process was paused.', (now) => now.stalledMs / 1000);
+    gauge(
+      'lease_expiry_frozen_seconds',
+      'Time since the current lease freeze began; 0 without a freeze.',
+      (now) => now.frozenForMs / 1000,
+    );
+    gauge(
+      'space_heap_used_bytes',
+      'JavaScript heap in use after the last full garbage collection.',
+      (now) => now.heapUsedBytes,
+    );
+    gauge('space_heap_limit_bytes', 'JavaScript heap limit.', (now) => now.heapLimitBytes);
+    const forecast = 'Time until the quota is full at the recent growth rate; +Inf without growth.';
     gauge('space_quota_full_in_seconds', forecast, (now) => now.quotaFullInMs / 1000);
-    gauge('raft_term', 'Term.', (now) => now.term);
-    gauge('raft_log_first_index', 'First index held.', (now) => now.firstIndex);
-    gauge('raft_log_last_index', 'Last index held.', (now) => now.lastIndex);
-    gauge('raft_log_commit_index', 'Index committed.', (now) => now.commitIndex);
-    gauge('raft_log_applied_index', 'Index applied.', (now) => now.appliedIndex);
+    gauge('raft_term', 'Current Raft term.', (now) => now.term);
+    gauge('raft_log_first_index', 'First index in the Raft log.', (now) => now.firstIndex);
+    gauge('raft_log_last_index', 'Last index in the Raft log.', (now) => now.lastIndex);
+    gauge('raft_log_commit_index', 'Raft commit index.', (now) => now.commitIndex);
+    gauge('raft_log_applied_index', 'Raft applied index.', (now) => now.appliedIndex);
   }
 
   /** The page a scraper reads, and its content type. */
@@ -245,8 +284,8 @@ export class Metrics {
       gauge('process_open_fds', 'Number of open file descriptors.', openFiles);
     }
     // etcd has these names besides those of all Go programs.
-    gauge('os_fd_used', 'Open files.', openFiles);
-    gauge('os_fd_limit', 'Files that may be open.', openFilesMax);
+    gauge('os_fd_used', 'Open file descriptors.', openFiles);
+    gauge('os_fd_limit', 'Limit on open file descriptors.', openFilesMax);
   }
 
   #counter(name: string, help: string): Tally {

@@ -22,7 +22,7 @@ export class PeerMetrics {
   constructor(registry: Registry) {
     this.#registry = registry;
     const name = 'etcd_network_peer_round_trip_time_seconds';
-    this.#roundTrips = new Distributions(registry, name, 'From a ping to a peer to its answer.', powersOfTwo(1e-4, 16));
+    this.#roundTrips = new Distributions(registry, name, 'Round-trip time to a peer.', powersOfTwo(1e-4, 16));
   }
 
   /** Records the round trip of a ping. */
@@ -66,8 +66,8 @@ export class PeerMetrics {
     const received = 'etcd_network_peer_received_bytes_total';
     counter(received, 'Bytes received from a peer.', 'From', (peer) => peer.incoming.receivedBytes);
     const failures = 'etcd_network_peer_sent_failures_total';
-    counter(failures, 'Messages to a peer that never left.', 'To', (peer) => peer.outgoing.droppedMessages);
-    gauge('etcd_network_active_peers', 'The connection to a peer is up.', (peer) => peer.outgoing.up, false);
+    counter(failures, 'Messages to a peer that were dropped.', 'To', (peer) => peer.outgoing.droppedMessages);
+    gauge('etcd_network_active_peers', '1 if the connection to a peer is up.', (peer) => peer.outgoing.up, false);
     gauge('etcd_network_known_peers', 'Members of the cluster.', () => true, true);
   }
 }

@@ -62,13 +62,13 @@ export class RpcMetrics {
     this.#etcd = etcd;
     this.#slowCalls = slowCalls;
     this.#clientReceived = tally(registry, 'etcd_network_client_grpc_received_bytes_total', 'Bytes of requests.');
-    this.#clientSent = tally(registry, 'etcd_network_client_grpc_sent_bytes_total', 'Bytes of answers.');
+    this.#clientSent = tally(registry, 'etcd_network_client_grpc_sent_bytes_total', 'Bytes of responses.');
     const rpc = (name: string, help: string): Tallies => new Tallies(registry, name, help);
     this.#started = rpc('grpc_server_started_total', 'Calls started.');
     this.#received = rpc('grpc_server_msg_received_total', 'Messages received.');
     this.#sent = rpc('grpc_server_msg_sent_total', 'Messages sent.');
-    this.#handled = rpc('grpc_server_handled_total', 'Calls ended, by status.');
-    const help = 'From the start of a call to its end.';
+    this.#handled = rpc('grpc_server_handled_total', 'Completed calls, by status.');
+    const help = 'Duration of calls.';
     this.#handling = new Distributions(registry, 'grpc_server_handling_seconds', help, handlingBuckets);
     this.#times = new CallTimes(registry);
     this.#clients = new ClientVersions(registry);

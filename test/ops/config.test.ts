@@ -226,13 +226,13 @@ describe('what is read', () => {
     const always = ['experimental-enable-lease-checkpoint', 'pre-vote'];
     expect(config(always.map((name) => `--${name}=1`)).warnings).toEqual([]);
     expect(config(always.map((name) => `--${name}=false`)).warnings).toEqual(
-      always.map((name) => `--${name} has no effect: always so`),
+      always.map((name) => `--${name} has no effect: always enabled`),
     );
     expect(config(['--socket-reuse-port', '--name=n7', '--snapshot-count=10'])).toMatchObject({
       name: 'n7',
       warnings: [
-        '--snapshot-count has no effect: decided by size here',
-        '--socket-reuse-port has no effect: a port belongs to one process here',
+        '--snapshot-count has no effect: the log is truncated by size',
+        '--socket-reuse-port has no effect: processes cannot share a port',
       ],
     });
     expect(config(['--force-new-cluster=0', '--auto-tls=F'])).toMatchObject({ forceNewCluster: false, warnings: [] });
@@ -359,7 +359,7 @@ describe('mistakes are one line that names the flag and the fix', () => {
     ['--discovery-endpoints=h:1', '--discovery-endpoints: needs --discovery-token'],
     ['--discovery-endpoints=https://h:1 --discovery-token=t', 'asks for TLS, which is not supported yet; use http://'],
     ['--discovery-endpoints=h --discovery-token=t', '--discovery-endpoints: "h" is not host:port'],
-    ['--discovery-user=root', '--discovery-user: discovery speaks neither TLS nor as a user yet'],
+    ['--discovery-user=root', '--discovery-user: discovery supports neither TLS nor authentication'],
     [
       '--discovery-srv=example.com --initial-cluster=a=http://h:1',
       '--discovery-srv: is given beside --initial-cluster',
