@@ -13,7 +13,6 @@ import { removeOtherGenerations } from './data-dir.ts';
 import { DataDirError, fileSystemError, isFileSystemAnswer, rejoinRemedy } from './data-dir-error.ts';
 import { type DataPaths, generationPaths, memberPaths } from './data-paths.ts';
 import { isThere, noSeam, type StepSeam } from './durable.ts';
-import { EarlyLog } from './early-log.ts';
 import { fsLogDisk } from './fs-log-disk.ts';
 import { type Identity, identityText, nextBoot, readIdentity, writeIdentity } from './identity.ts';
 import { chooseImage, placeImage } from './image-choice.ts';
@@ -105,15 +104,13 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
   // 2. The image, if it is intact. Its applied index proves how far the log reached.
   // Asked first, as a reading that finds damage leaves the mark itself. That reading also judges a disk that fails here.
   const wasMarked = await isMarkedDamaged(generation.image).catch(() => false);
-  const early = new EarlyLog((atLeast) => logs.open(generation.log, before, atLeast));
-  opened.push(early);
   const threads = new ImageThreads(options.threadsFor);
-  const found = await readImage(generation.image, before, options.weigh, threads, (applied) => early.begin(applied));
+  const found = await readImage(generation.image, before, options.weigh, threads);
   if (found.type === 'good') opened.push(found.image);
 
   // 3. The log, which must reach at least that far.
   const atLeast = found.type === 'good' ? found.machine.appliedIndex : 0;
-  let log = await early.take(atLeast);
+  let log = await logs.open(generation.log, before, atLeast);
   opened.push({ close: () => log.wal.close() });
   for (const line of log.notices) notice(line);
   const { base, entries } = log.loaded;

@@ -66,9 +66,9 @@ export class DiskImage implements Image {
     ).then(() => finish(), finish);
   }
 
-  /** Reads all current records in key order, in chunks of limited size. `mayUseTables`: as `wholeSnapshot` does. */
-  async *pieces(mayUseTables = false): AsyncIterable<ImagePiece[]> {
-    const snapshot = await this.#withFiles(() => (mayUseTables ? this.level.wholeSnapshot() : this.level.snapshot()));
+  /** Reads all current records in key order, in chunks of limited size. */
+  async *pieces(): AsyncIterable<ImagePiece[]> {
+    const snapshot = this.snapshot();
     try {
       yield* snapshot.chunks();
     } finally {
@@ -81,9 +81,14 @@ export class DiskImage implements Image {
     for await (const chunk of this.pieces()) yield unpacked(chunk);
   }
 
-  /** As `LevelImage.wholeSnapshot`. */
-  wholeSnapshot(tableBytesMin?: number): Promise<ImageSnapshot<ImagePiece>> {
-    return this.#withFiles(() => this.level.wholeSnapshot(tableBytesMin));
+  /** As `LevelImage.snapshot`, including the versions in files. */
+  snapshot(): ImageSnapshot<ImagePiece> {
+    const snapshot = this.level.snapshot();
+    const hold = this.#retired.hold(this.#files?.lastNumber);
+    return {
+      chunks: () => withVersions(this.directory, snapshot.chunks()),
+      close: () => snapshot.close().finally(() => this.#retired.release(hold)),
+    };
   }
 
   /** Frees the space of all deleted and replaced records, beside reads and writes. Returns false if damage or a full disk keeps some. */
@@ -108,23 +113,6 @@ export class DiskImage implements Image {
     await this.#files?.endFile();
     await this.#retired.close();
     await this.level.close();
-  }
-
-  async #withFiles(take: () => ImageSnapshot | Promise<ImageSnapshot>): Promise<ImageSnapshot<ImagePiece>> {
-    const hold = this.#retired.hold();
-    const release = (): void => this.#retired.release(hold);
-    try {
-      const moment = await take();
-      hold.upTo = this.#files?.lastNumber ?? hold.upTo;
-      return {
-        chunks: () => withVersions(this.directory, moment.chunks()),
-        doubt: () => moment.doubt(),
-        close: () => moment.close().finally(release),
-      };
-    } catch (error) {
-      release();
-      throw error;
-    }
   }
 
   /** Merges and writes take turns. The next write reports a failure. */

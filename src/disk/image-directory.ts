@@ -13,7 +13,7 @@ import type { WalIdentity } from '../store/wal-format.ts';
 import { DataDirError } from './data-dir-error.ts';
 import { DiskImage } from './disk-image.ts';
 import { isThere, makeDirectory } from './durable.ts';
-import { damagedTable, loadFiles, type OnRead } from './image-load.ts';
+import { damagedTable, loadFiles } from './image-load.ts';
 import { whyNotOurs, writeOwner } from './image-owner.ts';
 import { ImageThreads } from './image-threads.ts';
 import { levelTrouble } from './level-trouble.ts';
@@ -57,12 +57,11 @@ export async function readImage(
   identity: WalIdentity,
   weigh?: WeighImage,
   threads = new ImageThreads(),
-  onRead?: OnRead,
 ): Promise<FoundImage> {
   try {
     if (!(await isThere(directory))) return lost('its directory is missing');
     const why = (await whyNotOurs(directory, identity)) ?? (await damagedTable(directory, threads));
-    return why === undefined ? await openImage(directory, weigh, threads, onRead) : lost(why);
+    return why === undefined ? await openImage(directory, weigh, threads) : lost(why);
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'EIO') return lost(error.message, true);
     throw error;
@@ -71,17 +70,12 @@ export async function readImage(
   }
 }
 
-async function openImage(
-  directory: string,
-  weigh: WeighImage | undefined,
-  threads: ImageThreads,
-  onRead?: OnRead,
-): Promise<FoundImage> {
+async function openImage(directory: string, weigh: WeighImage | undefined, threads: ImageThreads): Promise<FoundImage> {
   let image: DiskImage | undefined;
   try {
     image = await DiskImage.open(directory);
     await weigh?.(image);
-    const fromFiles = await image.level.readTables((all) => loadFiles(all, threads, onRead));
+    const fromFiles = await image.level.readTables((all) => loadFiles(all, threads));
     // Memory may not hold two states. Only what LevelDB itself reads is ever called damaged.
     if (fromFiles === undefined) await threads.close().then(collectSoon);
     const loaded = fromFiles ?? (await load(image.scan()));

@@ -7,7 +7,6 @@ import { ImageDamage } from '../state/image-verifier.ts';
 import type { Machine } from '../state/machine.ts';
 import { MachineLoader } from '../state/machine-loader.ts';
 import { VERSION_FAMILY } from '../state/version-record.ts';
-import type { Index } from '../store/entry.ts';
 import type { ImagePiece } from '../store/image.ts';
 import { bytesOfFiles } from './file-sizes.ts';
 import type { ImageThreads } from './image-threads.ts';
@@ -23,9 +22,6 @@ const partsPerThread = 8;
 const sharedTablesShareMin = 1 / 32;
 /** The main thread takes the blocks of a part over in one step. */
 const partFilesMax = 128;
-
-/** Hears that all records are read and fit their digest. The index takes one core from then on, and may still find damage. */
-export type OnRead = (appliedIndex: Index) => void;
 
 /** Starts the threads, and checks every table. Returns the first damage, in one line. */
 export async function damagedTable(directory: string, threads: ImageThreads): Promise<string | undefined> {
@@ -57,7 +53,6 @@ export async function passRecords(
 export async function loadFiles(
   all: TableRange,
   threads: ImageThreads,
-  onRead?: OnRead,
 ): Promise<{ readonly machine: Machine; readonly format: number } | undefined> {
   const loader = new MachineLoader(randomInt(2 ** 32));
   const isWhole = await (threads.count === 1
@@ -67,7 +62,7 @@ export async function loadFiles(
   const closed = threads.close();
   // The code that follows runs for the first time, and is slow.
   await new Promise(setImmediate);
-  const machine = isWhole ? await inSlices(loader.finishing(onRead)) : undefined;
+  const machine = isWhole ? await inSlices(loader.finishing()) : undefined;
   await closed;
   return machine === undefined || machine instanceof ImageDamage ? undefined : { machine, format: loader.imageFormat };
 }

@@ -19,15 +19,11 @@ type Batch = ReturnType<Store['batch']>;
 /** Methods that the types of `level` lack, as they also cover other stores. */
 interface Native {
   compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
-  approximateSize(start: Uint8Array, end: Uint8Array): Promise<number>;
   getProperty(name: string): string;
 }
 
 export function nativeOf(store: Store): Native {
-  assert(
-    'compactRange' in store && 'approximateSize' in store && 'getProperty' in store,
-    'image: the store is classic-level',
-  );
+  assert('compactRange' in store && 'getProperty' in store, 'image: the store is classic-level');
   return store as Native;
 }
 

@@ -11,9 +11,8 @@ import type { ImageBatch, ImageRecord } from '../store/image.ts';
 import { withDescriptor } from './descriptors.ts';
 import { dropAhead, nativeOf, SharedMoment, type Store, writeAhead, writeWhole } from './level-batch.ts';
 import { readChunks } from './level-chunks.ts';
-import { tablesInUse } from './level-files/manifest.ts';
+import { tableName, tablesInUse } from './level-files/manifest.ts';
 import { isLeftToLevel, mergeTables, type TableRange } from './level-files/table-merge.ts';
-import { isWorthTables, keepTables, TableMoment } from './table-moment.ts';
 
 /** Lets tests make a write fail. */
 export interface LevelImageSeam {
@@ -25,16 +24,13 @@ export interface LevelImageSeam {
 export interface ImageSnapshot<Piece = ImageRecord> {
   /** All records in key order, in chunks of limited size. One reader at a time. */
   chunks(): AsyncIterable<Piece[]>;
-  /**
-   * Call it if the records do not verify. Returns true if they came past LevelDB: only what that reads is ever called damaged. From then on
-   * it reads them, for all snapshots of this image.
-   */
-  doubt(): boolean;
   close(): Promise<void>;
 }
 
 /** Upper bound on the record families; a key begins with its family's number. */
 const familiesMax = 16;
+/** If the list of tables is still outdated after this many attempts, LevelDB reads the tables instead. */
+const listTriesMax = 10;
 
 type Batch = Pick<ImageBatch, 'ops' | 'newFrom'>;
 
@@ -50,11 +46,6 @@ export class LevelImage {
   #before: SharedMoment | undefined;
   /** All records stand in tables: LevelDB makes one of its log when it opens a store. */
   #isInTables = true;
-  /** Writes wait for it, while a snapshot lists the tables. Never rejects. */
-  #held: Promise<unknown> | undefined;
-  #isDoubted = false;
-  /** Calls of `compact` under way. Listing the tables would wait for their merge, and all writes with it. */
-  #compactions = 0;
 
   private constructor(store: Store, directory: string, names: DirectoryHandle, seam: LevelImageSeam | undefined) {
     this.#store = store;
@@ -162,28 +153,8 @@ export class LevelImage {
     const moment = shared.use();
     return {
       chunks: () => readChunks(store, moment),
-      doubt: () => false,
       close: () => shared.leave(),
     };
-  }
-
-  /** The same for one who reads all of it: an image of `bytesMin` or more is read from its tables, twice as fast. */
-  async wholeSnapshot(bytesMin?: number): Promise<ImageSnapshot> {
-    const isWorth = await isWorthTables(this.#store, this.#directory, bytesMin);
-    if (!isWorth || this.#isDoubted || this.#compactions > 0) return this.snapshot();
-    const taking = Promise.all([this.#held, this.#outstanding]).then(() =>
-      TableMoment.take(this.#store, this.#directory),
-    );
-    const held = taking.catch(() => undefined);
-    this.#held = held;
-    await held;
-    if (this.#held === held) this.#held = undefined;
-    const moment = await taking;
-    const doubt = (): boolean => {
-      this.#isDoubted = true;
-      return moment.forgetTables();
-    };
-    return { chunks: () => moment.chunks(), doubt, close: () => moment.close() };
   }
 
   /**
@@ -192,13 +163,8 @@ export class LevelImage {
    */
   async compact(): Promise<void> {
     const store = nativeOf(this.#store);
-    this.#compactions++;
-    try {
-      for (let family = 0; family < familiesMax && this.isOpen; family++)
-        await store.compactRange(Uint8Array.of(family), Uint8Array.of(family + 1));
-    } finally {
-      this.#compactions--;
-    }
+    for (let family = 0; family < familiesMax && this.isOpen; family++)
+      await store.compactRange(Uint8Array.of(family), Uint8Array.of(family + 1));
   }
 
   /** Waits for the pending write and closes. The store's lock is free afterwards. */
@@ -209,7 +175,6 @@ export class LevelImage {
   }
 
   async #carryOut(batch: Batch): Promise<void> {
-    if (this.#held !== undefined) await this.#held;
     if (batch.newFrom === undefined) return this.#untilDone(batch);
     // Readers see the image before it until all of it is there, between two tries too.
     const before = new SharedMoment(this.#store);
@@ -233,5 +198,25 @@ export class LevelImage {
     const [store, names] = [this.#store, this.#names];
     if (batch.newFrom === undefined) await writeWhole(store, names, batch.ops);
     else await writeAhead(store, names, batch.ops, batch.newFrom);
+  }
+}
+
+interface KeptTables {
+  readonly iterator: { next(): Promise<[Uint8Array, Uint8Array] | undefined>; close(): Promise<void> };
+  readonly names: ReadonlySet<string>;
+}
+
+/**
+ * An iterator, and the tables that LevelDB removes only once it is closed. After an opening LevelDB merges many in a row, so that its
+ * manifest may name others a moment later.
+ */
+async function keepTables(store: Store): Promise<KeptTables> {
+  const listed = (): string => nativeOf(store).getProperty('leveldb.sstables');
+  for (let triesLeft = listTriesMax; ; triesLeft--) {
+    const before = listed();
+    const iterator = store.iterator({ limit: 1, fillCache: false });
+    if (listed() === before || triesLeft === 1)
+      return { iterator, names: new Set(Array.from(before.matchAll(/^ (\d+):/gm), ([, n]) => tableName(Number(n)))) };
+    await iterator.close();
   }
 }

@@ -154,8 +154,8 @@ export class MemberDisks {
   }
 
   /** Opens the image for a stream to another member. Rejects if it is empty or damaged. */
-  openSnapshot(tableBytesMin?: number): Promise<SnapshotSource> {
-    return openSnapshot(this.#image, tableBytesMin);
+  openSnapshot(): Promise<SnapshotSource> {
+    return openSnapshot(this.#image);
   }
 
   /** Opens the image for a client that saves it. Rejects as `openSnapshot` does. */

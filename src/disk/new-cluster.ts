@@ -73,8 +73,7 @@ async function leave(booted: Booted, root: string): Promise<NewCluster | undefin
 
   const clusterId = restoredClusterId(randomBytes(8).readBigUInt64BE(), identity.clusterId);
   disks.moveTo(clusterId);
-  // Through LevelDB, as there is no second try.
-  const source = await disks.openSnapshot(Number.POSITIVE_INFINITY);
+  const source = await disks.openSnapshot();
   const { meta } = source;
   const head = { from: self, to: self, term: hardState.term, meta };
   try {

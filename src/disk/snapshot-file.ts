@@ -61,18 +61,11 @@ interface Plan {
 }
 
 /** Rejects with `ImageUnreadable` if the image is damaged. */
-export async function openSnapshotFile(
-  image: DiskImage,
-  perRange = leasesPerRange,
-  tableBytesMin?: number,
-): Promise<SnapshotFile> {
+export async function openSnapshotFile(image: DiskImage, perRange = leasesPerRange): Promise<SnapshotFile> {
   await refuseUnreadable(image);
-  const moment = await image.wholeSnapshot(tableBytesMin);
+  const moment = image.snapshot();
   try {
-    const plan = await planned(image, moment, perRange).catch((error: unknown) => {
-      if (error instanceof ImageUnreadable && moment.doubt()) return planned(image, moment, perRange);
-      throw error;
-    });
+    const plan = await planned(image, moment, perRange);
     const meta = new TreeSize();
     for (const [key, value] of metaItems(plan.meta)) meta.add(key.length, value.length);
     const layout = new FileLayout();

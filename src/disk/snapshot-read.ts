@@ -37,15 +37,10 @@ export class NoImageYet extends Error {
   override readonly name = 'NoImageYet';
 }
 
-/**
- * Opens the image for streaming. Rejects with `NoImageYet`, or with `ImageUnreadable` if the image is damaged. `tableBytesMin`: as for
- * `DiskImage.wholeSnapshot`.
- */
-export async function openSnapshot(image: DiskImage, tableBytesMin?: number): Promise<SnapshotSource> {
+/** Opens the image for streaming. Rejects with `NoImageYet`, or with `ImageUnreadable` if the image is damaged. */
+export async function openSnapshot(image: DiskImage): Promise<SnapshotSource> {
   await refuseUnreadable(image);
-  const moment = await image
-    .wholeSnapshot(tableBytesMin)
-    .catch((error: unknown) => Promise.reject(judge(image, error)));
+  const moment = image.snapshot();
   const iterator = moment.chunks()[Symbol.asyncIterator]();
   const close = async (): Promise<void> => {
     await iterator.return?.();
@@ -54,10 +49,7 @@ export async function openSnapshot(image: DiskImage, tableBytesMin?: number): Pr
   let damage: ImageUnreadable | undefined;
   const noted = (error: unknown): unknown => {
     const judged = judge(image, error);
-    if (!(judged instanceof ImageUnreadable)) return judged;
-    if (moment.doubt())
-      return new Error('the tables of the image do not verify; the next try reads them through LevelDB');
-    damage = judged;
+    if (judged instanceof ImageUnreadable) damage = judged;
     return judged;
   };
   try {

@@ -77,8 +77,6 @@ export class SnapshotStage {
   #staged: (TakenSnapshot & { readonly head: SnapshotHead; readonly generation: NextGeneration }) | undefined;
   /** An install has taken the staged image and is not finished: its directory must not be touched. */
   #handedOver = false;
-  /** Until an image does not load that way; then LevelDB reads. */
-  #readsTables = true;
   #order: Promise<unknown> = Promise.resolve();
   /** Callers of `settled`. */
   #waiting: (() => void)[] = [];
@@ -153,7 +151,7 @@ export class SnapshotStage {
         const { head, generation, image, recordCount, sizeBytes } = receiving;
         this.#receiving = undefined;
         this.#staged = { head, generation, image, ...read };
-        return { head, recordCount, sizeBytes, chunks: image.pieces(this.#readsTables) };
+        return { head, recordCount, sizeBytes, chunks: image.pieces() };
       });
     });
   }
@@ -164,8 +162,7 @@ export class SnapshotStage {
   }
 
   /** Removes a staged snapshot that the node did not want or that did not load, and one that is arriving. */
-  discard(why: 'unwanted' | 'unreadable' = 'unwanted'): Promise<void> {
-    if (why === 'unreadable') this.#readsTables = false;
+  discard(): Promise<void> {
     return this.#inOrder(async () => {
       await this.#drop();
       const staged = this.#staged;

@@ -34,8 +34,3 @@ export function openFiles(): number | undefined {
 export function kernelBootId(): string {
   return readKernelFile('/proc/sys/kernel/random/boot_id');
 }
-
-/** Bytes that this thread has read from storage rather than from the page cache; 0 if unknown. */
-export function threadStorageReadBytes(): number {
-  return Number(/^read_bytes: (\d+)/m.exec(readKernelFile('/proc/thread-self/io'))?.[1] ?? 0);
-}

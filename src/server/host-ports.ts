@@ -75,7 +75,7 @@ export function hostPorts(parts: HostPortsParts): Ports {
       },
       discard: (why) => {
         if (why !== undefined) parts.log.warn('a snapshot that arrived whole does not load; check the disk', { why });
-        disks.stage.discard(why === undefined ? 'unwanted' : 'unreadable').catch(fatal);
+        disks.stage.discard().catch(fatal);
       },
     },
     found: (finding) => tellFinding(parts.log, finding),

@@ -71,8 +71,8 @@ export class MachineLoader {
     this.#verifier.sums.version.addSum(RecordSum.fromHex(sum));
   }
 
-  /** Completes the load after the last record, in steps that yield their work. Calls `onVerified` once the digest fits. */
-  *finishing(onVerified?: (appliedIndex: number) => void): Generator<number, Machine | ImageDamage> {
+  /** Completes the load after the last record, in steps that yield their work. */
+  *finishing(): Generator<number, Machine | ImageDamage> {
     const machine = this.#machine;
     const meta = this.#verifier.finish();
     if (meta instanceof ImageDamage) return meta;
@@ -80,7 +80,6 @@ export class MachineLoader {
     if (this.#misfit !== undefined) return this.#misfit;
     if (!machine.lessor.restored(meta.stamps, sums.lease))
       return new ImageDamage('a lease has a stamp that was never given out');
-    onVerified?.(machine.appliedIndex);
     if (!(yield* machine.restoringKeys(this.#versions, sums.version))) return keysMisfit;
     for (const member of this.#members) machine.published.restore(member);
     assert(machine.digest() === meta.digest, 'D3: a restored state has the digest of its image');

@@ -16,7 +16,6 @@ import { loadMachine } from '../../src/state/machine-loader.ts';
 import { unpacked } from '../../src/state/version-pack.ts';
 import type { WriteGroup } from '../../src/store/entry.ts';
 import type { ImageRecord } from '../../src/store/image.ts';
-import { JoinedRecord } from '../../src/store/joined-record.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
   boot,
@@ -220,19 +219,13 @@ describe('a large snapshot', () => {
   machine.apply({ index, term: 1, kind: 'commands', payload: packCommands(commands) });
   const records = recordsOf(machine);
 
-  test('is read back from its tables, and through LevelDB once one did not load', async () => {
+  test('is read back from disk with the same digest', async () => {
     const { booted } = await follower();
-    const ways = [];
-    for (const why of ['unwanted', 'unreadable', 'unwanted'] as const) {
-      await stream(booted, records);
-      const read: ImageRecord[] = [];
-      for await (const chunk of (await booted.disks.stage.end()).chunks) read.push(...unpacked(chunk));
-      const loaded = loadMachine(read);
-      expect(loaded instanceof Machine && loaded.digest()).toBe(machine.digest());
-      ways.push(read.every((record) => record instanceof JoinedRecord) ? 'tables' : 'LevelDB');
-      await booted.disks.stage.discard(why);
-    }
-    expect(ways).toEqual(['tables', 'tables', 'LevelDB']);
+    await stream(booted, records);
+    const read: ImageRecord[] = [];
+    for await (const chunk of (await booted.disks.stage.end()).chunks) read.push(...unpacked(chunk));
+    const loaded = loadMachine(read);
+    expect(loaded instanceof Machine && loaded.digest()).toBe(machine.digest());
     await booted.disks.close();
   });
 

@@ -49,12 +49,3 @@ test('the node hears that its image is damaged, whether that shows at once or wh
     expect(input).toMatchObject({ type: 'snapshotSent', ok: false, damaged: true });
   }
 });
-
-test('the stage hears whether a discarded snapshot did not load, so that it reads the next one another way', () => {
-  const discard = vi.fn(() => Promise.resolve());
-  const parts = { disks: { stage: { discard } }, log: { warn: () => undefined } } as unknown as HostPortsParts;
-  const { snapshots } = hostPorts(parts);
-  snapshots.discard();
-  snapshots.discard('a record is missing');
-  expect(discard.mock.calls).toEqual([['unwanted'], ['unreadable']]);
-});

@@ -53,7 +53,7 @@ export function isLeftToLevel(error: unknown): boolean {
  * Passes the records. Yields whenever `take` returns false, and then goes on behind that record; also if `pauses`, which is asked after
  * each entry that is passed over.
  */
-export async function* merging(range: TableRange, take: TakeRecord, pauses = () => false): AsyncGenerator<void> {
+async function* merging(range: TableRange, take: TakeRecord, pauses: () => boolean): AsyncGenerator<void> {
   const { directory, from = emptyBytes, to } = range;
   const tables = [...range.tables]
     .filter(

@@ -32,8 +32,7 @@ export class FileWindow implements FileBytes {
   room: Viewed;
   start = 0;
   end = 0;
-  /** A descriptor, or the file's bytes. */
-  #source: number | Buffer = -1;
+  #fd = -1;
   readonly #usual: Viewed;
   #large: Viewed;
 
@@ -50,17 +49,11 @@ export class FileWindow implements FileBytes {
     try {
       const { size } = fstatSync(fd);
       if (size < length) throw new ShortFile(size, length);
-      [this.#source, this.length, this.start, this.end] = [fd, length, 0, 0];
+      [this.#fd, this.length, this.start, this.end] = [fd, length, 0, 0];
       return await read();
     } finally {
       closeSync(fd);
     }
-  }
-
-  /** The same for a file that is in memory. */
-  overBytes<T>(bytes: Buffer, read: () => T): T {
-    [this.#source, this.length, this.start, this.end] = [bytes, bytes.length, 0, 0];
-    return read();
   }
 
   hold(from: number, to: number): void {
@@ -73,10 +66,7 @@ export class FileWindow implements FileBytes {
     this.start = from;
     this.end = Math.max(from, this.end);
     while (this.end < end) {
-      const count =
-        typeof this.#source === 'number'
-          ? readSync(this.#source, this.room.bytes, this.end - from, end - this.end, this.end)
-          : this.#source.copy(this.room.bytes, this.end - from, this.end, end);
+      const count = readSync(this.#fd, this.room.bytes, this.end - from, end - this.end, this.end);
       if (count === 0) throw new ShortFile(this.end, this.length);
       this.end += count;
     }

@@ -1,7 +1,6 @@
 /** Reads the versions of listed files, without the swept ones. A file that is missing, short or unreadable is damage. Keeps S2. */
 
 import { join } from 'node:path';
-import { isMainThread } from 'node:worker_threads';
 import { asBuffer } from '../../base/bytes.ts';
 import { imageScanRecordsMax } from '../../base/limits.ts';
 import { workOfValue } from '../../base/steps.ts';
@@ -13,7 +12,6 @@ import { FileReader } from '../file-reader.ts';
 import { inSlices, TimeSlice } from '../time-slice.ts';
 import { CatalogReader, fileName, isOfCatalog, type ListedFile, POSITION_BYTES } from './catalog.ts';
 import { isMarkedDamaged, markDamaged, VersionFileDamage } from './damage.ts';
-import { areMostlyUncached, DirectReader } from './direct-reader.ts';
 import { type FileBytes, FileWindow, ShortFile, wholeFile } from './file-bytes.ts';
 import { RunReader } from './runs.ts';
 
@@ -44,9 +42,6 @@ export async function passVersions(
 ): Promise<boolean> {
   const checksAll = !isDigested || (await isMarkedDamaged(directory));
   const slice = new TimeSlice();
-  const starts = files.map(({ file }) => ({ path: join(directory, fileName(file.number)), length: file.length }));
-  // With direct reads some turns take 20 ms and more, which only the main thread must avoid.
-  const direct = !isMainThread && areMostlyUncached(starts) ? new DirectReader(starts) : undefined;
   const borrowed = fastPacks()?.borrowWindow();
   const window = new FileWindow(borrowed);
   try {
@@ -54,15 +49,12 @@ export async function passVersions(
       const name = fileName(file.number);
       const versions = new LiveVersions(name, window, await positionsOf(swept), checksAll || swept.length > 0);
       const pass = (): Promise<boolean> => inSlices(versions.passing(take), slice);
-      const bytes = await direct?.next();
-      const passed =
-        bytes === undefined ? window.over(join(directory, name), file.length, pass) : window.overBytes(bytes, pass);
+      const passed = window.over(join(directory, name), file.length, pass);
       if (!(await passed.catch((error: unknown) => Promise.reject(asDamage(name, error))))) return false;
     }
     return true;
   } finally {
     fastPacks()?.giveBack(borrowed);
-    await direct?.close();
   }
 }
 

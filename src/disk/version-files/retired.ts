@@ -5,7 +5,7 @@ import { fileName } from './catalog.ts';
 
 /** A reader's claim on the files up to a number. */
 export interface Hold {
-  upTo: number;
+  readonly upTo: number;
 }
 
 export class RetiredFiles {
@@ -26,9 +26,9 @@ export class RetiredFiles {
     return this.#holds.size > 0;
   }
 
-  /** Keeps all files that are retired from now on. Lower `upTo` once the reader has its moment. */
-  hold(): Hold {
-    const hold = { upTo: Number.POSITIVE_INFINITY };
+  /** Keeps the files up to this number that are retired from now on. */
+  hold(upTo = Number.POSITIVE_INFINITY): Hold {
+    const hold = { upTo };
     this.#holds.add(hold);
     return hold;
   }

@@ -178,7 +178,7 @@ test('a write that fails is final, and the image stays as it was', async () => {
 test('a merge that finds no space leaves nothing, beside a reader too, and is tried again only after a pause', async () => {
   const subject = await filled();
   const { paths, image } = subject;
-  const reader = await image.wholeSnapshot();
+  const reader = image.snapshot();
   const { write } = Appender.prototype;
   vi.spyOn(Appender.prototype, 'write').mockImplementationOnce(async function (this: Appender, run) {
     await write.call(this, run);
@@ -207,7 +207,7 @@ test.each([
   [300, 1, true],
 ])('with %i MiB free and %i readers, a merge begins: %s', async (mebibytes, readers, begins) => {
   const { image } = await filled();
-  const reader = readers > 0 ? await image.wholeSnapshot() : undefined;
+  const reader = readers > 0 ? image.snapshot() : undefined;
   vi.spyOn(space, 'measureSpace').mockResolvedValue({ freeBytes: mebibytes * 2 ** 20, reserveBytes: 0 });
   expect(await image.compact()).toBe(begins);
   await reader?.close();

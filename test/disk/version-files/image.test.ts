@@ -23,7 +23,7 @@ test.each([0, 1, 20])(
       subject.change(prng);
       await subject.write();
       if (round < before) expect(subject.paths).toEqual([]);
-      if (prng.chance(0.15)) held.push([await subject.image.wholeSnapshot(prng.pick([0, undefined])), subject.wanted]);
+      if (prng.chance(0.15)) held.push([subject.image.snapshot(), subject.wanted]);
       if (prng.chance(0.03)) await subject.image.compact();
       if (round % 15 < 14) continue;
       for (const [snapshot, wanted] of held.splice(0)) {
@@ -79,11 +79,11 @@ test('after a defragmentation no file has a swept value, once its last reader ha
   subject.feeder.entry(put('s', 'the secret'), del('s'));
   subject.fill(20, 'a');
   await subject.write();
-  const earlier = await subject.image.wholeSnapshot();
+  const earlier = subject.image.snapshot();
   subject.compact();
   await subject.write();
   await subject.image.compact();
-  const later = await subject.image.wholeSnapshot();
+  const later = subject.image.snapshot();
   expect(hasSecret()).toBe(true);
   await earlier.close();
   await vi.waitFor(() => expect(hasSecret()).toBe(false), 20_000);
@@ -104,7 +104,7 @@ test('a reader keeps the files of its moment, and no later ones', async () => {
   const subject = await Subject.create();
   subject.fill(40, 'a');
   await subject.write();
-  const [reader, wanted] = [await subject.image.wholeSnapshot(), subject.wanted];
+  const [reader, wanted] = [subject.image.snapshot(), subject.wanted];
   for (let round = 0; round < 10; round++) {
     subject.fill(40, 'b');
     subject.compact();

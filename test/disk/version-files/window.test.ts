@@ -64,7 +64,6 @@ test.each([true, false])('records that end anywhere in a window, or exceed it; c
     expect(wanted).toHaveLength(versionCount);
     for (const window of windows) {
       expect(await window.over(path, bytes.length, () => linesOf(window, checks))).toEqual(wanted);
-      expect(window.overBytes(bytes, () => linesOf(window, checks))).toEqual(wanted);
     }
   }
 });
