@@ -3,13 +3,12 @@
  * imports and packages, as loading hundreds of modules takes three times as long. Packages run on first use, and `proto/` is read at build
  * time, so that no start pays for what it does not need. Also builds the console's page and the library.
  */
-import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { buildLibrary, siblingModule } from './library.mjs';
-import { assignedFields, withPlainFields } from './plain-fields.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
@@ -51,13 +50,6 @@ const ofPrograms = {
   plugins: [protoTexts(), lazily(lazyPackages), modulesApart(), levelBinding()],
 };
 
-/** The member, and the threads that help it to read an image. */
-const ofMember = {
-  ...ofPrograms,
-  tsconfigRaw: { compilerOptions: { ...require('../tsconfig.json').compilerOptions, ...assignedFields } },
-  plugins: [...ofPrograms.plugins, plainFields()],
-};
-
 // V8's compiled code of older programs is invalid, also what a start has left unfinished.
 for (const file of readdirSync(join(dist, 'programs')))
   if (/\.code(\.\d+)?$/.test(file)) rmSync(join(dist, 'programs', file));
@@ -68,7 +60,6 @@ const ofPackage = readdirSync(join(root, 'src', 'programs')).map((file) => [
 /** Source files by program name. */
 const programs = { ...Object.fromEntries(ofPackage), cluster: 'cluster/program.ts' };
 const names = Object.keys(programs);
-const { leasehold, ...tools } = programs;
 await Promise.all([
   build({
     absWorkingDir: root,
@@ -85,46 +76,19 @@ await Promise.all([
     entryPoints: [...names, 'compiled'].map((name) => `src/bin/${name}.ts`),
     outdir: 'dist/bin',
   }),
-  build({ ...ofPrograms, entryPoints: tools }),
-  build({ ...ofMember, entryPoints: { leasehold } }),
-  build({ ...ofMember, entryPoints: { 'image-thread': 'src/disk/image-thread.ts' }, sourcemap: false }),
+  build({ ...ofPrograms, entryPoints: programs }),
+  build({ ...ofPrograms, entryPoints: { 'image-thread': 'src/disk/image-thread.ts' }, sourcemap: false }),
   build({ ...ofPrograms, entryPoints: { 'lock-supervisor': 'src/cli/lock/supervisor-process.ts' }, sourcemap: false }),
   buildLibrary(common, [protoTexts()]),
 ]);
-giveConstants(join(dist, 'programs', 'image-thread.cjs'));
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
 const { compiled } = require('../dist/bin/compiled.js');
 for (const name of names) {
   const file = join(dist, 'programs', `${name}.cjs`);
   // Not named .map: the published package has no .map files, as those of its modules would name missing sources.
   renameSync(`${file}.map`, `${file}.sources`);
-  giveConstants(file);
   // Saves V8's code, as a first start would: an installed package may not be writable.
   compiled(file);
-}
-
-/**
- * esbuild declares the constants and classes of all modules with `var`, which V8 reads and checks at each use. It compiles in those of `let`
- * that are never assigned. The word has the same length, so the source map holds.
- */
-function giveConstants(file) {
-  const modules = readFileSync(file, 'latin1').split(/^(?=\/\/ \S+$)/m);
-  const changed = modules.map((each) =>
-    each.startsWith('// src/') ? each.replace(/^var (?=\S+ = )/gm, 'let ') : each,
-  );
-  writeFileSync(file, changed.join(''), 'latin1');
-}
-
-function plainFields() {
-  return {
-    name: 'plain fields',
-    setup({ onLoad }) {
-      onLoad({ filter: /\.ts$/ }, ({ path }) => ({
-        contents: withPlainFields(readFileSync(path, 'utf8')),
-        loader: 'ts',
-      }));
-    },
-  };
 }
 
 /** Replaces the module that reads `proto/` by its three texts, each parsed on first use. */

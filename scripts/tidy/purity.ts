@@ -102,10 +102,7 @@ function mutableReason(source: Source, declaration: ts.VariableDeclaration): str
     // Scratch memory: no call reads what an earlier one has left.
     const coder = /^new TupleWriter\b/.test(text) && /codec[^/]*\.ts$/.test(source.path);
     const halves = /^new \w+Array\b/.test(text) && source.path === 'src/base/halves.ts';
-    const packs = text === 'new PacksOnDemand()' && source.path === 'src/state/wasm/fast-packs.ts';
-    return coder || halves || packs
-      ? undefined
-      : `new ${value.expression.getText(source.tree)}(…) without a readonly type`;
+    return coder || halves ? undefined : `new ${value.expression.getText(source.tree)}(…) without a readonly type`;
   }
   if (ts.isArrayLiteralExpression(value)) return 'an array without a readonly type';
   if (ts.isObjectLiteralExpression(value)) {

@@ -6,7 +6,7 @@
 const signed = new BigInt64Array(1);
 const unsigned = new BigUint64Array(signed.buffer);
 const halves = new Int32Array(signed.buffer);
-export const isLittleEndian = new Uint8Array(Uint16Array.of(1).buffer)[0] === 1;
+const isLittleEndian = new Uint8Array(Uint16Array.of(1).buffer)[0] === 1;
 const LOW = isLittleEndian ? 0 : 1;
 const HIGH = 1 - LOW;
 

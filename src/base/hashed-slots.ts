@@ -44,8 +44,6 @@ export class HashedSlots {
   readonly #pieces = new IntPieces(cellsMax);
   /** Takes cells that are only read to have them in the processor's cache. */
   readonly #ahead = new Int32Array(1);
-  /** The keys of the last `prefetch`, which are mostly sought in their order. */
-  #fetched = { keys: [] as readonly Uint8Array[], hashes: [] as number[], next: 0 };
   readonly #seed: number;
 
   /** `seed`: a uint32 unknown to clients; with it they could choose keys that all begin their search at one cell. */
@@ -95,14 +93,6 @@ export class HashedSlots {
       if (directory.push({ cells, size: 0, stride }) % partsPerStep === 0) yield;
     }
     this.#directory = directory;
-  }
-
-  /** Brings the cells of these keys into the processor's cache. Their bytes must not change. */
-  prefetch(keys: readonly Uint8Array[]): void {
-    const hashes: number[] = [];
-    for (const key of keys) hashes.push(hashKey(key, 0, key.length, this.#seed));
-    for (const hash of hashes) this.#fetch(hash);
-    this.#fetched = { keys, hashes, next: 0 };
   }
 
   /** Nothing depends on this read, so the processor waits for those of many hashes at once. */
@@ -168,9 +158,7 @@ export class HashedSlots {
   }
 
   hashOf(key: Uint8Array): number {
-    const fetched = this.#fetched;
-    const isNext = fetched.next < fetched.keys.length && fetched.keys[fetched.next] === key;
-    return isNext ? (fetched.hashes[fetched.next++] as number) : hashKey(key, 0, key.length, this.#seed);
+    return hashKey(key, 0, key.length, this.#seed);
   }
 
   /** The same for a key among other bytes, with a view of them. */

@@ -67,11 +67,6 @@ export class IdTable {
     return (found & SLOT_MASK) - 1;
   }
 
-  /** Brings the cells of these ids into the processor's cache. */
-  prefetch(ids: readonly bigint[]): void {
-    for (const id of ids) this.#fetch(this.#cells, hashOf(highOf(id), lowOf(id), this.#seed));
-  }
-
   /** Adds a missing int64. Returns its slot. */
   add(id: bigint): number {
     return this.addHalves(highOf(id), lowOf(id));

@@ -3,24 +3,20 @@
 import { type VersionPart, VersionPartLoader } from '../state/version-part.ts';
 import type { ImagePiece } from '../store/image.ts';
 import { mergeTables, type TableRange } from './level-files/table-merge.ts';
-import { loadPopulate } from './populate.ts';
 import { firstDamage, type TableFiles } from './table-check.ts';
 import { inSlices } from './time-slice.ts';
 import { type ListedFiles, passVersions } from './version-files/read.ts';
 
 export interface Jobs {
-  /** A thread's first job, during which it must not be ended. */
-  readonly prepare: { readonly input: undefined; readonly output: undefined };
   readonly check: { readonly input: TableFiles; readonly output: string | undefined };
   /** No output unless all records are good versions. */
   readonly read: { readonly input: TableRange | ListedFiles; readonly output: VersionPart | undefined };
 }
 
 export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Promise<Jobs[K]['output']> } = {
-  prepare: async () => void (await loadPopulate()),
   check: firstDamage,
   read: async (part) => {
-    const loader = new VersionPartLoader(await loadPopulate());
+    const loader = new VersionPartLoader();
     const add = (piece: ImagePiece): boolean => loader.add(piece);
     if (!(await ('tables' in part ? mergeTables(part, add) : passVersions(part, add, true)))) return undefined;
     // Other threads get their next job from the main one, between its slices.

@@ -22,8 +22,7 @@ export class ImageThreads {
   helped = 0;
   readonly #threadsFor: ThreadsFor;
   readonly #program: URL;
-  /** Each with the end of its first job: to end the thread earlier could abort the process (decision 0047). */
-  readonly #threads = new Map<Worker, Promise<unknown>>();
+  readonly #threads = new Set<Worker>();
   #handsOver = false;
 
   constructor(threadsFor: ThreadsFor = () => 0, program = threadProgram) {
@@ -41,7 +40,7 @@ export class ImageThreads {
       for (let left = this.#threadsFor(imageBytes); left > 0; left--) {
         const thread = new Worker(this.#program, { execArgv: [] });
         const forget = (): void => void this.#threads.delete(thread);
-        this.#threads.set(thread.on('error', forget).on('exit', forget), ask(thread, ['prepare']));
+        this.#threads.add(thread.on('error', forget).on('exit', forget));
       }
     } catch {
       // The system has no further thread.
@@ -67,10 +66,8 @@ export class ImageThreads {
       outputs[at] = output;
       if (!good(output)) goesOn = false;
     };
-    const help = async ([thread, prepared]: [Worker, Promise<unknown>]): Promise<void> => {
+    const help = async (thread: Worker): Promise<void> => {
       for (let job = next(); job !== undefined; job = next()) {
-        // Answers do not name their job, so a thread has one at a time.
-        await prepared;
         const answer = this.#threads.has(thread) ? await ask<Jobs[K]['output']>(thread, [name, job[1]]) : undefined;
         if (answer === undefined) return void waiting.push(job);
         done(job[0], answer[0]);
@@ -95,7 +92,7 @@ export class ImageThreads {
 
   /** Ends the other threads. What they have handed over stays. */
   async close(): Promise<void> {
-    await Promise.all([...this.#threads].map(([thread, prepared]) => prepared.then(() => thread.terminate())));
+    await Promise.all([...this.#threads].map((thread) => thread.terminate()));
   }
 }
 

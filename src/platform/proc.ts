@@ -16,7 +16,7 @@ export function readKernelFile(path: string): string {
 }
 
 /** A soft resource limit of this process; Infinity if there is none or it is unknown. */
-export function processLimit(name: 'open files' | 'address space'): number {
+export function processLimit(name: 'open files'): number {
   return Number(new RegExp(`^Max ${name} +(\\d+)`, 'm').exec(readKernelFile('/proc/self/limits'))?.[1] ?? Infinity);
 }
 

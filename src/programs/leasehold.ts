@@ -10,15 +10,13 @@ import { createLog, type Log } from '../ops/log.ts';
 import { openLogPlaces } from '../ops/log-places.ts';
 import { notifier } from '../ops/notify.ts';
 import { openFilesWarning } from '../ops/open-files.ts';
-import { setMemoryFlags, spareAddresses } from '../ops/v8-flags.ts';
+import { setMemoryFlags } from '../ops/v8-flags.ts';
 import { onShutdownRequest } from '../platform/shutdown.ts';
 import { runRestore } from '../restore/restore.ts';
 import { runMember } from '../server/run-member.ts';
 
 // All files of this process are private to its owner, including LevelDB's.
 process.umask(0o077);
-
-spareAddresses();
 
 async function main(): Promise<void> {
   if (process.argv[2] === 'restore') {

@@ -12,7 +12,7 @@ import type { MemberConfig } from '../ops/config.ts';
 import { endAtOnce } from '../ops/end-process.ts';
 import type { Log } from '../ops/log.ts';
 import { RecentLines } from '../ops/recent-lines.ts';
-import { setCompilerFlags, setMemoryFlags } from '../ops/v8-flags.ts';
+import { setMemoryFlags } from '../ops/v8-flags.ts';
 import { emptyLog, initialLog } from '../raft/membership.ts';
 import { encodeMembership } from '../store/membership.ts';
 import { TlsMistake } from '../tls/settings.ts';
@@ -142,7 +142,6 @@ async function bootedMember(
     stop.throwIfAborted();
   }
   setMemoryFlags();
-  setCompilerFlags();
   checkStanding(paths.root, booted);
   if (!known.fresh || known.joins !== true) for (const line of disagreements(config, booted)) log.warn(line);
   const ready = (): void => {

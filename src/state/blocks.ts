@@ -14,9 +14,6 @@ import { wordsOf, wordsOfRecord, writeRecord, writeVersion } from './version-wri
 /** Where a version stands; 0 means that there is none. */
 export type Place = number;
 
-/** Gets the pages of new memory that is about to be filled. Changes no byte. */
-export type Populate = (memory: Uint8Array) => void;
-
 /** Pairs of words in a block, but for one that holds a single version with a huge key. */
 const PLACE_BITS = 17;
 const PLACE_MASK = (1 << PLACE_BITS) - 1;
@@ -38,26 +35,19 @@ export class Blocks {
   #bytes = 0;
   readonly #joined = new Viewed(Buffer.alloc(wordsBytesMax));
   readonly #blockBytesMin: number;
-  readonly #populate: Populate | undefined;
   /** Memory given up so far, blocks and large values. It is free once V8 has collected it, and nobody reads it any more. */
   givenUpBytes = 0;
   /** A block may have so many freed bytes more than used ones. Tests lower it. */
   slackBytes = blockBytesMin / 2;
 
   /** `isLarge`: the first block already has the full size. */
-  constructor(isLarge = false, populate?: Populate) {
-    this.#populate = populate;
+  constructor(isLarge = false) {
     this.#blockBytesMin = isLarge ? blockBytesMax : blockBytesMin;
   }
 
   /** Memory of all blocks, without large values. */
   get bytes(): number {
     return this.#bytes;
-  }
-
-  /** Number of the block that is written to; -1 if there is none. */
-  get open(): number {
-    return this.#open;
   }
 
   /** Memory that places can still name, but for a part that versions on the move and writes under way need. */
@@ -172,8 +162,6 @@ export class Blocks {
     // A large one gets a block of its own, so that none is left with hardly anything in it.
     const isAlone = words * 4 > bytes / 4;
     const block = new Block(roomFor(isAlone ? (FIRST_WORD + words) * 4 : bytes));
-    // Versions of this size may leave so much of its end untouched.
-    this.#populate?.(block.bytes.subarray(0, -words * 4));
     const number = this.adopt(block);
     if (!isAlone) this.#open = number;
     return number;

@@ -13,7 +13,7 @@ import { Pauses, type Steps } from '../base/steps.ts';
 import type { History } from './history.ts';
 import { versionRecordBytes } from './image-records.ts';
 import type { KeyTable } from './key-table.ts';
-import { type KeySlot, type KeyVersion, UNKNOWN_SLOT } from './key-version.ts';
+import type { KeySlot, KeyVersion } from './key-version.ts';
 import type { Refusal } from './outcome.ts';
 import { isBefore, type Position, type Revisions } from './revision.ts';
 
@@ -132,9 +132,7 @@ export class Compaction {
       const first = history.firstSubOf(revision);
       const end = revision < to.revision ? count : Math.min(count, to.sub - first);
       for (let i = sub - first; i < end; i++) {
-        const { slot } = history.changeAt(revision, i);
-        // A key's oldest version makes none useless.
-        if (slot !== UNKNOWN_SLOT) visit(slot);
+        visit(history.changeAt(revision, i).slot);
       }
       if (end < count) return { revision, sub: first + end };
       revision += 1;
@@ -165,6 +163,6 @@ export class Compaction {
 
 /** Size of the record that a visit to this version removes: the previous version of the same key, if any. */
 function bytesBefore(keys: KeyTable, { slot, modRevision, sub }: KeyVersion): number {
-  const before = slot === UNKNOWN_SLOT ? 0 : keys.firstAfter(slot, modRevision, sub - 1);
+  const before = keys.firstAfter(slot, modRevision, sub - 1);
   return before === 0 ? 0 : versionRecordBytes(keys.versionAt(slot, before - 1));
 }

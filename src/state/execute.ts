@@ -19,7 +19,6 @@ import type { Members } from './members.ts';
 import type { Numbers } from './numbers.ts';
 import type { OpenRead } from './open-read.ts';
 import type { AppliedCommand, DoneResult, Outcome, Result } from './outcome.ts';
-import { prefetch } from './prefetch.ts';
 import { refusingAnswer } from './reads.ts';
 import type { Position } from './revision.ts';
 import { applyingTxn } from './txn.ts';
@@ -47,14 +46,12 @@ export function* executingAll(
   const { index, changesPerStep } = parts.kv;
   const applied: AppliedCommand[] = [];
   let pausedAt = index.work;
-  for (let at = 0, fetched = 0; at < commands.length; at++) {
+  for (const each of commands) {
     // Commands that do not concern keys are work too.
     if (++index.work - pausedAt > changesPerStep) {
       pausedAt = index.work;
       yield true;
     }
-    if (at === fetched) fetched = prefetch(index, parts.lessor, commands, at);
-    const each = commands[at] as OriginatedCommand;
     const result = executeFor(parts, each, term, observer);
     const outcome = outcomeOf(parts, 'type' in result ? result : yield* result, observer);
     applied.push({ origin: each.origin, command: each.command, outcome });

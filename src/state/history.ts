@@ -12,7 +12,6 @@ import type { KeyTable } from './key-table.ts';
 import type { KeyVersion, VersionContent } from './key-version.ts';
 import { isBefore, type Position, type Revisions } from './revision.ts';
 import { PlacedVersions } from './version-list.ts';
-import { nextBeginning } from './version-marks.ts';
 import type { VersionRun } from './version-run.ts';
 
 /** Bytes of values that the cache of recent events may keep besides the store's own. */
@@ -93,10 +92,9 @@ export class History {
   }
 
   /** The same for the changes in [from, to) of an image's run, which follow the one before them without a gap. */
-  restore({ places, marks, base }: VersionRun, from: number, to: number): void {
+  restore({ places, startsRevision, base }: VersionRun, from: number, to: number): void {
     const indexOfFirst = this.#places.end - from;
-    for (let at = nextBeginning(marks, from, to); at < to; at = nextBeginning(marks, at + 1, to))
-      this.#starts.push(indexOfFirst + at);
+    for (let at = from; at < to; at++) if (startsRevision[at] === 1) this.#starts.push(indexOfFirst + at);
     this.#places.pushAll(places, from, to, base);
   }
 

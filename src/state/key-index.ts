@@ -10,7 +10,7 @@ import type { Place } from './blocks.ts';
 import type { KeyBatch } from './key-batch.ts';
 import { KeyLookup } from './key-lookup.ts';
 import type { KeyTable } from './key-table.ts';
-import { type KeySlot, type KeyVersion, UNKNOWN_SLOT, type VersionContent } from './key-version.ts';
+import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
 import { Queues } from './queues.ts';
 
 /** Keys in [from, to); without `to`, up to the end. */
@@ -85,16 +85,6 @@ export class KeyIndex {
     const hash = this.#all.hashOf(key);
     const slot = this.#all.find(key, hash);
     return { hash, newest: slot < 0 ? undefined : this.keys.newest(slot) };
-  }
-
-  /** The slot of a version that the store has. */
-  slotOf(version: KeyVersion): KeySlot {
-    return version.slot === UNKNOWN_SLOT ? (this.newest(version.keyBytes) as KeyVersion).slot : version.slot;
-  }
-
-  /** As `HashedSlots.prefetch`. */
-  prefetch(keys: readonly Uint8Array[]): void {
-    this.#all.prefetch(keys);
   }
 
   /** Adds the newest version of a key, after `before` if it has any. `hash`: that of `seek`, if it is known. */

@@ -26,16 +26,12 @@ const changesPerItem = 32;
 /** For the first run, during which V8 still interprets the code. */
 const coldChangesPerItem = 4;
 const stepBytes = workPerStep * keyBytesPerRecord;
-/** Fresh versions, which are not read, that are as much work as a small record. */
-const freshPerRecord = 64;
 /** The heads of so many versions stay in the processor's first cache. */
 const aheadMax = 256;
 /** Versions that are so near each other on average, 512 bytes, the processor reads ahead by itself. */
 const rowPlacesMax = 64;
 /** Each version begins a key at most, and one is left of the step before. */
-const keysPerStepMax = workPerStep * freshPerRecord + 1;
-
-type Merge = KeyMerge<VersionRun>;
+const keysPerStepMax = workPerStep * versionsPerRecord + 1;
 
 export class KeyLoader {
   readonly #loaded: LoadedVersions;
@@ -71,7 +67,7 @@ export class KeyLoader {
       blocks.givenUpBytes += bytesOfRun(run);
       if (!(yield* this.#addingChanges(run, start))) return false;
     }
-    const merge = new KeyMerge<VersionRun>(blocks);
+    const merge = new KeyMerge(blocks);
     for (const run of runs) merge.add(run);
     while (this.#left > 0) {
       const work = this.#step(merge, start.revision);
@@ -109,7 +105,7 @@ export class KeyLoader {
   }
 
   /** Gives some versions to their keys, and the keys that are whole to the index. Returns the work; undefined if one does not fit. */
-  #step(merge: Merge, firstRevision: number): number | undefined {
+  #step(merge: KeyMerge, firstRevision: number): number | undefined {
     let bytes = 0;
     while (bytes < stepBytes && this.#left > 0) {
       if (this.#at === merge.to) {
@@ -117,9 +113,7 @@ export class KeyLoader {
         this.#at = merge.from;
         this.#readTo = merge.from;
       }
-      const more = isFresh(merge, this.#at)
-        ? this.#addFresh(merge, stepBytes - bytes)
-        : this.#addVersions(merge, firstRevision, stepBytes - bytes);
+      const more = this.#addVersions(merge, firstRevision, stepBytes - bytes);
       if (more === undefined) return undefined;
       bytes += more;
     }
@@ -132,28 +126,8 @@ export class KeyLoader {
     return bytes / keyBytesPerRecord;
   }
 
-  /** Makes keys of the next versions of the merge's stretch while they are fresh, and reads none. Returns the work, in bytes of keys. */
-  #addFresh({ list, to }: Merge, bytesMax: number): number {
-    const { sorted, fresh, base } = list;
-    const batch = this.#batch;
-    const { newest } = batch;
-    const from = this.#at;
-    const shift = batch.count - from;
-    const end = Math.min(to, from + Math.ceil((bytesMax * freshPerRecord) / keyBytesPerRecord)) | 0;
-    let at = from;
-    let deletions = 0;
-    for (; at < end && fresh[at] !== 0; at++) {
-      newest[at + shift] = ((sorted[at] as number) + base) | 0;
-      deletions += deletionBytes(fresh[at] as number);
-    }
-    batch.endKey();
-    batch.count = at + shift;
-    this.#advance(at, deletions);
-    return ((at - from) * keyBytesPerRecord) / freshPerRecord;
-  }
-
-  /** The same for those up to the next fresh one, which it reads. Undefined if one does not fit. */
-  #addVersions(merge: Merge, firstRevision: number, bytesMax: number): number | undefined {
+  /** Assigns the next merged versions to their keys. Returns the work in key bytes, or undefined if a version is inconsistent. */
+  #addVersions(merge: KeyMerge, firstRevision: number, bytesMax: number): number | undefined {
     if (this.#at >= this.#readTo) this.#readAhead(merge);
     const { list } = merge;
     const to = this.#readTo;
@@ -165,7 +139,7 @@ export class KeyLoader {
     let at = this.#at;
     let bytes = 0;
     let deletions = 0;
-    for (; at < to && bytes < bytesMax && !isFresh(merge, at); at++) {
+    for (; at < to && bytes < bytesMax; at++) {
       const place = placeIn(list, at);
       const { words } = blocks.blockAt(place);
       const word = wordOf(place);
@@ -197,7 +171,7 @@ export class KeyLoader {
   }
 
   /** Has the processor wait for the heads of the stretch's next versions at once, as far as they will be read. */
-  #readAhead(merge: Merge): void {
+  #readAhead(merge: KeyMerge): void {
     const { blocks } = this.#loaded;
     const { list } = merge;
     const from = this.#at;
@@ -205,7 +179,6 @@ export class KeyLoader {
     const isInRow = (placeIn(list, to - 1) - placeIn(list, from)) >>> 0 < (to - from) * rowPlacesMax;
     let sum = 0;
     for (let at = isInRow ? to : from + 1; at < to; at++) {
-      if (isFresh(merge, at)) continue;
       const place = placeIn(list, at);
       sum ^= blocks.blockAt(place).words[wordOf(place)] as number;
     }
@@ -237,9 +210,4 @@ export class KeyLoader {
     }
     return true;
   }
-}
-
-/** Before the first version of a stretch, another list may have had the same key. */
-function isFresh({ list, from }: Merge, at: number): boolean {
-  return at > from && list.fresh[at] !== 0;
 }

@@ -35,11 +35,6 @@ export class KeyLookup {
     return this.#hashed.hashOf(key);
   }
 
-  /** As `HashedSlots.prefetch`. */
-  prefetch(keys: readonly Uint8Array[]): void {
-    this.#hashed.prefetch(keys);
-  }
-
   /** The slot of a key; -1 if it is missing. */
   find(key: Uint8Array, hash: number): KeySlot {
     const slot = this.#hashed.find(key, hash);

@@ -23,8 +23,8 @@ const rankedListsMax = 1_024;
 const tiesPerList = 4;
 
 /** A list, and its first version that is not taken yet. */
-class Head<List extends SortedPlaces = SortedPlaces> implements SortedPlaces {
-  readonly list: List;
+class Head implements SortedPlaces {
+  readonly list: SortedPlaces;
   readonly sorted: Uint32Array;
   readonly base: Place;
   at = 0;
@@ -35,7 +35,7 @@ class Head<List extends SortedPlaces = SortedPlaces> implements SortedPlaces {
   /** Keys up to this index are read ahead. */
   #readTo = 0;
 
-  constructor(blocks: Blocks, list: List, number: number) {
+  constructor(blocks: Blocks, list: SortedPlaces, number: number) {
     this.list = list;
     this.sorted = list.sorted;
     this.base = list.base;
@@ -91,14 +91,14 @@ class Head<List extends SortedPlaces = SortedPlaces> implements SortedPlaces {
   }
 }
 
-export class KeyMerge<List extends SortedPlaces = SortedPlaces> {
+export class KeyMerge {
   /** What `next` has taken: the versions in [from, to) of this list. */
-  list!: List;
+  list!: SortedPlaces;
   from = 0;
   to = 0;
   readonly #blocks: Blocks;
   /** By their first versions. */
-  readonly #heap: Head<List>[] = [];
+  readonly #heap: Head[] = [];
   #listCount = 0;
   readonly #ahead = new Uint8Array(1);
   readonly #ranks = new KeyRanks();
@@ -110,13 +110,13 @@ export class KeyMerge<List extends SortedPlaces = SortedPlaces> {
   }
 
   /** Adds the next list in the order of history, not empty. All come before the first `next`, as no key may be below the pivot. */
-  add(list: List): void {
+  add(list: SortedPlaces): void {
     const heap = this.#heap;
     const head = new Head(this.#blocks, list, this.#listCount++);
     head.rankBy(this.#ranks);
     let at = heap.length;
-    for (; at > 0 && this.#isBefore(head, heap[(at - 1) >>> 1] as Head<List>); at = (at - 1) >>> 1)
-      heap[at] = heap[(at - 1) >>> 1] as Head<List>;
+    for (; at > 0 && this.#isBefore(head, heap[(at - 1) >>> 1] as Head); at = (at - 1) >>> 1)
+      heap[at] = heap[(at - 1) >>> 1] as Head;
     heap[at] = head;
   }
 
@@ -125,14 +125,14 @@ export class KeyMerge<List extends SortedPlaces = SortedPlaces> {
     const heap = this.#heap;
     if (heap.length === 0) return false;
     if (this.#ties > tiesPerList * heap.length && heap.length <= rankedListsMax) this.#rankAll();
-    const lowest = heap[0] as Head<List>;
+    const lowest = heap[0] as Head;
     this.list = lowest.list;
     this.from = lowest.at;
     if (this.#moveTo(lowest, lowest.at + 1)) {
       const second = this.#lowerChild(0);
-      if (second >= 0 && !this.#isBefore(lowest, heap[second] as Head<List>)) {
+      if (second >= 0 && !this.#isBefore(lowest, heap[second] as Head)) {
         lowest.readAhead(this.#ahead);
-        heap[0] = heap[second] as Head<List>;
+        heap[0] = heap[second] as Head;
         this.#sink(lowest, second);
       } else if (this.#moveTo(lowest, this.#endOfStretch(second, countMax))) this.#sink(lowest, 0);
     }
@@ -142,19 +142,19 @@ export class KeyMerge<List extends SortedPlaces = SortedPlaces> {
 
   /** Of the lowest list, which has given its first version. `second`: the index of the next list in the heap, or -1. */
   #endOfStretch(second: number, countMax: number): number {
-    const lowest = this.#heap[0] as Head<List>;
+    const lowest = this.#heap[0] as Head;
     const end = Math.min(lowest.sorted.length, this.from + countMax);
     if (second < 0) return end;
-    const other = this.#heap[second] as Head<List>;
+    const other = this.#heap[second] as Head;
     return other.keyLength > searchedKeyBytesMax ? lowest.at : lowest.endBefore(other, end);
   }
 
   /** Takes the versions of the lowest list up to an index. Returns whether it has more; if not, it leaves the heap. */
-  #moveTo(lowest: Head<List>, at: number): boolean {
+  #moveTo(lowest: Head, at: number): boolean {
     lowest.at = at;
     if (at < lowest.sorted.length) lowest.rankBy(this.#ranks);
     else {
-      const last = this.#heap.pop() as Head<List>;
+      const last = this.#heap.pop() as Head;
       if (last !== lowest) this.#sink(last, 0);
     }
     return at < lowest.sorted.length;
@@ -162,26 +162,26 @@ export class KeyMerge<List extends SortedPlaces = SortedPlaces> {
 
   /** Makes the lowest key the pivot of the ranks. */
   #rankAll(): void {
-    const lowest = this.#heap[0] as Head<List>;
+    const lowest = this.#heap[0] as Head;
     const place = placeIn(lowest, lowest.at);
     this.#ranks.pivotOn(this.#blocks.blockAt(place), wordOf(place));
     for (const head of this.#heap) head.rankBy(this.#ranks);
     this.#ties = 0;
   }
 
-  #isBefore(head: Head<List>, other: Head<List>): boolean {
+  #isBefore(head: Head, other: Head): boolean {
     if (head.rank !== other.rank) return head.rank < other.rank;
     this.#ties++;
     return head.isBefore(head.at, other);
   }
 
   /** Puts a list at this index of the heap, or further down. */
-  #sink(head: Head<List>, from: number): void {
+  #sink(head: Head, from: number): void {
     const heap = this.#heap;
     let at = from;
     for (let child = this.#lowerChild(at); child >= 0; child = this.#lowerChild(at)) {
-      if (this.#isBefore(head, heap[child] as Head<List>)) break;
-      heap[at] = heap[child] as Head<List>;
+      if (this.#isBefore(head, heap[child] as Head)) break;
+      heap[at] = heap[child] as Head;
       at = child;
     }
     heap[at] = head;
@@ -192,7 +192,7 @@ export class KeyMerge<List extends SortedPlaces = SortedPlaces> {
     const heap = this.#heap;
     const left = 2 * parent + 1;
     if (left + 1 >= heap.length) return left < heap.length ? left : -1;
-    return this.#isBefore(heap[left + 1] as Head<List>, heap[left] as Head<List>) ? left + 1 : left;
+    return this.#isBefore(heap[left + 1] as Head, heap[left] as Head) ? left + 1 : left;
   }
 }
 

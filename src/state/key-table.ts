@@ -10,7 +10,7 @@ import { NumberLists } from '../base/number-lists.ts';
 import type { KeysOfSlots } from '../base/slot-leaf.ts';
 import { compareKeyAt, hasKeyAt } from './block.ts';
 import { Blocks, deletionBytes, type Place, wordOf } from './blocks.ts';
-import { type KeySlot, type KeyVersion, UNKNOWN_SLOT, type VersionContent } from './key-version.ts';
+import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
 
 /** What a free slot counts in `roomBytes`: about what a small key takes. */
 const slotBytes = 128;
@@ -53,11 +53,9 @@ export class KeyTable implements KeysOfSlots, ComparedKeys {
     return this.#newestPlace(slot) === 0;
   }
 
-  /** The newest version of a key that has any. It knows its slot from now on. */
+  /** The newest version of a key that has any. */
   newest(slot: KeySlot): KeyVersion {
-    const version = this.blocks.at(this.#newestPlace(slot));
-    if (version.slot === UNKNOWN_SLOT) version.block.words[version.at] = slot;
-    return version;
+    return this.blocks.at(this.#newestPlace(slot));
   }
 
   /** Has the processor wait for the newest versions of the slots in [from, to) at once. */

@@ -26,7 +26,7 @@ import { type LeaseId, NO_LEASE } from './command.ts';
 
 /** A slot of the key table. Another key may take it when this one has no version left. */
 export type KeySlot = number;
-/** The slot that a load may leave in a key's oldest version, a first put, until `KeyTable.newest` gives that out. */
+/** The slot of a loaded version until `KeyLoader` assigns it to its key. */
 export const UNKNOWN_SLOT = -1;
 
 /** What a version says. Key and value are only read. */
@@ -56,7 +56,7 @@ export class KeyVersion {
     this.at = at;
   }
 
-  /** The key's slot, valid while the store has this version. For one out of history, ask `KeyIndex.slotOf`. */
+  /** The key's slot, valid while the store has this version. */
   get slot(): KeySlot {
     return this.#word(0) | 0;
   }

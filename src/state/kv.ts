@@ -20,7 +20,7 @@ import { History } from './history.ts';
 import { ImageQueue } from './image-queue.ts';
 import { type Interval, intervalOf, KeyIndex, type Page } from './key-index.ts';
 import { KeyLoader } from './key-loader.ts';
-import { type KeySlot, type KeyVersion, UNKNOWN_SLOT, type VersionContent } from './key-version.ts';
+import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
 import type { Lessor } from './lessor.ts';
 import type { LoadedVersions } from './loaded-versions.ts';
 import type { Numbers } from './numbers.ts';
@@ -187,11 +187,10 @@ export class Kv {
       for (const from of keys.blocks.placesIn(block)) {
         const to = keys.blocks.move(from);
         const version = keys.blocks.at(to);
-        keys.moved(this.index.slotOf(version), from, to);
+        keys.moved(version.slot, from, to);
         this.history.moved(version, to);
-        // A kilobyte is as much work as a version, and the search for a slot as a change.
-        const work = version.slot === UNKNOWN_SLOT ? movesPerChange : 1;
-        if (pauses.due(work + (wordsAt(version.block, version.at) >>> 8))) yield true;
+        // A kilobyte is as much work as a version.
+        if (pauses.due(1 + (wordsAt(version.block, version.at) >>> 8))) yield true;
       }
       keys.blocks.drop(block);
     }

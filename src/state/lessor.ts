@@ -81,9 +81,6 @@ export class Lessor {
     return this.#ids.find(id);
   }
 
-  /** As `IdTable.prefetch`. */
-  readonly prefetch = (ids: readonly LeaseId[]): void => this.#ids.prefetch(ids);
-
   isLive(slot: number): boolean {
     return this.stampAt(slot) !== 0;
   }

@@ -8,9 +8,8 @@ import { type RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
 import { Block, CAUSE_MAX } from './block.ts';
 import { type Blocks, placeOf } from './blocks.ts';
 import { sortRoom } from './key-sort.ts';
-import { VERSION_HEAD_BYTES, VersionRecord } from './version-record.ts';
+import { VersionRecord } from './version-record.ts';
 import { RunBuilder, runAt, type VersionRun } from './version-run.ts';
-import { type FastPacks, fastPacks } from './wasm/fast-packs.ts';
 
 /** The same versions as plain data. Blocks are shared memory, so a thread that gets this copies none. */
 export interface HandedVersions {
@@ -56,33 +55,10 @@ export class LoadedVersions {
   }
 
   /** The same for all versions of a pack. */
-  addPack(given: RecordPack): boolean {
-    const fast = fastPacks();
-    const taken = fast?.take(given);
-    const pack = taken ?? given;
-    for (let at = pack.start; at < pack.end; ) {
-      const from = at;
-      if (fast !== undefined && taken !== undefined) at = this.#addMany(fast, taken, at);
-      if (at > from) continue;
-      at = pack.after(from);
-      if (!this.add(new VersionRecord(pack.room, from + SIZE_BYTES, at))) return false;
-    }
+  addPack(pack: RecordPack): boolean {
+    for (let at = pack.start; at < pack.end; at = pack.after(at))
+      if (!this.add(new VersionRecord(pack.room, at + SIZE_BYTES, pack.after(at)))) return false;
     return true;
-  }
-
-  /** Adds versions from this byte of a pack on, as far as the open block and the open run take them. Returns where it has stopped. */
-  #addMany(fast: FastPacks, taken: RecordPack, from: number): number {
-    const { blocks } = this;
-    const run = this.#open;
-    if (run === undefined || run.count === this.#runVersionsMax || blocks.open < 0) return from;
-    const written = fast.write(taken, from, this.#runVersionsMax - run.count, blocks);
-    if (written === undefined) return from;
-    const recordAt = (at: number): VersionRecord => new VersionRecord(taken.room, at + SIZE_BYTES, taken.after(at));
-    run.addAll(written, recordAt(from), recordAt(written.last));
-    const count = written.places.length;
-    this.count += count;
-    this.contentBytes += written.next - from - count * (SIZE_BYTES + VERSION_HEAD_BYTES);
-    return written.next;
   }
 
   /** Takes all runs out, in the order of history. Nothing may be added afterwards. Each step yields its work, counted in small records. */

@@ -7,7 +7,6 @@ import type { RecordSum } from './digest.ts';
 import { CRC_BYTES } from './image-fields.ts';
 import { UnsealedRecord } from './unsealed-record.ts';
 import { isVersionAt, VERSION_KEY_BYTES } from './version-record.ts';
-import { fastPacks } from './wasm/fast-packs.ts';
 
 /** A pack that is read is taken in one step. It has so many records and bytes at most, unless it is a single record. */
 const packRecordsMax = 500;
@@ -43,16 +42,6 @@ export function versionEnd({ view }: Viewed, at: number, end: number): number {
 
 /** Adds the records to a sum, as long as their keys ascend from `lastKey`. Returns whether all do. */
 export function sumsInOrder(pack: RecordPack, sum: RecordSum, lastKey: LastKey): boolean {
-  const fast = fastPacks();
-  const taken = fast?.take(pack);
-  if (fast === undefined || taken === undefined) return sumsOneByOne(pack, sum, lastKey);
-  const { view } = taken.room;
-  if (!lastKey.ascendsTo(view, taken.start + SIZE_BYTES, VERSION_KEY_BYTES)) return false;
-  const last = fast.sum(taken, sum);
-  return last !== undefined && (taken.count === 1 || lastKey.ascendsTo(view, last, VERSION_KEY_BYTES));
-}
-
-function sumsOneByOne(pack: RecordPack, sum: RecordSum, lastKey: LastKey): boolean {
   const { bytes, view } = pack.room;
   for (let at = pack.start; at < pack.end; at = pack.after(at)) {
     if (!lastKey.ascendsTo(view, at + SIZE_BYTES, VERSION_KEY_BYTES)) return false;

@@ -3,7 +3,7 @@
 import { LastKey } from '../base/key-order.ts';
 import type { ImagePiece } from '../store/image.ts';
 import { RecordPack } from '../store/record-pack.ts';
-import { Blocks, type Populate } from './blocks.ts';
+import { Blocks } from './blocks.ts';
 import { RecordSum } from './digest.ts';
 import { CRC_BYTES } from './image-fields.ts';
 import { type HandedVersions, LoadedVersions } from './loaded-versions.ts';
@@ -21,12 +21,8 @@ export interface VersionPart {
 export class VersionPartLoader {
   readonly #opener = new Opener();
   readonly #sum = new RecordSum();
-  readonly #versions: LoadedVersions;
+  readonly #versions = new LoadedVersions(new Blocks(true));
   readonly #lastKey = new LastKey();
-
-  constructor(populate?: Populate) {
-    this.#versions = new LoadedVersions(new Blocks(true, populate));
-  }
 
   /** Adds the next records, in key order. Returns false unless they are good versions. */
   add(piece: ImagePiece): boolean {

@@ -9,8 +9,6 @@ import type { SortedPlaces } from './key-merge.ts';
 import { KeySort } from './key-sort.ts';
 import type { VersionContent } from './key-version.ts';
 import { StretchSort } from './stretch-sort.ts';
-import { BEGINS } from './version-marks.ts';
-import type { Written } from './wasm/fast-packs.ts';
 
 type Change = Pick<VersionContent, 'modRevision' | 'sub'>;
 
@@ -18,13 +16,8 @@ type Change = Pick<VersionContent, 'modRevision' | 'sub'>;
 export interface VersionRun extends SortedPlaces {
   /** In the order of history; `base` is added to these too. */
   readonly places: Uint32Array;
-  /** By the same indexes, as `version-marks.ts` has them. */
-  readonly marks: Uint16Array;
-  /**
-   * By the indexes of `sorted`. A version is fresh if it is known to be a first put without a lease, and of another key than the one before
-   * it. This is then its key's length, else 0.
-   */
-  readonly fresh: Uint8Array;
+  /** Parallel to `places`: 1 if the version is the first change of its revision, else 0. */
+  readonly startsRevision: Uint8Array;
   /** From this index on, no change is missing between two versions. */
   readonly wholeFrom: number;
 }
@@ -35,7 +28,7 @@ const roomGrowth = 16;
 
 export class RunBuilder {
   #places = new Uint32Array(0) as Uint32Array;
-  #marks = new Uint16Array(0) as Uint16Array;
+  #startsRevision = new Uint8Array(0) as Uint8Array;
   #count = 0;
   #wholeFrom = 0;
   #revision = 0;
@@ -49,62 +42,49 @@ export class RunBuilder {
     const at = this.#count++;
     if (at === this.#places.length) this.#grow();
     this.#places[at] = place;
-    this.#marks[at] = change.sub === 0 ? BEGINS : 0;
+    this.#startsRevision[at] = change.sub === 0 ? 1 : 0;
     if (!this.#follows(change)) this.#wholeFrom = at;
-    this.#endWith(change);
-  }
-
-  /** The same for many, of which these are the first and the last. */
-  addAll({ places, marks, wholeFrom }: Written, first: Change, last: Change): void {
-    const at = this.#count;
-    this.#count += places.length;
-    while (this.#count > this.#places.length) this.#grow();
-    this.#places.set(places, at);
-    this.#marks.set(marks, at);
-    if (wholeFrom > 0 || !this.#follows(first)) this.#wholeFrom = at + wholeFrom;
-    this.#endWith(last);
+    this.#revision = change.modRevision;
+    this.#sub = change.sub;
   }
 
   #follows({ modRevision, sub }: Change): boolean {
     return sub === 0 ? modRevision === this.#revision + 1 : modRevision === this.#revision && sub === this.#sub + 1;
   }
 
-  #endWith({ modRevision, sub }: Change): void {
-    this.#revision = modRevision;
-    this.#sub = sub;
-  }
-
   /** Ends the run. `room` as for `KeySort`. Each step yields its work, counted in small records. */
   *sorting(blocks: Blocks, room: SharedArrayBuffer): Generator<number, VersionRun> {
     const count = this.#count;
     const places = this.#places.subarray(0, count);
-    const marks = this.#marks.subarray(0, count);
-    const memory = roomFor(5 * count);
-    const [sorted, fresh] = [new Uint32Array(memory, 0, count), new Uint8Array(memory, 4 * count, count)];
-    if (!(yield* new StretchSort(blocks, places, marks).sorting(sorted, fresh))) {
+    const startsRevision = this.#startsRevision.subarray(0, count);
+    const sorted = new Uint32Array(roomFor(4 * count), 0, count);
+    if (!(yield* new StretchSort(blocks, places).sorting(sorted))) {
       yield* passing(0, count, (from, to) => sorted.set(places.subarray(from, to), from));
       yield* new KeySort(blocks, sorted, room).sorting();
     }
-    return runAt({ places, marks, wholeFrom: this.#wholeFrom, sorted, fresh }, 0);
+    return runAt({ places, startsRevision, wholeFrom: this.#wholeFrom, sorted }, 0);
   }
 
   #grow(): void {
     const length = Math.max(roomMin, roomGrowth * this.#places.length);
-    const room = roomFor(6 * length);
-    const [places, marks] = [new Uint32Array(room, 0, length), new Uint16Array(room, 4 * length, length)];
+    const room = roomFor(5 * length);
+    const [places, startsRevision] = [new Uint32Array(room, 0, length), new Uint8Array(room, 4 * length, length)];
     places.set(this.#places);
-    marks.set(this.#marks);
+    startsRevision.set(this.#startsRevision);
     this.#places = places;
-    this.#marks = marks;
+    this.#startsRevision = startsRevision;
   }
 }
 
 /** All runs are made here, so that V8 sees one shape. For the same reason `base` has a sign. */
-export function runAt({ places, marks, wholeFrom, sorted, fresh }: Omit<VersionRun, 'base'>, base: Place): VersionRun {
-  return { places, marks, wholeFrom, sorted, fresh, base: base | 0 };
+export function runAt(
+  { places, startsRevision, wholeFrom, sorted }: Omit<VersionRun, 'base'>,
+  base: Place,
+): VersionRun {
+  return { places, startsRevision, wholeFrom, sorted, base: base | 0 };
 }
 
 /** Memory that is free when nobody holds the run any more. */
-export function bytesOfRun({ places, marks, sorted, fresh }: VersionRun): number {
-  return places.byteLength + marks.byteLength + sorted.byteLength + fresh.byteLength;
+export function bytesOfRun({ places, startsRevision, sorted }: VersionRun): number {
+  return places.byteLength + startsRevision.byteLength + sorted.byteLength;
 }

@@ -3,7 +3,6 @@ import { describe, expect, it, test, vi } from 'vitest';
 import { byteString, bytesOf } from '../../src/base/bytes.ts';
 import { HashedSlots, slotsMax } from '../../src/base/hashed-slots.ts';
 import { IntPieces } from '../../src/base/int-pieces.ts';
-import { hashKey } from '../../src/base/key-hash.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { type KeysOfSlots, LEAF_MAX, Leaf } from '../../src/base/slot-leaf.ts';
 import { SortedSlots } from '../../src/base/sorted-slots.ts';
@@ -234,14 +233,6 @@ test('HashedSlots finds keys that are more than their reserved part holds', () =
   finish(slots.reserving(hashes.length));
   slots.addAll(Int32Array.from(hashes.keys()), hashes, hashes.length);
   expect(Array.from(hashes, (hash) => slots.find(bytesOf(''), hash))).toEqual([...hashes.keys()]);
-});
-
-test('HashedSlots gives each key its own hash, whichever keys were read ahead', () => {
-  const slots = new HashedSlots({ hasKey: () => true }, 7);
-  const [a, b, c, other] = ['a', 'b', 'c', 'other'].map((key) => bytesOf(key)) as [Buffer, Buffer, Buffer, Buffer];
-  slots.prefetch([a, b, c]);
-  const asked = [other, b, a, a, c, b, c, other];
-  expect(asked.map((key) => slots.hashOf(key))).toEqual(asked.map((key) => hashKey(key, 0, key.length, 7)));
 });
 
 test('S5: the last slot that a cell can name is found, and the next one is refused', () => {

@@ -2,13 +2,13 @@
  * A member and the machine it is started on: threads, open files, `localhost`, systemd. What it says to who is turned away. Real processes.
  * @module-tag slow
  */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { freePorts } from '../../cluster/layout.ts';
 import { metric } from '../../cluster/member-process.ts';
 import { Alone, type AloneSettings } from './alone.ts';
@@ -82,30 +82,6 @@ test('systemd hears from the member itself when it serves, and when it stops', a
     socket.close();
     rmSync(home, { recursive: true });
   }
-});
-
-test('a member loads its keys with WebAssembly, and without if it would lack the addresses', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'leasehold-addresses-'));
-  onTestFinished(() => rmSync(home, { recursive: true }));
-  const flags = [`--data-dir=${home}`];
-  const ask = async ({ endpoint }: Alone, call: string, key: string): Promise<unknown> =>
-    (
-      await fetch(`http://${endpoint}/v3/kv/${call}`, { method: 'POST', body: JSON.stringify({ key: btoa(key) }) })
-    ).json();
-  const first = await start({ flags });
-  for (const key of ['a', 'b', 'c']) await ask(first, 'put', key);
-  const hasFile = (): boolean => readdirSync(home, { recursive: true }).some((name) => /\.versions$/.test(`${name}`));
-  await expect.poll(hasFile, { timeout: 30_000 }).toBe(true);
-  await first.stop('SIGTERM');
-  const reserved: boolean[] = [];
-  for (const command of [[], ['prlimit', `--as=${2 ** 36}`]]) {
-    const member = await start({ flags, command });
-    expect(await ask(member, 'range', 'c')).toMatchObject({ count: '1' });
-    const kib = /VmSize:\s+(\d+)/.exec(readFileSync(`/proc/${member.process.pid}/status`, 'latin1'))?.[1];
-    reserved.push(Number(kib) > 8 * 2 ** 20);
-    await member.stop('SIGTERM');
-  }
-  expect(reserved).toEqual([true, false]);
 });
 
 test('few open files: idle connections are capped, told why, and the member serves on', async () => {

@@ -5,13 +5,11 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { DiskImage } from '../../src/disk/disk-image.ts';
 import { createImage, readImage } from '../../src/disk/image-directory.ts';
-import { jobs } from '../../src/disk/image-jobs.ts';
 import { handedOverBytesMin, ImageThreads } from '../../src/disk/image-threads.ts';
-import * as populating from '../../src/disk/populate.ts';
 import { Machine } from '../../src/state/machine.ts';
 import type { ImageOp } from '../../src/store/image.ts';
 import { del, Feeder, put } from '../state/commands.ts';
@@ -114,49 +112,6 @@ test.each([
   await threads.all('check', parts, good).finally(() => threads.close());
   expect(good).toHaveBeenCalledTimes(parts.length);
   expect(threads.helped === parts.length).toBe(isSpared);
-});
-
-test('no thread is ended during its first job', async () => {
-  const directory = await scratchDirectory();
-  const program = join(directory, 'thread.cjs');
-  await writeFile(
-    program,
-    `const port = require('node:worker_threads').parentPort;
-    port.on('message', ([name]) => setTimeout(() => {
-      require('node:fs').writeFileSync(__dirname + '/' + name, '');
-      port.postMessage(undefined);
-    }, 100));`,
-  );
-  const threads = new ImageThreads(() => 1, pathToFileURL(program));
-  threads.start(0);
-  await threads.close();
-  expect(await readdir(directory)).toContain('prepare');
-});
-
-test('a first job lasts until the native package is loaded', async () => {
-  let isLoaded = false;
-  const loaded = vi.spyOn(populating, 'loadPopulate').mockImplementation(async () => {
-    await new Promise(setImmediate);
-    isLoaded = true;
-    return undefined;
-  });
-  onTestFinished(() => loaded.mockRestore());
-  await jobs.prepare(undefined);
-  expect(isLoaded).toBe(true);
-});
-
-test('the blocks of a part get their pages before they are filled', async () => {
-  const { directory } = await written(undefined, 0);
-  const areBlank = new Set<boolean>();
-  const loaded = vi.spyOn(populating, 'loadPopulate');
-  onTestFinished(() => loaded.mockRestore());
-  loaded.mockResolvedValue((memory) => void areBlank.add(Buffer.alloc(memory.length).equals(memory)));
-  const program = join(directory, '..', 'thread.cjs');
-  // It leaves all parts to the main thread.
-  const onJob = '([name]) => name === "read" ? process.exit() : port.postMessage(undefined)';
-  await writeFile(program, `const port = require("node:worker_threads").parentPort; port.on("message", ${onJob});`);
-  expect(await read(directory, new ImageThreads(() => 1, pathToFileURL(program)))).toBeInstanceOf(Machine);
-  expect([...areBlank]).toEqual([true]);
 });
 
 test('no job begins after a bad one', async () => {

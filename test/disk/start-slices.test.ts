@@ -8,7 +8,6 @@ import { VarintReader } from '../../src/disk/level-files/varint-reader.ts';
 import { lookAtMeta } from '../../src/disk/meta-look.ts';
 import { KeyIndex } from '../../src/state/key-index.ts';
 import { MachineLoader } from '../../src/state/machine-loader.ts';
-import { fastPacks } from '../../src/state/wasm/fast-packs.ts';
 import { decodeEntries } from '../../src/store/wal-group.ts';
 import { copyingIfSparse } from '../../src/store/wal-payloads.ts';
 import { put } from '../state/commands.ts';
@@ -80,9 +79,6 @@ test('two loads that take turns do not share a window', async () => {
   const load = async (each: Subject): Promise<void> => expect(await each.reopen()).toBe(each.machine.digest());
   const scans = await callsOf(vi.spyOn(DiskImage.prototype, 'scan'), () => Promise.all(subjects.map(load)));
   expect(scans.all).toBe(0);
-  const [first, second] = [fastPacks()?.borrowWindow(), fastPacks()?.borrowWindow()];
-  fastPacks()?.giveBack(first);
-  expect([first === undefined, second === undefined]).toEqual([false, true]);
 });
 
 test('V8 does not count the memory of the segments', async () => {

@@ -7,7 +7,6 @@ import { describe, expect, it, vi } from 'vitest';
 import { snapshotStepsPerTurnMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { finish } from '../../src/base/steps.ts';
-import { Blocks } from '../../src/state/blocks.ts';
 import { writeUint64, writeWord } from '../../src/state/image-fields.ts';
 import { type MetaRecord, metaRecord } from '../../src/state/image-meta.ts';
 import { sealed } from '../../src/state/image-records.ts';
@@ -105,17 +104,6 @@ describe('a loaded state', () => {
       expect(most).toBe(Math.ceil((100 * 512) / (256 + length)));
     },
   );
-
-  it('reads few of the first puts whose keys ascend, and sets aside as much for their deletion', () => {
-    const feeder = new Feeder(new Machine());
-    for (let n = 0; n < 20_000; n++) feeder.do(put(`${String(n ^ 1_024).padStart(5, '0')}${'-'.repeat(n % 4)}`, ''));
-    const blockAt = vi.spyOn(Blocks.prototype, 'blockAt');
-    const loaded = inShortSteps(feeder.machine);
-    const looks = blockAt.mock.calls.length;
-    blockAt.mockRestore();
-    expect(looks).toBeLessThan(2_000);
-    expect(seen(loaded)).toEqual(seen(feeder.machine));
-  });
 
   it.each([
     ['ascend', (n: number) => n],

@@ -1,7 +1,5 @@
-/** What usual commands skip, or read ahead, changes no result. */
-import { expect, onTestFinished, test, vi } from 'vitest';
-import { HashedSlots } from '../../src/base/hashed-slots.ts';
-import { IdTable } from '../../src/base/id-table.ts';
+/** The fast paths for common commands give the same results as the general ones. */
+import { expect, test } from 'vitest';
 import { txnDepthMax } from '../../src/base/limits.ts';
 import { decodeCommand, encodeCommand, packCommands, readingCommands } from '../../src/state/codec.ts';
 import type { Command, Txn } from '../../src/state/command.ts';
@@ -48,19 +46,4 @@ test('a huge command keeps its bytes when the next ones are written', () => {
   const commands = ['a', 'b', 'c'].map((letter) => put('k', letter.repeat(300_000)));
   const values = commands.map(encoded).map((bytes) => /(.)\1{99}/.exec(text(bytes))?.[1]);
   expect(values).toEqual(['a', 'b', 'c']);
-});
-
-test('a large state reads ahead each key and id of an entry once, some at a time; a small one none', () => {
-  const [keys, ids] = [vi.spyOn(HashedSlots.prototype, 'prefetch'), vi.spyOn(IdTable.prototype, 'prefetch')];
-  onTestFinished(() => void vi.restoreAllMocks());
-  const feeder = new Feeder(new Machine());
-  feeder.entry(...Array.from({ length: 17_000 }, (_, n) => put(`old${n}`, '')));
-  expect(keys).not.toHaveBeenCalled();
-  const names = Array.from({ length: 100 }, (_, n) => `${n + 1}`);
-  feeder.entry(
-    ...names.flatMap((name): Command[] => [txn([], [put(name, '')]), { type: 'grant', id: BigInt(name), ttlMs: 1 }]),
-  );
-  expect(keys.mock.calls.flat(2).map(text)).toEqual(names);
-  expect(ids.mock.calls.flat(2).map(String)).toEqual(names);
-  expect(keys).toHaveBeenCalledTimes(5);
 });

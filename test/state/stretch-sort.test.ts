@@ -8,19 +8,15 @@ import { KeyRanks, rankedBytesMax } from '../../src/state/key-rank.ts';
 import { sortRoom } from '../../src/state/key-sort.ts';
 import type { KeyVersion } from '../../src/state/key-version.ts';
 import { StretchSort } from '../../src/state/stretch-sort.ts';
-import { ASCENDS, PLAIN_SHIFT } from '../../src/state/version-marks.ts';
 import { RunBuilder } from '../../src/state/version-run.ts';
 import { wanted, written } from './written-keys.ts';
 
 /** Indexes of the keys in their order, unless the sort gives up; and how often it has looked at a version. */
-function sorted(keys: readonly string[], mark = 0): { order: number[] | undefined; looks: number } {
+function sorted(keys: readonly string[]): { order: number[] | undefined; looks: number } {
   const { blocks, places } = written(keys);
   const blockAt = vi.spyOn(blocks, 'blockAt');
   const into = new Uint32Array(keys.length);
-  const steps = new StretchSort(blocks, places, new Uint16Array(keys.length).fill(mark)).sorting(
-    into,
-    new Uint8Array(keys.length),
-  );
+  const steps = new StretchSort(blocks, places).sorting(into);
   let step = steps.next();
   let looks = 0;
   for (; ; step = steps.next()) {
@@ -107,31 +103,6 @@ test.each([
   const { order, looks } = sorted(keys);
   expect(order).toEqual(wanted(keys));
   expect(looks).toBeLessThan(4 * keys.length);
-});
-
-test('keys that are marked as ascending are not compared again', () => {
-  const keys = numbered((i) => i);
-  const { order, looks } = sorted(keys, ASCENDS);
-  expect(order).toEqual(wanted(keys));
-  expect(looks).toBeLessThan(keys.length / 100);
-});
-
-test('a plain version is fresh unless the one before it in the order of keys has its key', () => {
-  const stretch = fc.array(fc.integer({ min: 10, max: 40 }), { minLength: 1, maxLength: 20 }).map((all) => all.sort());
-  const trial = fc.property(fc.array(stretch, { minLength: 1, maxLength: 2 }), fc.nat(), (stretches, plainBits) => {
-    const keys = stretches.flat().map(String);
-    const lengthAt = (at: number): number => ((plainBits >>> (at % 31)) & 1) * 2;
-    const marks = Uint16Array.from(
-      keys,
-      (key, at) => (lengthAt(at) << PLAIN_SHIFT) | (key > (keys[at - 1] ?? key) ? ASCENDS : 0),
-    );
-    const { blocks, places } = written(keys);
-    const fresh = new Uint8Array(keys.length).fill(9);
-    fc.pre(finish(new StretchSort(blocks, places, marks).sorting(new Uint32Array(keys.length), fresh)));
-    const order = wanted(keys);
-    expect([...fresh]).toEqual(order.map((at, i) => (i > 0 && keys[at] !== keys[order[i - 1]!] ? lengthAt(at) : 0)));
-  });
-  fc.assert(trial, { numRuns: 300 });
 });
 
 test('a merge takes a stretch that is wholly before the other lists after one comparison', () => {

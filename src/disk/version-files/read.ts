@@ -5,7 +5,6 @@ import { asBuffer } from '../../base/bytes.ts';
 import { imageScanRecordsMax } from '../../base/limits.ts';
 import { workOfValue } from '../../base/steps.ts';
 import { readUint64, readWord } from '../../state/image-fields.ts';
-import { fastPacks } from '../../state/wasm/fast-packs.ts';
 import type { ImagePiece, ImageRecord } from '../../store/image.ts';
 import type { RecordPack } from '../../store/record-pack.ts';
 import { FileReader } from '../file-reader.ts';
@@ -42,8 +41,7 @@ export async function passVersions(
 ): Promise<boolean> {
   const checksAll = !isDigested || (await isMarkedDamaged(directory));
   const slice = new TimeSlice();
-  const borrowed = fastPacks()?.borrowWindow();
-  const window = new FileWindow(borrowed);
+  const window = new FileWindow();
   try {
     for (const { file, swept } of files) {
       const name = fileName(file.number);
@@ -54,7 +52,6 @@ export async function passVersions(
     }
     return true;
   } finally {
-    fastPacks()?.giveBack(borrowed);
   }
 }
 
