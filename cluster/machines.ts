@@ -6,7 +6,8 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
 const begin = fileURLToPath(new URL('machines.sh', import.meta.url));
-const unshare = ['--mount', '--net', begin];
+/** Arguments of `unshare` that run the command after them beside three new network namespaces. */
+export const machinesArguments: readonly string[] = ['--mount', '--net', begin];
 /** Tells the second run that it is one. */
 const variable = 'CHAOS_MACHINES';
 
@@ -29,16 +30,21 @@ export function commandOn(member: string, command: readonly string[]): readonly 
 /** Why there can be none; undefined if there can. */
 export function machinesMissing(): string | undefined {
   const blackhole = ['tc', 'qdisc', 'replace', 'dev', 'n1', 'root', 'blackhole'];
-  const { status, error, stderr } = spawnSync('unshare', [...unshare, ...blackhole], { encoding: 'utf8' });
+  const { status, error, stderr } = spawnSync('unshare', [...machinesArguments, ...blackhole], { encoding: 'utf8' });
   return status === 0 ? undefined : (error?.message ?? stderr.trim().split('\n')[0]);
+}
+
+/** The environment of a program that is started with `machinesArguments`. */
+export function machinesEnvironment(): NodeJS.ProcessEnv {
+  return { ...process.env, [variable]: '1' };
 }
 
 /** Runs this program again, beside machines of its own. Resolves with its exit code. */
 export function runApart(): Promise<number> {
   const again = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
-  const child = spawn('unshare', [...unshare, ...again], {
+  const child = spawn('unshare', [...machinesArguments, ...again], {
     stdio: 'inherit',
-    env: { ...process.env, [variable]: '1' },
+    env: machinesEnvironment(),
   });
   process.on('SIGTERM', () => child.kill('SIGTERM'));
   // Ctrl-C reaches both.

@@ -6,7 +6,8 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { clientTarget, freeLayout, memberFlagsOf } from '../../cluster/layout.ts';
+import { clientTarget, freeLayout, memberFlagsOf, type Place } from '../../cluster/layout.ts';
+import { commandOn } from '../../cluster/machines.ts';
 import { metric, page } from '../../cluster/member-process.ts';
 import { type Guard, Guarded } from './guard.ts';
 import { owned } from './owned.ts';
@@ -27,6 +28,7 @@ export class Cluster {
   readonly folder: string;
   /** Certificates and users, if clients need them. */
   readonly guarded: Guarded | undefined;
+  readonly #places: readonly Place[];
   readonly #flags: readonly (readonly string[])[];
   readonly #processes: (ChildProcess | undefined)[] = [];
   /** Index of the member that `killLeader` killed. */
@@ -34,12 +36,14 @@ export class Cluster {
 
   private constructor(
     server: Server,
-    { folder, endpoints, guarded }: Pick<Cluster, 'folder' | 'endpoints' | 'guarded'>,
+    { folder, guarded }: Pick<Cluster, 'folder' | 'guarded'>,
+    places: readonly Place[],
     flags: readonly (readonly string[])[],
   ) {
     this.server = server;
     this.folder = folder;
-    this.endpoints = endpoints;
+    this.endpoints = places.map(clientTarget);
+    this.#places = places;
     this.guarded = guarded;
     this.#flags = flags;
   }
@@ -56,7 +60,7 @@ export class Cluster {
       ...(guarded?.flagsOf(place.name) ?? []),
       ...extraFlags,
     ]);
-    const cluster = new Cluster(server, { folder, endpoints: places.map(clientTarget), guarded }, flags);
+    const cluster = new Cluster(server, { folder, guarded }, places, flags);
     try {
       for (const i of cluster.endpoints.keys()) cluster.#start(i);
       for (const i of cluster.endpoints.keys()) await cluster.#serves(i);
@@ -79,9 +83,16 @@ export class Cluster {
       }
   }
 
+  /** The ports, files and process ID of a running member. */
+  member(index: number): Place & { readonly pid: number } {
+    const pid = this.#processes[index]?.pid;
+    if (pid === undefined) throw new Error(`member ${index + 1} of ${this.server.name} is not running`);
+    return { ...(this.#places[index] as Place), pid };
+  }
+
   /** Sends SIGKILL, as when a machine fails. */
   async killLeader(): Promise<void> {
-    const leader = await this.#leader();
+    const leader = await this.leader();
     await this.#kill(leader);
     this.#killed = leader;
   }
@@ -108,7 +119,7 @@ export class Cluster {
 
   #start(member: number): void {
     const log = openSync(join(this.folder, `n${member + 1}.log`), 'a');
-    const [program, ...args] = this.server.command;
+    const [program = '', ...args] = commandOn(`n${member + 1}`, this.server.command);
     const child = owned(spawn(program, [...args, ...(this.#flags[member] ?? [])], { stdio: ['ignore', log, log] }));
     child.on('error', () => {});
     closeSync(log);
@@ -146,7 +157,8 @@ export class Cluster {
     return version !== undefined && series(version) === series(storageVersion);
   }
 
-  async #leader(): Promise<number> {
+  /** The index of the leader. */
+  async leader(): Promise<number> {
     for (let tries = 0; tries < 400; tries++) {
       for (const i of this.endpoints.keys())
         if ((await metric(this.#asked(i), 'etcd_server_is_leader')) === 1) return i;

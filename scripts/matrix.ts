@@ -1,0 +1,124 @@
+/** `npm run chaos:matrix`: counts the sessions that etcd's Go client loses beside a faulty member or a flooding client. */
+import { rmSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { ourProgram } from '../cluster/member-process.ts';
+import { machineLine, progress } from './bench/row.ts';
+import type { Server } from './compat/cluster.ts';
+import { cacheHere, findEtcd } from './etcd/program.ts';
+import { buildGoProgram } from './matrix/go-program.ts';
+import { isFailure, type Result, summaryOf, tableOf } from './matrix/results.ts';
+import { type Row, rows, selectRows, sessionCount } from './matrix/rows.ts';
+import { missingRequirement, runRow } from './matrix/run.ts';
+
+const help = `Usage: npm run chaos:matrix -- [flags] [ROW...]
+
+For each row, starts three members and ${sessionCount} Go clientv3 sessions (TTL 5 s, all endpoints, default settings) beside ten puts
+per second, then injects a fault or a flood. Prints a Markdown table. Exits with 1 if leasehold loses a session, if its
+leader changes in the row "healthy", or if a row has no effect. Needs Linux, root, Go, iproute2 and nftables.
+
+  ROW               runs the rows whose names contain it, such as "disk" or "flood"
+  --product=NAME    leasehold or etcd (default: both)
+  --minutes=N       duration of each row (default: 15 s for a fault, 8 s for a flood, 30 minutes for "healthy")
+  --parallel=N      fault rows that run at a time (default 4); a flood always runs alone
+  --program=PATH    the leasehold.js to run (default: this build)
+  --require-leader  gives the sessions a context made by clientv3.WithRequireLeader
+  --keep-logs       keeps the logs of all rows in .cache/matrix, not only those of failing rows
+
+Rows (* runs only when named in full):
+${rows.map(({ name, description, optIn }) => `  ${`${name}${optIn ? ' *' : ''}`.padEnd(29)}${description}\n`).join('')}`;
+
+const flags = {
+  product: { type: 'string' },
+  minutes: { type: 'string' },
+  parallel: { type: 'string', default: '4' },
+  program: { type: 'string', default: ourProgram },
+  'keep-logs': { type: 'boolean', default: false },
+  'require-leader': { type: 'boolean', default: false },
+  help: { type: 'boolean', short: 'h' },
+} as const;
+
+interface Plan {
+  readonly selected: readonly Row[];
+  readonly servers: readonly Server[];
+  readonly seconds: number | undefined;
+  readonly parallel: number;
+  readonly keepLogs: boolean;
+  readonly requireLeader: boolean;
+  readonly goProgram: string;
+}
+
+async function readPlan(): Promise<Plan> {
+  const { values, positionals } = parseArgs({ options: flags, allowPositionals: true });
+  if (values.help) {
+    process.stdout.write(help);
+    process.exit(0);
+  }
+  const selected = selectRows(positionals);
+  const seconds =
+    values.minutes === undefined ? undefined : Math.round(60 * numberIn('minutes', values.minutes, 0.1, 1_440));
+  const parallel = numberIn('parallel', values.parallel, 1, 8);
+  const missing = missingRequirement();
+  if (missing !== undefined) throw new Error(missing);
+  const products = values.product === undefined ? ['leasehold', 'etcd'] : [values.product];
+  const servers = products.map((name) => serverOf(name, values.program));
+  return {
+    selected,
+    servers,
+    seconds,
+    parallel,
+    keepLogs: values['keep-logs'],
+    requireLeader: values['require-leader'],
+    goProgram: await buildGoProgram(),
+  };
+}
+
+function numberIn(flag: string, text: string, min: number, max: number): number {
+  if (Number(text) >= min && Number(text) <= max) return Number(text);
+  throw new Error(`--${flag} must be a number from ${min} to ${max}`);
+}
+
+function serverOf(name: string, leasehold: string): Server {
+  if (name === 'leasehold') return { name, command: [process.execPath, resolve(leasehold)] };
+  if (name !== 'etcd') throw new Error('--product must be leasehold or etcd');
+  const { program, version } = findEtcd(process.env, cacheHere);
+  return { name: `etcd ${version}`, command: [program] };
+}
+
+async function runAll({ selected, servers, seconds, parallel, keepLogs, ...settings }: Plan): Promise<Result[]> {
+  const runs = selected.flatMap((row) => servers.map((server) => ({ row, server })));
+  const results: Result[] = [];
+  const work = async (queue: Iterable<(typeof runs)[number]>): Promise<void> => {
+    for (const { row, server } of queue) {
+      const logs = join(cacheHere, 'matrix', `${row.name}-${server.name.split(' ')[0]}-${Date.now()}`);
+      const outcome = await runRow({ rowName: row.name, server, seconds: seconds ?? row.seconds, ...settings }, logs);
+      const result = { row, product: server.name, outcome };
+      results.push(result);
+      progress(`[${results.length}/${runs.length}] ${isFailure(result) ? 'FAILED ' : ''}${summaryOf(result)}`);
+      if (keepLogs || isFailure(result)) progress(`  logs: ${logs}`);
+      else rmSync(logs, { recursive: true });
+    }
+  };
+  progress(`${runs.length} runs on Node ${process.versions.node}`);
+  setInterval(() => progress(`${Math.round(process.uptime() / 60)} min elapsed`), 60_000).unref();
+  const faults = runs.filter(({ row }) => row.load === undefined).values();
+  await Promise.all(Array.from({ length: parallel }, () => work(faults)));
+  await work(runs.filter(({ row }) => row.load !== undefined));
+  return results;
+}
+
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
+const plan = await readPlan().catch((error: Error) => {
+  process.stderr.write(`chaos:matrix: ${error.message}\n`);
+  process.exit(2);
+});
+const results = await runAll(plan);
+process.stdout.write(
+  tableOf(
+    plan.selected,
+    plan.servers.map(({ name }) => name),
+    results,
+  ),
+);
+process.stderr.write(machineLine());
+process.exitCode = results.some(isFailure) ? 1 : 0;

@@ -1,0 +1,90 @@
+/**
+ * Runs one row against one product and prints the outcome as JSON. It is the first process of its own PID namespace, so members and
+ * clients end when it exits.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { clientTarget } from '../../cluster/layout.ts';
+import { quantile } from '../bench/row.ts';
+import { Cluster, type Server } from '../compat/cluster.ts';
+import type { Effect, Fault, Member } from './faults.ts';
+import { GoProgram } from './go-program.ts';
+import type { Measurement, Outcome } from './results.ts';
+import { type Row, rows, sessionCount } from './rows.ts';
+
+export interface Job {
+  readonly rowName: string;
+  readonly server: Server;
+  readonly seconds: number;
+  readonly requireLeader: boolean;
+  readonly goProgram: string;
+}
+
+/** Sessions are observed for this long after a load, while members work off its requests and clean up after its connections. */
+const afterLoadMs = 3_000;
+
+const { rowName, server, seconds, requireLeader, goProgram } = JSON.parse(process.argv[2] ?? '') as Job;
+// Set only now, so that tsx uses its shared cache.
+process.env['TMPDIR'] = process.argv[3];
+const row = rows.find(({ name }) => name === rowName) as Row;
+const outcome: Outcome = await measure().catch((error: Error) => ({ error: error.message }));
+process.stdout.write(JSON.stringify(outcome), () => process.exit());
+
+async function measure(): Promise<Measurement> {
+  const command: Server['command'] =
+    row.syncDelayMs === undefined ? server.command : [goProgram, 'disk', String(row.syncDelayMs), ...server.command];
+  const cluster = await Cluster.start({ ...server, command });
+  const load = row.load === undefined ? undefined : await prepareLoad(cluster, row.load);
+  const sessions = await prepareSessions(cluster);
+  sessions.start();
+  const effect = await (load === undefined ? runFault(cluster, row.fault as Fault) : runLoad(load));
+  if (effect.count === 0) throw new Error(`the row had no effect: 0 ${effect.unit}`);
+  const { latenciesMs, ...counts } = await sessions.finish<{
+    lost: number;
+    leaderChanges: number;
+    latenciesMs: number[];
+  }>();
+  return { ...counts, renewalP99Ms: quantile(Float64Array.from(latenciesMs).sort(), 0.99), effect };
+}
+
+async function prepareSessions({ endpoints, folder }: Cluster): Promise<GoProgram> {
+  const { ttlSeconds = 5, keepAliveSeconds = 0 } = row.client ?? {};
+  const sessions = new GoProgram(
+    goProgram,
+    'sessions',
+    [endpoints.join(), sessionCount, ttlSeconds, keepAliveSeconds, String(requireLeader)],
+    folder,
+  );
+  const { sessionsAt } = await sessions.read<{ sessionsAt: Record<string, number> }>();
+  const unused = endpoints.find((endpoint) => sessionsAt[endpoint] === undefined);
+  if (unused !== undefined) throw new Error(`no session renews through ${unused}; run the row again`);
+  return sessions;
+}
+
+async function prepareLoad(cluster: Cluster, kind: string): Promise<GoProgram> {
+  const endpoints =
+    row.target === undefined ? cluster.endpoints.join() : clientTarget((await targetAndPeers(cluster))[0]);
+  const load = new GoProgram(goProgram, 'load', [endpoints, kind], cluster.folder);
+  await load.read();
+  return load;
+}
+
+async function runLoad(load: GoProgram): Promise<Effect> {
+  load.start();
+  await sleep(seconds * 1_000);
+  const { succeeded, failed } = await load.finish<{ succeeded: number; failed: number }>();
+  await sleep(afterLoadMs);
+  return { count: succeeded, unit: `calls served, ${failed} failed` };
+}
+
+async function runFault(cluster: Cluster, fault: Fault): Promise<Effect> {
+  const [target, ...peers] = await targetAndPeers(cluster);
+  const measureEffect = fault(target, peers);
+  await sleep(seconds * 1_000);
+  const { count, unit } = measureEffect();
+  return { count, unit: `${unit}, fault at ${target.name}` };
+}
+
+async function targetAndPeers(cluster: Cluster): Promise<[Member, ...Member[]]> {
+  const first = (await cluster.leader()) + (row.target === 'leader' ? 0 : 1);
+  return [cluster.member(first % 3), cluster.member((first + 1) % 3), cluster.member((first + 2) % 3)];
+}

@@ -1,0 +1,53 @@
+/** Runs one row of the matrix in namespaces and a temporary directory of its own. */
+import { spawn, spawnSync } from 'node:child_process';
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+import { machinesArguments, machinesEnvironment } from '../../cluster/machines.ts';
+import { owned } from '../compat/owned.ts';
+import type { Outcome } from './results.ts';
+import type { Job } from './row-process.ts';
+
+const rowProcess = fileURLToPath(new URL('row-process.ts', import.meta.url));
+const unshare = ['--pid', '--kill-child', '--mount-proc', ...machinesArguments];
+/** Time for starting the members and writing the data of a flood. */
+const setupSecondsMax = 300;
+
+/** Why the matrix cannot run on this machine; undefined if it can. */
+export function missingRequirement(): string | undefined {
+  const { status, error, stderr } = spawnSync('unshare', [...unshare, 'nft', 'list ruleset'], { encoding: 'utf8' });
+  return status === 0
+    ? undefined
+    : `the matrix needs Linux, root, iproute2 and nftables: ${error?.message ?? stderr.trim()}`;
+}
+
+/** Copies the logs of members and clients to `logFolder`. */
+export async function runRow(job: Job, logFolder: string): Promise<Outcome> {
+  const folder = mkdtempSync(join(tmpdir(), 'matrix-'));
+  const remove = (): void => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+  process.once('exit', remove);
+  const child = spawn(
+    'unshare',
+    [...unshare, process.execPath, '--import', 'tsx', rowProcess, JSON.stringify(job), folder],
+    {
+      env: machinesEnvironment(),
+      stdio: ['ignore', 'pipe', 'inherit'],
+      timeout: (job.seconds + setupSecondsMax) * 1_000,
+      killSignal: 'SIGKILL',
+    },
+  );
+  const output = await text(owned(child).stdout);
+  copyLogs(folder, logFolder);
+  process.off('exit', remove);
+  remove();
+  if (output === '') return { error: child.killed ? 'the row timed out' : 'the row exited without a result' };
+  return JSON.parse(output) as Outcome;
+}
+
+function copyLogs(from: string, to: string): void {
+  mkdirSync(to, { recursive: true });
+  for (const path of readdirSync(from, { recursive: true, encoding: 'utf8' }))
+    if (/\/(n\d|sessions|load)\.log$/.test(path)) copyFileSync(join(from, path), join(to, basename(path)));
+}
