@@ -5,7 +5,7 @@
 import { alarmNames } from '../services/alarm.ts';
 import type { Member } from '../services/member.ts';
 import { NO_MEMBER } from '../store/entry.ts';
-import { toRpcError } from '../wire/errors.ts';
+import { rpcError, toRpcError } from '../wire/errors.ts';
 
 /** A read that takes longer has failed, as in etcd. */
 const checkMsMax = 5_000;
@@ -16,6 +16,7 @@ type Check = (member: Member) => Promise<string | undefined>;
 const serializableRead: Check = async (member) => (member.state.revision >= 0 ? undefined : 'no state');
 
 const linearizableRead: Check = async (member) => {
+  if (member.isCutOff) return rpcError('noLeader').message;
   try {
     await member.barrier({ timeoutMs: checkMsMax, signal: AbortSignal.timeout(checkMsMax) });
     // etcd serves nothing before it has published, so scripts expect a healthy member's name and URLs in the member list.

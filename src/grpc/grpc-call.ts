@@ -4,7 +4,8 @@
  */
 import type { RequestHead } from '../h2/request-head.ts';
 import type { Stream, StreamUser } from '../h2/stream.ts';
-import { callEnded, codes, RpcError, rpcError, toRpcError } from '../wire/errors.ts';
+import { errorCodes } from '../h2/words.ts';
+import { callEnded, codes, RpcError, rpcError, TryAnotherMember, toRpcError } from '../wire/errors.ts';
 import { deliver, lengthOf } from '../wire/framed-messages.ts';
 import type { Answer, CallContext, Incoming, Method, Outgoing, Reply, Sink } from '../wire/transport.ts';
 import { afterNextPoll } from './after-next-poll.ts';
@@ -170,6 +171,9 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
     if (this.#over) return;
     // After part of a message a status would look like a bug to the client.
     if (this.torn) this.#stream.reset(resetCode(error));
+    // gRPC clients retry a refused stream transparently, at the next endpoint of their load balancer.
+    else if (error instanceof TryAnotherMember && this.connection.mayRedirect())
+      this.#stream.reset(errorCodes.refusedStream);
     else this.#stream.end({ code: codes[error.code], text: this.connection.statusText(error.message) });
     this.#finish(error);
   }

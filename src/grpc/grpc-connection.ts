@@ -41,10 +41,14 @@ export interface GrpcHost {
   called(connection: GrpcConnection, stream: Stream, head: RequestHead): void;
 }
 
+/** A call that follows a redirect within this time is taken for its retry, from a client with no other endpoint. */
+const retryMsMax = 400;
+
 export class GrpcConnection implements ConnectionHost, Peer {
   readonly accepted: AcceptedConnection;
   readonly certificateName: string | undefined;
   readonly #host: GrpcHost;
+  #redirectedMs = Number.NEGATIVE_INFINITY;
   readonly #socket: Socket;
   readonly #direct: DirectSocket;
   readonly #http2: Connection;
@@ -119,6 +123,12 @@ export class GrpcConnection implements ConnectionHost, Peer {
 
   mayKeep(bytes: number, pieces = 1): boolean {
     return this.accepted.mayKeep(bytes + pieces * waitingMessageBytes);
+  }
+
+  mayRedirect(): boolean {
+    if (this.nowMs - this.#redirectedMs < retryMsMax) return false;
+    this.#redirectedMs = this.nowMs;
+    return true;
   }
 
   statusText(message: string): string {

@@ -25,6 +25,8 @@ export interface Peer {
   mayKeep(bytes: number, pieces?: number): boolean;
   /** Adds to the buffered bytes of incomplete requests, or subtracts. */
   keepsPart(bytes: number): void;
+  /** Whether a call may be refused so that the client retries it elsewhere. Not twice in quick succession: that is the retry. */
+  mayRedirect(): boolean;
   statusText(message: string): string;
   /** So much is unsent that the next answer need not be made. */
   readonly full: boolean;

@@ -5,6 +5,7 @@ import type { Agreement } from './agreement.ts';
 import type { Clients } from './clients.ts';
 import { type Checked, EntryCheck } from './entry-check.ts';
 import type { Forwards } from './forwards.ts';
+import type { Health } from './health/health.ts';
 import type { LeaderDuties } from './leader-duties.ts';
 import { isDigestMessage, type PeerMessage } from './peer-message.ts';
 import type { PeersPort } from './ports.ts';
@@ -15,6 +16,7 @@ export interface ArrivalParts {
   readonly clients: Clients;
   readonly forwards: Forwards;
   readonly agreement: Agreement;
+  readonly health: Health;
   /** Both are others once a snapshot is installed. */
   duties(): LeaderDuties;
   machine(): Machine;
@@ -32,8 +34,12 @@ export class Arrivals {
   }
 
   receive(message: PeerMessage, nowMs: number): void {
-    const { raft, peers, clients, agreement } = this.#parts;
+    const { raft, peers, clients, agreement, health } = this.#parts;
+    health.messageFrom(message.from);
     switch (message.type) {
+      case 'health':
+        health.receive(message);
+        break;
       case 'append':
       case 'forwardCommands':
         for (const checked of this.entryCheck.read(message)) this.#take(checked, nowMs);

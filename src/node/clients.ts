@@ -123,6 +123,12 @@ export class Clients {
     this.swept.expire(nowMs);
   }
 
+  /** This member has been cut off for `cutOffMs`: fails the requests that clients can safely retry at another member. */
+  abandon(cutOffMs: number, nowMs: number): void {
+    this.reads.abandon(nowMs);
+    this.leaseQueries.abandon(cutOffMs, nowMs);
+  }
+
   /** A long command has held all requests for so long. That time does not count against them: they go on once it is applied. */
   postpone(ms: number): void {
     this.proposals.postpone(ms);

@@ -12,6 +12,9 @@ import type { ClientLeaseReply, Refusing } from './answer.ts';
 import { ClientLeaseQuery, type LeaseQueryBatch } from './lease-query.ts';
 import type { PeerQuery, PeerReply } from './peer-message.ts';
 
+/** With more open queries, a late response is more likely due to load than to loss. */
+const fewQueries = 256;
+
 export class LeaseQueries {
   readonly #holdMs: number;
   readonly #open = new AscendingMap<ClientLeaseQuery>();
@@ -127,17 +130,18 @@ export class LeaseQueries {
   }
 
   /**
-   * Ends queries that waited too long. If messages may be lost (`lossy`: the primary is another member), repeats those unanswered for an
-   * election timeout.
+   * Ends queries that waited too long. If messages may be lost (`lossy`: the primary is another member), repeats those unanswered for a
+   * quarter of an election timeout, or a whole one under load.
    */
   expire(nowMs: number, led: boolean, lossy: boolean): void {
+    const resendMs = this.#open.size <= fewQueries ? this.#holdMs / 4 : this.#holdMs;
     let settled = true;
     for (const query of this.#open.values()) {
       const waitedMs = nowMs - query.sinceMs;
       const held = query.aimedAt === 0;
       if (held && !led && waitedMs >= this.#holdMs) this.#fail(query, 'noLeader');
       else if (nowMs >= query.deadlineMs) this.#fail(query, 'timedOut');
-      else if (lossy && !held && waitedMs >= this.#holdMs) this.#hold(query, nowMs);
+      else if (lossy && !held && waitedMs >= resendMs) this.#hold(query, nowMs);
       else continue;
       settled = false;
     }
@@ -146,6 +150,16 @@ export class LeaseQueries {
     this.#held.push(...this.#refused.splice(0));
     this.#held = this.#held.filter((query) => !query.over);
     this.#held.sort((a, b) => a.seq - b.seq);
+  }
+
+  /**
+   * This member is cut off: fails the queries that get no prompt response, so that their clients try another member (V13). Like etcd, it
+   * says "no leader" only after three election timeouts, because that error ends the sessions of Go clients that require a leader.
+   */
+  abandon(cutOffMs: number, nowMs: number): void {
+    const why = cutOffMs < 3 * this.#holdMs ? 'timedOut' : 'noLeader';
+    for (const query of this.#open.values()) if (nowMs - query.sinceMs >= this.#holdMs / 10) this.#fail(query, why);
+    this.#held = this.#held.filter((query) => !query.over);
   }
 
   postpone(ms: number): void {

@@ -17,6 +17,7 @@ import { carryOut } from './carry-out.ts';
 import { Clients } from './clients.ts';
 import { applyingEntry, type Concerned } from './entry-effects.ts';
 import { Forwards } from './forwards.ts';
+import { Health } from './health/health.ts';
 import { ImageWriter } from './image-writer.ts';
 import type { Input } from './input.ts';
 import { InputQueue } from './input-queue.ts';
@@ -45,6 +46,7 @@ export class Node {
   readonly #applier: Applier;
   readonly #pacing: Pacing;
   readonly agreement: Agreement;
+  readonly health: Health;
   readonly notes = new Notes();
   #duties: LeaderDuties;
   #machine: Machine;
@@ -71,7 +73,9 @@ export class Node {
     this.agreement = new Agreement(this.raft, ports, this.#clients, this.#imageWriter, options.recount);
     if (restored.raft.needsSnapshot) this.agreement.withhold('noLeader');
     this.#duties = new LeaderDuties(options, this.raft, this.#machine, this.electionTimeoutMs, this.#clock, this.notes);
+    this.health = new Health(options, this.raft, ports, this.#clock);
     this.#arrivals = new Arrivals({
+      health: this.health,
       raft: this.raft,
       peers: ports.peers,
       clients: this.#clients,
@@ -134,6 +138,7 @@ export class Node {
     if (!busy) this.#submit(nowMs);
     const ready = this.#pacing.takeReady(nowMs, !busy);
     if (ready !== undefined) {
+      if (ready.write !== undefined) this.health.disk.writeStarted(nowMs);
       carryOut(ready, this.#duties, this.#clients.reads, this.#ports, nowMs);
       if (ready.committed.length > 0) this.#applier.add(ready.committed);
       for (const member of ready.snapshotsWanted) this.#imageWriter.lend(member, this.agreement.mayLend(nowMs));
@@ -210,6 +215,7 @@ export class Node {
         break;
       case 'persisted':
         this.raft.persisted();
+        this.health.disk.writeFinished(nowMs);
         break;
       case 'imageWritten':
         this.#imageWriter.imageWritten(input.appliedIndex, this.#clients.space.diskLow);
@@ -247,8 +253,10 @@ export class Node {
 
   #tick(nowMs: number): void {
     this.#applier.settle(this.#ports);
+    this.health.tick(this.#applier.busy);
     if (++this.#ticks % this.options.ticksPerRaftTick !== 0) return;
     this.raft.tick();
+    if (this.health.isCutOff) this.#clients.abandon(this.health.cutOffMs, nowMs);
     if (!this.#applier.busy) this.agreement.tick(this.#machine, nowMs);
     const longMs = this.#applier.tick(nowMs);
     if (longMs > 0) {

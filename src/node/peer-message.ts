@@ -124,4 +124,28 @@ export function isDigestMessage(message: PeerMessage): message is DigestMessage 
   return message.type === 'askDigest' || message.type === 'tellDigest' || message.type === 'otherDigest';
 }
 
-export type PeerMessage = Message | Forward | HandOver | DigestMessage;
+/** A member's view of its own health, sent to every peer several times per election timeout. Times are whole milliseconds. */
+export interface HealthReport {
+  readonly type: 'health';
+  readonly from: MemberId;
+  readonly to: MemberId;
+  readonly term: Term;
+  /** The sender's leader if that responds to it, the sender if it leads, otherwise `NO_MEMBER`. */
+  readonly leader: MemberId;
+  /** The sender's clock. */
+  readonly sentMs: number;
+  /** The `sentMs` of the receiver's latest report (0 if none arrived), and the time since it arrived. */
+  readonly echoMs: number;
+  readonly echoDelayMs: number;
+  /** The latency of the sender's WAL writes, and the age of its unfinished write. */
+  readonly diskMs: number;
+  readonly diskPendingMs: number;
+  /** The sender's round-trip time to a majority. */
+  readonly linkMs: number;
+  /** The sender recently gave up leadership because it was slow. */
+  readonly isCoolingDown: boolean;
+  /** The receiver should send its own report at once. */
+  readonly wantsResponse: boolean;
+}
+
+export type PeerMessage = Message | Forward | HandOver | DigestMessage | HealthReport;

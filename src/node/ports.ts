@@ -15,7 +15,7 @@ export interface Ports {
   readonly image: ImagePort;
   readonly peers: PeersPort;
   readonly snapshots: SnapshotsPort;
-  /** Reports a finding about states to the operator (D6). */
+  /** Reports a finding to the operator. */
   found(finding: Finding): void;
   /** Work is waiting: schedule a turn soon. Called at most once between two turns. */
   wake(): void;
@@ -25,7 +25,7 @@ export interface Ports {
   turnIsLong?(): boolean;
 }
 
-/** Findings about this member's state and those of others. */
+/** Findings about the members' states (D6) and this member's speed. */
 export type Finding =
   /** A majority of the voters disagrees with `member`: as found by its leader, and by the member itself. */
   | ({ readonly type: 'wrong' | 'wrongHere' } & Verdict)
@@ -33,6 +33,8 @@ export type Finding =
   | { readonly type: 'unsound'; readonly gaveUp: boolean }
   /** Another member's state replaced ours, and this member serves again. */
   | { readonly type: 'renewed' }
+  /** This member gives up leadership because of its latency. */
+  | { readonly type: 'slowLeader'; readonly diskMs: number; readonly linkMs: number }
   /** Digests differ without a majority, so the wrong member is unknown. */
   | ({ readonly type: 'disputed' } & Dispute);
 
@@ -56,6 +58,8 @@ export interface PeersPort {
   reads?(member: MemberId): number | undefined;
   /** Whether a member has been connected for a while. Without this method, each is. */
   isSteady?(member: MemberId): boolean;
+  /** False for a member whose release exchanges no health reports. Without this method, no member does. */
+  reportsHealth?(member: MemberId): boolean;
 }
 
 export interface SnapshotsPort {

@@ -105,6 +105,17 @@ export class Reads {
     this.#confirmed = keepTimely(this.#confirmed, late);
   }
 
+  /** This member is cut off: fails the barriers that have waited as long as they would for an election. */
+  abandon(nowMs: number): void {
+    const late = (barrier: Barrier): boolean => {
+      if (nowMs - barrier.heldSinceMs < this.#holdMs) return false;
+      this.#end(barrier, { type: 'unavailable', why: 'noLeader' });
+      return true;
+    };
+    this.#asked = keepTimely(this.#asked, late);
+    this.#confirmed = keepTimely(this.#confirmed, late);
+  }
+
   end(why: Refusing): void {
     for (const barrier of this.#all()) this.#end(barrier, { type: 'unavailable', why });
     this.#held = [];

@@ -191,7 +191,7 @@ export class Acceptor {
     const { clusterId, self, boot, token, earlierTokens, facts } = this.#own.checks;
     const { protocol, purpose, member } = hello;
     const ids = { clusterId, member: self, target: member, boot, token, earlierTokens };
-    const offers = { reports: true, takesPacks: true };
+    const offers = { reports: true, takesPacks: true, reportsHealth: true };
     const answer: Hello = { protocol, ...ids, purpose, ...facts, proof: proofFor(hello, this.#own), ...offers };
     channel.write('hello', (writer) => writeHello(writer, answer));
   }

@@ -11,6 +11,7 @@ import { changeRefusals } from '../store/member-change.ts';
 import { ByteReader } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 import { readFormat2, writeFormat2 } from './format2-codec.ts';
+import { readHealth, writeHealth } from './health-codec.ts';
 
 /** Type numbers on the wire; their meaning never changes. */
 const tags: Readonly<Record<PeerMessage['type'], number>> = {
@@ -33,6 +34,7 @@ const tags: Readonly<Record<PeerMessage['type'], number>> = {
   tellDigest: 17,
   otherDigest: 18,
   handOver: 19,
+  health: 20,
 };
 const types: readonly (PeerMessage['type'] | undefined)[] = [
   undefined,
@@ -127,6 +129,9 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       return;
     case 'forwardReplies':
       writeAnswers(writer, message);
+      return;
+    case 'health':
+      writeHealth(writer, message);
       return;
     default:
       writeFormat2(writer, message);
@@ -260,6 +265,8 @@ function readMessage(reader: ByteReader, type: PeerMessage['type']): PeerMessage
       const boot = reader.varint();
       return { type, from, to, term, boot, answers: reader.list(answerBytesMin, () => readAnswer(reader)) };
     }
+    case 'health':
+      return readHealth(reader, { from, to, term });
     default:
       return readFormat2(reader, type, { from, to, term });
   }

@@ -9,7 +9,8 @@
  *                  · challenge of a dialer with marks (u64) · proof of an acceptor's mark (text); both as `marks.ts` says
  *                  · whether it answers a `look` (bool; false where it is missing)
  *                  · tokens of the starts before (count varint, each u64; none where it is missing)
- *                  · whether it takes packs in a snapshot (bool; false where it is missing) · later fields
+ *                  · whether it takes packs in a snapshot (bool; false where it is missing)
+ *                  · whether it exchanges health reports (bool; false where it is missing) · later fields
  *
  * Readers of protocol 2 skip unknown fields at the end, so that new ones need no protocol 3.
  */
@@ -85,6 +86,8 @@ export interface Hello extends SpeakerFacts {
   readonly reports?: boolean | undefined;
   /** It reads the frame `snapshotPack`. */
   readonly takesPacks?: boolean | undefined;
+  /** It sends and reads the message `health`. */
+  readonly reportsHealth?: boolean | undefined;
 }
 
 /** The facts of this program, with a directory of `dataFormat` and peer URL `url`. */
@@ -125,6 +128,7 @@ export function writeHello(writer: ByteWriter, hello: Hello): void {
   writer.varint(earlierTokens.length);
   for (const token of earlierTokens) writer.u64(token);
   writer.bool(hello.takesPacks === true);
+  writer.bool(hello.reportsHealth === true);
 }
 
 /** Checks magic and version first, as other versions may have another layout after them. */
@@ -150,6 +154,7 @@ export function readHello(body: Buffer): Hello | Refusal {
   const earlier = reader.left > 0 && protocol > 1 ? reader.list(8, () => reader.u64()) : [];
   const earlierTokens = earlier.length > 0 ? earlier : undefined;
   const takesPacks = (reader.left > 0 && protocol > 1 && reader.bool()) || undefined;
+  const reportsHealth = (reader.left > 0 && protocol > 1 && reader.bool()) || undefined;
   const whole = protocol === 1 ? reader.finished : reader.ok;
   if (!whole || purpose === undefined || member === 0n) return refusal('malformed', 'malformed hello');
   return {
@@ -166,6 +171,7 @@ export function readHello(body: Buffer): Hello | Refusal {
     proof,
     reports,
     takesPacks,
+    reportsHealth,
   };
 }
 

@@ -45,6 +45,8 @@ export interface LinkEvents {
 
 export class Link {
   readonly place: Place;
+  /** What the member's last hello said; true before the first connection. */
+  reportsHealth = true;
   readonly #dialer: Dialer;
   readonly #events: LinkEvents;
   readonly #outbox = new Outbox();
@@ -113,6 +115,7 @@ export class Link {
     // All members read data format 1.
     const reads = this.reads ?? 1;
     if (this.#stop.signal.aborted || formatOfMessage(message.type) > reads) return;
+    if (message.type === 'health' && !this.reportsHealth) return;
     // The member cannot read our newer data format; the next handshake says so.
     if (this.#channel !== undefined && reads < this.#dialer.checks.dataFormat) {
       return void this.#channel.end('the member no longer reads our data');
@@ -206,6 +209,7 @@ export class Link {
     this.#connections++;
     this.#channel = channel;
     this.#answer = answer;
+    this.reportsHealth = answer.reportsHealth === true;
     this.#sinceMs = performance.now();
     channel.onRoundTrip = (ms) => this.#events.onRoundTrip(this.member, ms);
     channel.onDrain(() => this.#drained());

@@ -24,6 +24,8 @@ const formats: Readonly<Record<PeerMessage['type'], number>> = {
   tellDigest: 2,
   otherDigest: 2,
   handOver: 2,
+  // Only for members whose hello says `reportsHealth`.
+  health: 2,
 };
 
 /** The data format that a member must read to receive this type. */

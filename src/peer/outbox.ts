@@ -161,6 +161,7 @@ function isUrgent(message: PeerMessage): boolean {
     case 'voteReply':
     case 'heartbeat':
     case 'heartbeatReply':
+    case 'health':
       return true;
     default:
       return false;

@@ -191,6 +191,11 @@ export class Peers implements PeersPort {
   }
 
   /** As in `PeersPort`. */
+  reportsHealth(member: MemberId): boolean {
+    return this.#links.get(member)?.reportsHealth ?? false;
+  }
+
+  /** As in `PeersPort`. */
   isSteady(member: MemberId): boolean {
     return (this.#links.get(member)?.upMs ?? 0) >= (this.#options.steadyMs ?? 0);
   }

@@ -56,6 +56,8 @@ export class Progress {
   imageIndex: Index = 0;
   /** It reported a lost image: its log is good, but it applies nothing until it gets an image. */
   needsImage = false;
+  /** It is slow, and would not be a much faster leader than this member. */
+  isSlow = false;
 
   constructor(next: Index) {
     this.#next = next;

@@ -1,6 +1,6 @@
 /**
  * Hands leadership over (Raft thesis §3.10): proposals stop, the target catches up, and `timeoutNow` makes it campaign while others still
- * hear the leader. Gives up after an election timeout. A leader whose disk is stuck hands over by itself.
+ * hear the leader. Gives up after an election timeout. A leader whose disk is stuck hands over by itself, unless all are slow.
  * Invariant: R14.
  */
 import type { MemberId } from '../store/entry.ts';
@@ -44,15 +44,20 @@ export function tickTransfer(core: Core, leading: Leading): void {
   if (leading.transferTarget !== NO_MEMBER && ++leading.transferElapsed >= core.electionTicks) {
     leading.transferTarget = NO_MEMBER;
     core.appendEmpty();
-  } else if (core.diskStuck) beginTransfer(core, NO_MEMBER);
+  } else if (core.diskStuck && hasFastSuccessor(core, leading)) beginTransfer(core, NO_MEMBER);
 }
 
-/** The best follower that can take over: preferably one with a working connection, then the one with the longest log. */
+function hasFastSuccessor(core: Core, leading: Leading): boolean {
+  return leading.followers.get(furthest(core, leading) ?? NO_MEMBER)?.isSlow === false;
+}
+
+/** The best follower that can take over: preferably one with a working connection, then one that is not slow, then the one with the longest log. */
 export function furthest(core: Core, leading: Leading): MemberId | undefined {
   let best: MemberId | undefined;
   let bestRank = -1;
   for (const [member, progress] of leading.followers) {
-    const rank = progress.match + (progress.state === 'replicate' ? core.log.lastIndex + 1 : 0);
+    const preference = (progress.state === 'replicate' ? 2 : 0) + (progress.isSlow ? 0 : 1);
+    const rank = preference * (core.log.lastIndex + 1) + progress.match;
     if (!isVoter(core.configuration, member) || !canTakeOver(core, progress) || rank <= bestRank) continue;
     best = member;
     bestRank = rank;

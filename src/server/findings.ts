@@ -1,12 +1,9 @@
-/**
- * Logs the result of a comparison of states (D6): the finding, the automatic reaction, and what the operator should do. Owns the texts;
- * OPERATING.md has the details.
- */
+/** Logs the node's findings: what was found, the automatic reaction, and what the operator should do. */
 import { unreachable } from '../base/assert.ts';
 import type { Finding } from '../node/ports.ts';
 import type { Log } from '../ops/log.ts';
 
-export function tellFinding(log: Pick<Log, 'error' | 'info'>, finding: Finding): void {
+export function tellFinding(log: Pick<Log, 'error' | 'warn' | 'info'>, finding: Finding): void {
   switch (finding.type) {
     case 'wrongHere': {
       const { index, digest, majority } = finding;
@@ -51,6 +48,15 @@ export function tellFinding(log: Pick<Log, 'error' | 'info'>, finding: Finding):
       );
       return;
     }
+    case 'slowLeader':
+      log.warn(
+        'this member gives up leadership, as it is much slower than the others; check its disk, network and CPU',
+        {
+          diskMs: finding.diskMs,
+          roundTripMs: finding.linkMs,
+        },
+      );
+      return;
     default:
       unreachable(finding);
   }

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Steps } from '../base/steps.ts';
 import type { BarrierAnswer, ClientLeaseReply, Unavailable } from '../node/answer.ts';
+import type { Problem } from '../node/health/health.ts';
 import { LeaseQueryBatch } from '../node/lease-query.ts';
 import type { Node } from '../node/node.ts';
 import type { Notes } from '../node/notes.ts';
@@ -118,6 +119,14 @@ export class ServedMember implements Member {
 
   get withheld(): Member['withheld'] {
     return this.#node.agreement.withheld;
+  }
+
+  get isCutOff(): boolean {
+    return this.#node.health.isCutOff;
+  }
+
+  problems(): readonly Problem[] {
+    return this.#node.health.problems();
   }
 
   onWithheld(listener: () => void): void {

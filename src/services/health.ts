@@ -1,4 +1,4 @@
-/** grpc.health.v1: the member serves when it knows a leader and shows its state. Only the empty service name is known, as in etcd. */
+/** grpc.health.v1: the member serves when it reaches a leader and shows its state. Only the empty service name is known, as in etcd. */
 
 import { NO_MEMBER } from '../store/entry.ts';
 import { onceOver } from '../wire/call-end.ts';
@@ -16,7 +16,7 @@ const lookMsDefault = 500;
 
 export function healthService(member: Member, lookMs = lookMsDefault): Served {
   const status = (): number =>
-    member.status().leader === NO_MEMBER || member.withheld !== undefined ? notServing : serving;
+    member.status().leader === NO_MEMBER || member.isCutOff || member.withheld !== undefined ? notServing : serving;
   return {
     '/grpc.health.v1.Health/Check': unary(wire.HealthCheckRequest, wire.HealthCheckResponse, async (message) => {
       if (message.service !== '') throw rpcError('unknownHealthService');

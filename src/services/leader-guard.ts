@@ -1,15 +1,17 @@
 /**
  * Implements `hasleader: true` in a call's metadata (etcd: v3rpc/interceptor.go). A member that knows no leader refuses such calls and
- * new streams, and ends open streams with the same error after three election timeouts.
+ * new streams, and ends open streams with the same error after three election timeouts. A member that knows a leader but is cut off from it
+ * ends them with a timeout instead, after which clients resume at another member.
  */
 import { NO_MEMBER } from '../store/entry.ts';
-import { rpcError } from '../wire/errors.ts';
+import { type RpcError, rpcError, TryAnotherMember } from '../wire/errors.ts';
 import type { CallContext, ServiceTable } from '../wire/transport.ts';
 import { type Guard, guarded } from './guarded.ts';
 import type { Member } from './member.ts';
 import { OpenStreams } from './open-streams.ts';
 
 const metadataName = 'hasleader';
+const keepAliveMethod = '/etcdserverpb.Lease/LeaseKeepAlive';
 /** Checks in a row without a leader, an election timeout apart, before streams end. */
 const leaderlessLooksMax = 3;
 
@@ -19,9 +21,9 @@ export function guardLeader(table: ServiceTable, member: Member): ServiceTable {
   const streams: OpenStreams = new OpenStreams(() => {
     let leaderlessLooks = 0;
     return member.clock.every(member.options.electionTimeoutMs, () => {
-      leaderlessLooks = isLeaderless() ? leaderlessLooks + 1 : 0;
+      leaderlessLooks = isLeaderless() || member.isCutOff ? leaderlessLooks + 1 : 0;
       if (leaderlessLooks < leaderlessLooksMax) return;
-      for (const { outgoing } of streams.all()) outgoing.fail(rpcError('noLeader'));
+      for (const { outgoing } of streams.all()) outgoing.fail(rpcError(isLeaderless() ? 'noLeader' : 'timedOut'));
     });
   });
   const guard: Guard = {
@@ -34,8 +36,13 @@ export function guardLeader(table: ServiceTable, member: Member): ServiceTable {
     ...guard,
     refusal: (ctx) => (isLeaderless() && lostLeaderRecently(member) ? undefined : guard.refusal(ctx)),
   };
+  const redirecting: Guard = {
+    ...guard,
+    refusal: (ctx) => (member.isCutOff ? redirect(lenient.refusal(ctx) ?? rpcError('timedOut')) : lenient.refusal(ctx)),
+  };
   return Object.fromEntries(
     Object.entries(table).map(([name, method]) => {
+      if (name === keepAliveMethod) return [name, guarded(method, redirecting)];
       const isEtcdStream = method.kind !== 'unary' && !name.startsWith('/leasehold.');
       return [name, guarded(method, isEtcdStream ? lenient : guard)];
     }),
@@ -49,6 +56,11 @@ export function guardLeader(table: ServiceTable, member: Member): ServiceTable {
 function lostLeaderRecently({ notes, options }: Member): boolean {
   const change = notes.incidents.findLast(({ type }) => type === 'leader');
   return change !== undefined && notes.nowMs - change.atMs < options.electionTimeoutMs;
+}
+
+/** After an ordinary error, Go's client waits half a second and may pick this member again, until its leases have expired (V13). */
+function redirect({ code, message }: RpcError): RpcError {
+  return new TryAnotherMember(code, message);
 }
 
 function asksForLeader(ctx: CallContext): boolean {

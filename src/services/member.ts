@@ -6,6 +6,7 @@
 import type { Sequence } from '../base/pages.ts';
 import type { Steps } from '../base/steps.ts';
 import type { ClientLeaseReply } from '../node/answer.ts';
+import type { Problem } from '../node/health/health.ts';
 import type { LeaseQueryBatch } from '../node/lease-query.ts';
 import type { Notes } from '../node/notes.ts';
 import type { RecentLine } from '../ops/recent-lines.ts';
@@ -178,6 +179,10 @@ export interface Member {
   readonly withheld: 'corrupt' | 'noLeader' | undefined;
   /** Calls `listener` each time the state becomes withheld. This is inside a turn, so it may only take a note. */
   onWithheld(listener: () => void): void;
+  /** Whether broken peer links or a hung disk keep this member from serving, so that its clients should use another one. */
+  readonly isCutOff: boolean;
+  /** The disk and link problems that this member observes in itself and its peers. */
+  problems(): readonly Problem[];
   readonly state: MemberState;
   /** Ends of leases and incidents that this member remembers, whose leases they were, and what became of these clients. */
   readonly notes: Notes;

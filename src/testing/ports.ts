@@ -67,7 +67,7 @@ export function memberPorts(member: PortsUser, outward: Outward): Ports {
         later(1, imageMsMax, () => disks.image.completeWrite());
       },
     },
-    peers: { send: (to, message) => outward.send(to, message) },
+    peers: { send: (to, message) => outward.send(to, message), reportsHealth: () => true },
     snapshots: {
       send: (to, term) => outward.sendSnapshot(to, term),
       install: (head, log) =>

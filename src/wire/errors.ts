@@ -45,6 +45,9 @@ export class RpcError extends Error {
   }
 }
 
+/** Rejects a call that has not been processed and that another member may serve. gRPC asks the client to retry it there at once. */
+export class TryAnotherMember extends RpcError {}
+
 /** Why the node has no outcome for a request. Carries no stack either: thousands may time out in one turn. */
 export class UnavailableError extends Error {
   override readonly name = 'UnavailableError';

@@ -99,6 +99,9 @@ export class FakeMember implements Member {
     };
   }
 
+  isCutOff = false;
+  problems = () => [];
+
   onWithheld(listener: () => void): void {
     this.#withheldListeners.push(listener);
   }

@@ -4,6 +4,7 @@
  */
 import { appendBytesMax } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
+import { drawDegraded } from './draw-degraded.ts';
 import { drawAuthChanges, drawFaults } from './draw-faults.ts';
 import { drawLeased } from './draw-leased.ts';
 import { drawLocks } from './draw-locks.ts';
@@ -30,7 +31,7 @@ export function drawSchedule(seed: bigint, profileName = 'usual'): Schedule {
     ...drawFaults(stream('faults'), profile, members),
     ...drawAuthChanges(stream('users'), profile, members),
   ];
-  return {
+  const schedule: Schedule = {
     format: 1,
     seed,
     profile: profileName,
@@ -43,6 +44,20 @@ export function drawSchedule(seed: bigint, profileName = 'usual'): Schedule {
     faults: faults.sort((a, b) => a.atMs - b.atMs),
     ops: [...keyOps, ...lockOps, ...leasedOps].sort((a, b) => a.atMs - b.atMs),
     core: drawCore(stream('core'), members),
+  };
+  return profile.sessions === undefined ? schedule : withSessions(schedule, profile.sessions, stream('degraded'));
+}
+
+/** A third of these runs have no other clients, because a slow disk goes unnoticed until something is written. */
+function withSessions(schedule: Schedule, sessions: number, prng: Prng): Schedule {
+  const { members, faultsMs, noise, ops } = schedule;
+  return {
+    ...schedule,
+    sessions,
+    ops: prng.chance(1 / 3) ? [] : ops,
+    faults: drawDegraded(prng, members, faultsMs),
+    noise: { ...noise, inOrder: true },
+    core: Array.from({ length: members }, (_, index) => index),
   };
 }
 

@@ -47,7 +47,7 @@ export const faultKinds = [
   'stop', // an orderly end
   'transfer', // the leader hands over to params.to; -1: to whom it likes
   // The log's disk.
-  'slowDisk', // syncs take up to params.upToMs
+  'slowDisk', // syncs take params.atLeastMs and up to params.upToMs more
   'diskStall', // no sync ends
   'diskError', // the params.n-th sync from now fails, the process exits
   'diskFull', // less than the reserve is left

@@ -35,6 +35,7 @@ const waitMsMax = 15_000;
 export const diskFaults: StrikeTable<DiskFault> = {
   slowDisk: (s) => {
     s.member.diskSlowMs = s.param('upToMs', 100);
+    s.member.diskSlowMinMs = s.param('atLeastMs', 0);
     s.struck();
     s.finally(() => {
       s.member.diskSlowMs = 0;

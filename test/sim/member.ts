@@ -76,6 +76,7 @@ export class SimMember implements Watched {
   diskStalledUntilMs = 0;
   /** Syncs take up to this much longer. */
   diskSlowMs = 0;
+  diskSlowMinMs = 0;
   #arrived: (PeerMessage | Extract<Input, { type: 'linkLost' }>)[] = [];
   readonly #standstill: Standstill;
   #tickDue = false;

@@ -50,6 +50,7 @@ export function memberPorts(member: SimMember, boot: number): Ports {
         world.observer.sent(message, member);
         world.send(member, world.members[Number(to) - 1] as SimMember, message);
       },
+      reportsHealth: (to) => !member.isOld && !world.members[Number(to) - 1]?.isOld,
       reads: (to) => {
         const other = world.members[Number(to) - 1] as SimMember;
         return other.up ? formatsReadBy(other) : undefined;
@@ -90,7 +91,7 @@ function writeLog(member: SimMember, boot: number, group: WriteGroup): void {
   });
   let latencyMs = diskMsMin + (diskMsMax - diskMsMin) * member.prng.unit();
   if (diskSlowChance > 0 && member.prng.chance(diskSlowChance)) latencyMs += diskSlowMsMax * member.prng.unit();
-  if (member.diskSlowMs > 0) latencyMs += member.diskSlowMs * member.prng.unit();
+  if (member.diskSlowMs > 0) latencyMs += member.diskSlowMinMs + member.diskSlowMs * member.prng.unit();
   // Traps crash in the middle of the turn's end: the write is under way then.
   const rollsOver = disks.wal.segment > segment;
   member.later(boot, latencyMs * 0.5, () => {

@@ -31,6 +31,8 @@ export interface Profile {
   readonly leasedEveryMs?: number;
   /** As in `Schedule`. */
   readonly isNew?: boolean;
+  /** As in `Schedule`. With sessions, the faults are those of `draw-degraded.ts`. */
+  readonly sessions?: number;
 }
 
 const network: readonly FaultKind[] = faultKinds.slice(0, faultKinds.indexOf('suspend'));
@@ -214,6 +216,8 @@ export const profiles: Readonly<Record<string, Profile>> = {
   users: { ...usual, authChangeEveryMs: 1_500, leasedEveryMs: 300, logTails: [5, 20, 400, 10_000] },
   /** A new cluster, which does more than etcd. */
   beyond: { ...usual, isNew: true, leaseShare: 0.5, leasedEveryMs: 100 },
+  /** One member at a time has a faulty disk, faulty links or too little CPU, and stock clients must keep their leases. */
+  degraded: { ...usual, sessions: 30, faults: [], faultsMs: 16_000, opsPerSecond: 6, noise: 0 },
   /** One member alone. */
   alone: {
     ...usual,

@@ -22,6 +22,7 @@ import {
 import type { Observer, RunContext } from './observer.ts';
 import { Failure, type RunHooks, type RunReport } from './report.ts';
 import type { Schedule } from './schedule.ts';
+import { StockSession } from './stock-session.ts';
 import { Workload } from './workload.ts';
 import { World } from './world.ts';
 
@@ -51,6 +52,7 @@ export function runSchedule(schedule: Schedule, hooks: RunHooks = {}): RunReport
 function runWorld(world: World): RunReport {
   const { schedule, timeline, observer } = world;
   new Workload(world).begin();
+  for (let i = 0; i < (schedule.sessions ?? 0); i++) new StockSession(world, i).begin();
   timeline.runUntil(schedule.faultsMs);
 
   let core = world.seats === undefined ? coreOf(world) : world.members;

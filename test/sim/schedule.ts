@@ -18,6 +18,8 @@ export interface Schedule {
   /** All members have begun with this release; absent: they were upgraded. */
   readonly isNew?: boolean;
   readonly clients: number;
+  /** Sessions of stock clients that must keep their leases (V13); absent: none. */
+  readonly sessions?: number;
   /** Length of the safety phase; the liveness phase follows. */
   readonly faultsMs: number;
   readonly noise: Noise;

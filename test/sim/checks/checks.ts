@@ -133,6 +133,7 @@ export class Checks implements Observer {
         return;
       case 'forwardQueries':
       case 'forwardRefused':
+      case 'health':
       case 'askDigest':
       case 'tellDigest':
       case 'otherDigest':
@@ -157,6 +158,7 @@ export class Checks implements Observer {
       case 'forwardCommands':
       case 'forwardReplies':
       case 'forwardRefused':
+      case 'health':
       case 'askDigest':
       case 'tellDigest':
       case 'otherDigest':

@@ -1,0 +1,41 @@
+/** Measures the latency of WAL writes, including the write that has not finished. */
+
+/** The disk counts as slow between writes if this many writes in a row were slow. */
+const recentWrites = 3;
+/** After this long without a write, nothing is known about the disk. */
+const forgetAfterMs = 60_000;
+
+export class DiskLatency {
+  #startedMs: number | undefined;
+  #finishedMs = 0;
+  /** The durations of the last writes, as a ring. */
+  readonly #recentMs = new Float64Array(recentWrites);
+  #writes = 0;
+  /** The longest write that finished since the last sample. */
+  #longestMs = 0;
+
+  writeStarted(nowMs: number): void {
+    this.#startedMs = nowMs;
+  }
+
+  writeFinished(nowMs: number): void {
+    const tookMs = this.pendingMs(nowMs);
+    this.#recentMs[this.#writes++ % recentWrites] = tookMs;
+    this.#longestMs = Math.max(this.#longestMs, tookMs);
+    this.#startedMs = undefined;
+    this.#finishedMs = nowMs;
+  }
+
+  /** The age of the unfinished write, or 0. */
+  pendingMs(nowMs: number): number {
+    return nowMs - (this.#startedMs ?? nowMs);
+  }
+
+  /** Returns the highest latency since the previous sample. */
+  sample(nowMs: number): number {
+    const sustainedMs = nowMs - this.#finishedMs < forgetAfterMs ? Math.min(...this.#recentMs) : 0;
+    const latencyMs = Math.max(this.#longestMs, this.pendingMs(nowMs), sustainedMs);
+    this.#longestMs = 0;
+    return latencyMs;
+  }
+}

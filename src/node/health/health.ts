@@ -1,0 +1,182 @@
+/**
+ * Detects partial failures, which Raft alone tolerates without serving every client: one-way links, slow links, and slow or hung disks.
+ * All members exchange health reports, followers too, so each can tell whether a fault is its own or the leader's (decision 0049).
+ *
+ * The reports lead to three actions, which together keep V13. A member that is cut off sends its clients elsewhere. A slow leader gives up
+ * leadership. The followers of a leader that has stepped down start an election at once. Safety depends on none of them.
+ */
+import type { LessorClock } from '../../primary/clock.ts';
+import { hasQuorum } from '../../raft/quorum.ts';
+import type { Raft } from '../../raft/raft.ts';
+import { type MemberId, NO_MEMBER } from '../../store/entry.ts';
+import type { NodeOptions } from '../options.ts';
+import type { HealthReport } from '../peer-message.ts';
+import type { Ports } from '../ports.ts';
+import { DiskLatency } from './disk-latency.ts';
+import { PeerHealth, reportsPerTimeout } from './peer-health.ts';
+import { type Latency, SlowLeader } from './slow-leader.ts';
+import { Slowness } from './slowness.ts';
+
+export type ProblemKind = 'slow_disk' | 'hung_disk' | 'slow_link' | 'one_way_link' | 'unreachable' | 'cut_off';
+
+/** A fault of `member`, or of the link to it, as this member observes it. */
+export interface Problem {
+  readonly member: MemberId;
+  readonly kind: ProblemKind;
+}
+
+/** A follower applies nothing while its disk hangs. After this many election timeouts it counts as cut off. */
+const hungFollowerTimeouts = 3;
+
+type Clock = Pick<LessorClock, 'hostMs' | 'nowMs'>;
+
+export class Health {
+  readonly disk = new DiskLatency();
+  readonly slowLeader: SlowLeader;
+  readonly #raft: Raft;
+  readonly #ports: Ports;
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  readonly #ticksPerInterval: number;
+  readonly #diskSlowness: Slowness;
+  /** The peers that exchange reports. Members of releases before 0.3.0 do not, and are assumed to be reachable. */
+  readonly #peers = new Map<MemberId, PeerHealth>();
+  #ticks = 0;
+  #latency: Latency = { diskMs: 0, linkMs: 0 };
+  #cutOffSinceMs: number | undefined;
+
+  constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock) {
+    const ticksPerTimeout = options.electionTicks * options.ticksPerRaftTick;
+    this.#raft = raft;
+    this.#ports = ports;
+    this.#clock = clock;
+    this.#timeoutMs = ticksPerTimeout * options.tickMs;
+    this.#ticksPerInterval = Math.ceil(ticksPerTimeout / reportsPerTimeout);
+    this.#diskSlowness = new Slowness(this.#timeoutMs);
+    this.slowLeader = new SlowLeader(raft, ports, this.#timeoutMs);
+  }
+
+  /** Whether this member cannot serve, and waiting for an election would not change that. */
+  get isCutOff(): boolean {
+    return this.#cutOffSinceMs !== undefined;
+  }
+
+  /** How long this member has been cut off, or 0. */
+  get cutOffMs(): number {
+    return this.#clock.nowMs - (this.#cutOffSinceMs ?? this.#clock.nowMs);
+  }
+
+  /** Call on every tick. `isApplying`: a long command is being applied, which a new leader would have to finish before it serves. */
+  tick(isApplying: boolean): void {
+    if (++this.#ticks % this.#ticksPerInterval !== 0) return;
+    this.#followConfiguration();
+    for (const peer of this.#peers.values()) peer.endInterval();
+    this.#latency = { diskMs: Math.round(this.disk.sample(this.#clock.nowMs)), linkMs: this.#majorityRoundTripMs() };
+    this.#diskSlowness.add(this.#latency.diskMs);
+    if (!isApplying) this.slowLeader.check(this.#latency, this.#peers);
+    this.#updateCutOff();
+    for (const [member, peer] of this.#peers) this.#send(member, peer, !peer.isReachable);
+  }
+
+  receive(report: HealthReport): void {
+    const { from, term, leader } = report;
+    const peer = this.#peers.get(from);
+    if (peer === undefined) return;
+    peer.received(report, this.#clock.hostMs);
+    const hasSteppedDown = from === this.#raft.leader && term === this.#raft.term && leader !== from;
+    if (hasSteppedDown) this.#raft.linkLost(from);
+    this.#updateCutOff();
+    if (report.wantsResponse) this.#send(from, peer, false);
+  }
+
+  /** Call for every message. A member that is cut off probes the sender, so that it recovers in one round trip. */
+  messageFrom(member: MemberId): void {
+    const peer = this.isCutOff ? this.#peers.get(member) : undefined;
+    if (peer === undefined || peer.isReachable || peer.isProbed) return;
+    peer.isProbed = true;
+    this.#send(member, peer, true);
+  }
+
+  problems(): Problem[] {
+    const problems: Problem[] = [];
+    const add = (member: MemberId, kind: ProblemKind | undefined): void => {
+      if (kind !== undefined) problems.push({ member, kind });
+    };
+    add(this.#raft.id, this.#diskProblem(this.disk.pendingMs(this.#clock.nowMs), this.#diskSlowness));
+    add(this.#raft.id, this.isCutOff ? 'cut_off' : undefined);
+    for (const [member, peer] of this.#peers) {
+      if (peer.isSending) add(member, this.#diskProblem(peer.report?.diskPendingMs ?? 0, peer.disk));
+      add(member, linkProblem(peer));
+    }
+    return problems;
+  }
+
+  #diskProblem(pendingMs: number, { isSlow }: Slowness): ProblemKind | undefined {
+    if (pendingMs > this.#timeoutMs) return 'hung_disk';
+    return isSlow ? 'slow_disk' : undefined;
+  }
+
+  #followConfiguration(): void {
+    const { id, configuration } = this.#raft;
+    const members = [...configuration.voters, ...configuration.learners].filter(
+      (member) => member !== id && this.#ports.peers.reportsHealth?.(member) === true,
+    );
+    for (const member of this.#peers.keys()) if (!members.includes(member)) this.#peers.delete(member);
+    for (const member of members)
+      if (!this.#peers.has(member)) this.#peers.set(member, new PeerHealth(this.#timeoutMs));
+  }
+
+  /** The round-trip time within which a majority of the voters, this member included, responds. */
+  #majorityRoundTripMs(): number {
+    const times = this.#raft.configuration.voters.map((voter) => this.#peers.get(voter)?.roundTripMs ?? 0);
+    return Math.round(times.sort((a, b) => a - b)[times.length >> 1] ?? 0);
+  }
+
+  #updateCutOff(): void {
+    if (this.#lacksLinks() || this.#lacksDisk()) this.#cutOffSinceMs ??= this.#clock.nowMs;
+    else this.#cutOffSinceMs = undefined;
+  }
+
+  /** Whether this member can reach neither its leader nor a majority, or cannot reach a leader that serves another member. */
+  #lacksLinks(): boolean {
+    const { id, leader, configuration } = this.#raft;
+    const isReachable = (member: MemberId): boolean => this.#peers.get(member)?.isReachable ?? true;
+    if (this.#peers.size === 0 || (leader !== NO_MEMBER && leader !== id && isReachable(leader))) return false;
+    if (!hasQuorum(configuration, isReachable)) return true;
+    if (leader === id) return false;
+    return [...this.#peers.values()].some(
+      (peer) => peer.isResponsive && !isReachable(peer.report?.leader ?? NO_MEMBER),
+    );
+  }
+
+  /** Whether this member's disk hangs while that of its leader works. */
+  #lacksDisk(): boolean {
+    const leader = this.#peers.get(this.#raft.leader);
+    if (leader === undefined || leader.peakLatencyMs > this.#timeoutMs) return false;
+    return this.disk.pendingMs(this.#clock.nowMs) > hungFollowerTimeouts * this.#timeoutMs;
+  }
+
+  #send(to: MemberId, peer: PeerHealth, wantsResponse: boolean): void {
+    const { id, term, leader } = this.#raft;
+    const { hostMs, nowMs } = this.#clock;
+    this.#ports.peers.send(to, {
+      type: 'health',
+      from: id,
+      to,
+      term,
+      leader: this.#peers.get(leader)?.isResponsive === false ? NO_MEMBER : leader,
+      sentMs: Math.round(hostMs),
+      ...peer.echo(hostMs),
+      ...this.#latency,
+      diskPendingMs: Math.round(this.disk.pendingMs(nowMs)),
+      isCoolingDown: this.slowLeader.isCoolingDown,
+      wantsResponse,
+    });
+  }
+}
+
+function linkProblem(peer: PeerHealth): ProblemKind | undefined {
+  if (!peer.isSending) return 'unreachable';
+  if (!peer.isReceiving) return 'one_way_link';
+  return peer.link.isSlow ? 'slow_link' : undefined;
+}

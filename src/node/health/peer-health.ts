@@ -1,0 +1,90 @@
+/**
+ * What this member knows about one peer from its health reports. Each report echoes the timestamp of the last report that its sender
+ * received, as in NTP, which shows that both directions work and gives the round-trip time. That time includes the wait for both event
+ * loops, so a member that lacks CPU looks like a member with slow links.
+ *
+ * Silence is counted in this member's report intervals, so that a pause of this process is not held against the peer.
+ */
+import type { HealthReport } from '../peer-message.ts';
+import { Slowness } from './slowness.ts';
+
+/** Reports that each member sends to each peer in one election timeout. */
+export const reportsPerTimeout = 5;
+/** Two members send at different moments, so a healthy link can go this many intervals without a new echo. */
+const normalSilence = 2;
+/** The share of a peer's peak latency that is still remembered one interval later. */
+const peakDecay = 0.8;
+
+export class PeerHealth {
+  readonly #timeoutMs: number;
+  #receivedMs = 0;
+  #intervalsWithoutReport = 0;
+  #intervalsWithoutEcho = 0;
+  #lastRoundTripMs = 0;
+  #longestRoundTripMs = 0;
+  /** The peer's latest report. */
+  report: HealthReport | undefined;
+  /** The highest round-trip time of the last interval. An overdue echo counts too. */
+  roundTripMs = 0;
+  /** The highest disk plus link latency that the peer reported recently. */
+  peakLatencyMs = 0;
+  /** Whether the peer was asked for an immediate report in this interval. */
+  isProbed = false;
+  readonly disk: Slowness;
+  readonly link: Slowness;
+
+  constructor(electionTimeoutMs: number) {
+    this.#timeoutMs = electionTimeoutMs;
+    this.disk = new Slowness(electionTimeoutMs);
+    this.link = new Slowness(electionTimeoutMs);
+  }
+
+  /** Whether the peer's reports arrive. */
+  get isSending(): boolean {
+    return this.#intervalsWithoutReport < reportsPerTimeout;
+  }
+
+  /** Whether the peer confirms that this member's reports arrive. */
+  get isReceiving(): boolean {
+    return this.#intervalsWithoutEcho < reportsPerTimeout;
+  }
+
+  /** Whether a request to the peer gets its response within about an election timeout. */
+  get isReachable(): boolean {
+    return this.isReceiving && this.#lastRoundTripMs < this.#timeoutMs;
+  }
+
+  /** Whether the peer is reachable and no echo is overdue. */
+  get isResponsive(): boolean {
+    return this.isReachable && this.#intervalsWithoutEcho <= normalSilence;
+  }
+
+  received(report: HealthReport, hostMs: number): void {
+    if (report.echoMs > 0 && report.echoMs !== this.report?.echoMs) {
+      this.#intervalsWithoutEcho = 0;
+      this.#lastRoundTripMs = Math.max(0, hostMs - report.echoMs - report.echoDelayMs);
+      this.#longestRoundTripMs = Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs);
+    }
+    this.report = report;
+    this.#receivedMs = hostMs;
+    this.#intervalsWithoutReport = 0;
+    this.peakLatencyMs = Math.max(this.peakLatencyMs, report.diskMs + report.linkMs);
+  }
+
+  /** The fields with which a report to the peer acknowledges the peer's latest report. */
+  echo(hostMs: number): Pick<HealthReport, 'echoMs' | 'echoDelayMs'> {
+    return { echoMs: this.report?.sentMs ?? 0, echoDelayMs: Math.round(hostMs - this.#receivedMs) };
+  }
+
+  endInterval(): void {
+    this.#intervalsWithoutReport++;
+    this.#intervalsWithoutEcho++;
+    const overdueMs = ((this.#intervalsWithoutEcho - normalSilence) * this.#timeoutMs) / reportsPerTimeout;
+    this.roundTripMs = Math.min(this.#timeoutMs, Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs, overdueMs));
+    this.#longestRoundTripMs = 0;
+    this.peakLatencyMs *= peakDecay;
+    this.isProbed = false;
+    this.disk.add(this.isSending ? (this.report?.diskMs ?? 0) : 0);
+    this.link.add(this.isReceiving ? this.roundTripMs : 0);
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * Makes a leader give up leadership when it stays much slower than a majority of the members (V13). A member's latency is that of its disk
+ * plus its round trip to a majority, which together bound how fast it could commit as the leader.
+ */
+import { hasQuorum } from '../../raft/quorum.ts';
+import type { Raft } from '../../raft/raft.ts';
+import { type MemberId, NO_MEMBER } from '../../store/entry.ts';
+import type { Ports } from '../ports.ts';
+import { type PeerHealth, reportsPerTimeout } from './peer-health.ts';
+import { Slowness, slowThresholdMs } from './slowness.ts';
+
+/** A successor must be this many times faster. */
+const speedupMin = 4;
+/**
+ * Client load follows the leader, so it can slow down the successor too. For 600 election timeouts after a transfer, the whole cluster
+ * therefore uses a higher threshold, which only a latency that endangers leases exceeds.
+ */
+const cooldownIntervals = 600 * reportsPerTimeout;
+const cooldownThresholdFactor = 2.5;
+
+export interface Latency {
+  readonly diskMs: number;
+  readonly linkMs: number;
+}
+
+export class SlowLeader {
+  readonly #raft: Raft;
+  readonly #ports: Pick<Ports, 'found'>;
+  readonly #timeoutMs: number;
+  readonly #slowness: Slowness;
+  #cooldown = 0;
+  /** How often this member began to give up leadership because it was slow. */
+  transfers = 0;
+
+  constructor(raft: Raft, ports: Pick<Ports, 'found'>, electionTimeoutMs: number) {
+    this.#raft = raft;
+    this.#ports = ports;
+    this.#timeoutMs = electionTimeoutMs;
+    this.#slowness = new Slowness(electionTimeoutMs);
+  }
+
+  get isCoolingDown(): boolean {
+    return this.#cooldown > 0;
+  }
+
+  /** Call once per report interval. */
+  check(own: Latency, peers: ReadonlyMap<MemberId, PeerHealth>): void {
+    const raft = this.#raft;
+    if (this.#cooldown > 0) this.#cooldown--;
+    if (raft.role !== 'leader') {
+      this.#slowness.reset();
+      return;
+    }
+    const latencyMs = own.diskMs + own.linkMs;
+    const acceptableMs = Math.max(latencyMs / speedupMin, slowThresholdMs(this.#timeoutMs));
+    for (const [member, peer] of peers) raft.markSlow(member, peer.peakLatencyMs > acceptableMs);
+    const isOutperformed = hasQuorum(raft.configuration, (voter) => {
+      const peer = peers.get(voter);
+      return peer?.report !== undefined && peer.isSending && peer.peakLatencyMs * speedupMin < latencyMs;
+    });
+    this.#slowness.add(isOutperformed ? latencyMs : 0, this.#thresholdMs(peers));
+    if (this.#slowness.isSlow && raft.transferTarget === NO_MEMBER) this.#giveUp(own);
+  }
+
+  #thresholdMs(peers: ReadonlyMap<MemberId, PeerHealth>): number {
+    const isCoolingDown = this.isCoolingDown || [...peers.values()].some(({ report }) => report?.isCoolingDown);
+    return slowThresholdMs(this.#timeoutMs) * (isCoolingDown ? cooldownThresholdFactor : 1);
+  }
+
+  #giveUp(own: Latency): void {
+    // A transfer needs two round trips within an election timeout. Over slower links, an election among the others is faster.
+    if (own.linkMs > this.#timeoutMs / 2) this.#raft.stepDown();
+    else if (!this.#raft.transfer(NO_MEMBER)) return;
+    this.#slowness.reset();
+    this.#cooldown = cooldownIntervals;
+    this.transfers++;
+    this.#ports.found({ type: 'slowLeader', ...own });
+  }
+}

@@ -1,0 +1,42 @@
+/** Metrics on slow disks, broken links and slow leaders. A part of `Metrics`. */
+import { Counter, Gauge, type Registry } from 'prom-client';
+import type { Problem, ProblemKind } from '../node/health/health.ts';
+
+export interface HealthFigures {
+  readonly members: readonly bigint[];
+  readonly problems: readonly Problem[];
+  readonly slowLeaderTransfers: number;
+}
+
+const kinds: readonly ProblemKind[] = ['slow_disk', 'hung_disk', 'slow_link', 'one_way_link', 'unreachable', 'cut_off'];
+
+export class HealthMetrics {
+  /** Read at each scrape. */
+  figures = (): HealthFigures => ({ members: [], problems: [], slowLeaderTransfers: 0 });
+
+  constructor(registry: Registry) {
+    const figures = (): HealthFigures => this.figures();
+    new Gauge({
+      name: 'leasehold_member_problem',
+      help: `1 while this member observes a problem of the given member, or of the link to it: ${kinds.join(', ')}.`,
+      labelNames: ['member', 'problem'],
+      registers: [registry],
+      collect() {
+        const { members, problems } = figures();
+        this.reset();
+        for (const member of members)
+          for (const problem of kinds) this.set({ member: member.toString(16), problem }, 0);
+        for (const { member, kind } of problems) this.set({ member: member.toString(16), problem: kind }, 1);
+      },
+    });
+    new Counter({
+      name: 'leasehold_slow_leader_transfers_total',
+      help: 'Times that this member began to give up leadership because it was much slower than the others.',
+      registers: [registry],
+      collect() {
+        this.reset();
+        this.inc(figures().slowLeaderTransfers);
+      },
+    });
+  }
+}

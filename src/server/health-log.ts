@@ -1,0 +1,63 @@
+/** Logs the disk and link problems of this member and its peers when they begin, every minute while they last, and when they end. */
+import type { Problem, ProblemKind } from '../node/health/health.ts';
+import type { Log } from '../ops/log.ts';
+import type { MemberId } from '../store/entry.ts';
+
+/** A problem is logged once it has lasted this long, and has ended once it has been absent for `clearMs`. */
+const confirmMs = 1_000;
+const clearMs = 5_000;
+const repeatMs = 60_000;
+
+const messages: Readonly<Record<ProblemKind, string>> = {
+  slow_disk: "a member's disk is slow; check its I/O load, or move its data directory to a faster disk",
+  hung_disk: "a write to a member's disk has not finished; check the device and the kernel log",
+  slow_link: 'round trips to a member are slow; check the network, and the CPU of both members',
+  one_way_link:
+    'one-way link: a member reaches this one, but does not receive its messages; check firewalls and routes',
+  unreachable: 'no messages arrive from a member; check that it runs and can reach the peer port of this one',
+  cut_off: 'this member is cut off from the cluster, and sends its clients to other members',
+};
+
+interface Tracked {
+  readonly problem: Problem;
+  /** When the next warning is due. */
+  dueMs: number;
+  seenMs: number;
+  isLogged: boolean;
+}
+
+export class HealthLog {
+  readonly #log: Log;
+  readonly #nameOf: (member: MemberId) => string;
+  readonly #tracked = new Map<string, Tracked>();
+
+  constructor(log: Log, nameOf: (member: MemberId) => string) {
+    this.#log = log;
+    this.#nameOf = nameOf;
+  }
+
+  /** Call several times a second with the current problems. */
+  update(problems: readonly Problem[], nowMs: number): void {
+    for (const problem of problems) this.#observe(problem, nowMs);
+    for (const [key, { problem, seenMs, isLogged }] of this.#tracked) {
+      if (nowMs - seenMs < clearMs) continue;
+      this.#tracked.delete(key);
+      if (isLogged) this.#log.info('a problem of a member has ended', this.#fields(problem));
+    }
+  }
+
+  #observe(problem: Problem, nowMs: number): void {
+    const key = `${problem.member} ${problem.kind}`;
+    const tracked = this.#tracked.get(key) ?? { problem, dueMs: nowMs + confirmMs, seenMs: nowMs, isLogged: false };
+    this.#tracked.set(key, tracked);
+    tracked.seenMs = nowMs;
+    if (nowMs < tracked.dueMs) return;
+    tracked.dueMs = nowMs + repeatMs;
+    tracked.isLogged = true;
+    this.#log.warn(messages[problem.kind], this.#fields(problem));
+  }
+
+  #fields({ member, kind }: Problem): Record<string, string | bigint> {
+    return { problem: kind, name: this.#nameOf(member), member };
+  }
+}
