@@ -7,6 +7,8 @@ export interface Measurement {
   readonly renewalP99Ms: number;
   readonly leaderChanges: number;
   readonly effect: Effect;
+  /** The longest event loop delay of the process that ran the row. */
+  readonly hostPauseMs: number;
 }
 
 export type Outcome = Measurement | { readonly error: string };
@@ -27,7 +29,9 @@ export function summaryOf({ row, product, outcome }: Result): string {
   if ('error' in outcome) return `${row.name}, ${product}: ${outcome.error}`;
   const [lost, p99, changes] = cellsOf(outcome);
   const { count, unit } = outcome.effect;
-  return `${row.name}, ${product}: ${lost} lost, p99 ${p99}, ${changes} leader changes (${count} ${unit})`;
+  const warning =
+    outcome.hostPauseMs > 500 ? `; the host is overloaded: it paused the run for ${outcome.hostPauseMs} ms` : '';
+  return `${row.name}, ${product}: ${lost} lost, p99 ${p99}, ${changes} leader changes (${count} ${unit})${warning}`;
 }
 
 export function tableOf(rows: readonly Row[], products: readonly string[], results: readonly Result[]): string {
