@@ -1,52 +1,46 @@
-/**
- * `npm run bench`: measures the figures in the README, on members on this machine. Members and load share its cores; run nothing else
- * beside it.
- */
-import { compareArguments, compareHelp } from './bench/compare/arguments.ts';
-import { compare } from './bench/compare/compare.ts';
-import { lateArguments, lateHelp } from './bench/late/arguments.ts';
+/** `npm run bench`: measures the figures of docs/PERFORMANCE.md. */
+import { capacity } from './bench/capacity.ts';
+import { peak } from './bench/compare/peak.ts';
+import { stock } from './bench/compare/stock.ts';
+import { failover } from './bench/failover.ts';
 import { late } from './bench/late/late.ts';
-import { listsArguments, listsHelp } from './bench/lists/arguments.ts';
-import { lists } from './bench/lists/lists.ts';
+import { power } from './bench/late/power.ts';
 import { NotPrepared } from './bench/load/prepared.ts';
-import { roadArguments, roadHelp } from './bench/road-arguments.ts';
-import { measureRoads } from './bench/roads.ts';
-import { stepsArguments, stepsHelp } from './bench/steps/arguments.ts';
-import { steps } from './bench/steps/steps.ts';
-import { waiters, waitersArguments, waitersHelp } from './bench/waiters.ts';
+import { massExpiry } from './bench/mass-expiry.ts';
+import { type Benchmark, flagsHelp, parseOptions, UsageError } from './bench/options.ts';
+import { machineLine } from './bench/report.ts';
+import { waiters } from './bench/waiters.ts';
 import { Lacking } from './compat/client.ts';
 import { NoEtcd } from './etcd/program.ts';
 
-const args = process.argv.slice(2);
+const benchmarks = new Map<string, Benchmark>(
+  Object.entries({ stock, peak, late, power, failover, 'mass-expiry': massExpiry, capacity, waiters }),
+);
+
+function help(): string {
+  const entries = [...benchmarks].map(([name, { summary, defaults }]) => {
+    const flags = Object.entries(defaults).map(([flag, value]) => `--${flag}=${value}`);
+    return `  ${name.padEnd(13)}${summary}\n${' '.repeat(15)}${flags.join(' ')}\n`;
+  });
+  return `Usage: npm run bench -- BENCHMARK [flags]
+
+Each benchmark starts its own clusters on loopback ports and prints a Markdown table. Run it on an idle Linux machine.
+etcd is built once with Go 1.26 or newer. Set BENCH_ETCD=PATH to use another binary.
+
+Benchmarks, with their flags and defaults:
+${entries.join('')}
+Flags:
+${flagsHelp}`;
+}
+
+const [name = '--help', ...args] = process.argv.slice(2);
 try {
-  if (args[0] === 'compare') await run(compareArguments(args.slice(1)), compareHelp, checked(compare));
-  else if (args[0] === 'late') await run(lateArguments(args.slice(1)), lateHelp, checked(late));
-  else if (args[0] === 'steps') await run(stepsArguments(args.slice(1)), stepsHelp, checked(steps));
-  else if (args[0] === 'lists') await run(listsArguments(args.slice(1)), listsHelp, checked(lists));
-  else if (args[0] === 'waiters') await run(waitersArguments(args.slice(1)), waitersHelp, waiters);
-  else await run(roadArguments(args), roadHelp, measureRoads);
+  const benchmark = benchmarks.get(name);
+  if ([name, ...args].includes('--help')) process.stdout.write(help());
+  else if (benchmark === undefined) throw new UsageError(`unknown benchmark ${name}`);
+  else process.stdout.write(`${await benchmark.run(parseOptions(args, benchmark.defaults))}\n${machineLine()}`);
 } catch (error) {
-  if (!(error instanceof NoEtcd || error instanceof Lacking || error instanceof NotPrepared)) throw error;
-  process.stderr.write(`bench: ${error.message}\n`);
-  process.exitCode = 1;
-}
-
-/** `read` returns the options, a wish for help, or a mistake; `measure` returns whether all is well. */
-async function run<Options extends object>(
-  read: Options | { readonly help: true } | { readonly mistake: string },
-  help: string,
-  measure: (options: Options) => Promise<boolean>,
-): Promise<void> {
-  if ('mistake' in read) {
-    process.stderr.write(`bench: ${read.mistake}; --help lists all\n`);
-    process.exitCode = 2;
-  } else if ('help' in read) process.stdout.write(help);
-  else if (!(await measure(read))) process.exitCode = 1;
-}
-
-/** Missed targets count only with `--check`. */
-function checked<Options extends { readonly check: boolean }>(
-  measure: (options: Options) => Promise<boolean>,
-): (options: Options) => Promise<boolean> {
-  return async (options) => (await measure(options)) || !options.check;
+  if (![UsageError, NoEtcd, Lacking, NotPrepared].some((type) => error instanceof type)) throw error;
+  process.stderr.write(`bench: ${(error as Error).message}${error instanceof UsageError ? '; see --help' : ''}\n`);
+  process.exitCode = error instanceof UsageError ? 2 : 1;
 }

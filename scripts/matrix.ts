@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ourProgram } from '../cluster/member-process.ts';
-import { machineLine, progress } from './bench/row.ts';
+import { machineLine, progress } from './bench/report.ts';
 import type { Server } from './compat/cluster.ts';
 import { cacheHere, findEtcd } from './etcd/program.ts';
 import { buildGoProgram } from './matrix/go-program.ts';

@@ -18,7 +18,7 @@ export function tidy(root: string): readonly Problem[] {
   const problems = [
     ...checkLayers(sources),
     ...checkCluster(sources),
-    ...checkCycles(sources.filter(({ path }) => /^(src|cluster)\//.test(path))),
+    ...checkCycles(sources.filter(({ path }) => /^(src|cluster|scripts)\//.test(path))),
     ...checkExamples(sources),
     ...checkPurity(sources),
     ...checkHouse(sources),

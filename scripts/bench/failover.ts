@@ -5,12 +5,15 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ProcessCluster } from '../../cluster/cluster.ts';
 import type { MemberProcess } from '../../cluster/member-process.ts';
+import { median } from '../../src/base/quantile.ts';
+import { onLeasehold } from './clusters.ts';
 import { ask } from './load/ask.ts';
 import { Connection } from './load/connection.ts';
 import { paths, requests, termOf } from './load/messages.ts';
-import { progress, quantile, type Row } from './row.ts';
+import type { Benchmark } from './options.ts';
+import { progress, type Row, table } from './report.ts';
 
-export type EndingSignal = 'SIGKILL' | 'SIGTERM';
+type EndingSignal = 'SIGKILL' | 'SIGTERM';
 
 const probeMs = 4;
 const ttlSeconds = 60;
@@ -26,7 +29,17 @@ interface Round {
   readonly refused: number;
 }
 
-export async function failover(cluster: ProcessCluster, signal: EndingSignal, rounds: number): Promise<Row> {
+export const failover: Benchmark = {
+  summary: 'time from the end of the leader process to the first grant by its successor',
+  defaults: { rounds: 7 },
+  run: ({ rounds }) =>
+    onLeasehold(3, async (cluster) => {
+      const rows = [await measure(cluster, 'SIGKILL', rounds), await measure(cluster, 'SIGTERM', rounds)];
+      return table(['Signal', 'Median, ms', 'Longest, ms', 'Longest gap between grants, ms', 'Failed grants'], rows);
+    }),
+};
+
+async function measure(cluster: ProcessCluster, signal: EndingSignal, rounds: number): Promise<Row> {
   const found: Round[] = [];
   for (let n = 1; n <= rounds; n++) {
     const leader = await cluster.leader();
@@ -38,28 +51,9 @@ export async function failover(cluster: ProcessCluster, signal: EndingSignal, ro
     await cluster.ready();
     await pause(calmMs);
   }
-  const sorted = (of: (round: Round) => number): readonly number[] => found.map(of).sort((a, b) => a - b);
-  const firsts = sorted(({ firstGrantMs }) => firstGrantMs);
-  const gaps = sorted(({ gapMs }) => gapMs);
-  const median = quantile(firsts, 0.5);
-  const worst = quantile(firsts, 1);
-  return {
-    road: `failover by ${signal}: ${rounds} rounds, ${cluster.members.length} members`,
-    figures: {
-      firstGrantMsMedian: median,
-      firstGrantMsWorst: worst,
-      gapMsMedian: quantile(gaps, 0.5),
-      gapMsWorst: quantile(gaps, 1),
-      refused: found.reduce((sum, { refused }) => sum + refused, 0),
-    },
-    checks:
-      signal === 'SIGKILL'
-        ? [
-            { name: 'the first grant comes within 300 ms, in the median', ok: median <= 300, seen: median },
-            { name: 'and within 1.6 s at worst', ok: worst <= 1_600, seen: worst },
-          ]
-        : [{ name: 'the first grant comes within 50 ms', ok: worst <= 50, seen: worst }],
-  };
+  const times = found.map(({ firstGrantMs }) => firstGrantMs);
+  const failed = found.reduce((sum, { refused }) => sum + refused, 0);
+  return [signal, median(times), Math.max(...times), Math.max(...found.map(({ gapMs }) => gapMs)), failed];
 }
 
 async function oneRound(cluster: ProcessCluster, leader: MemberProcess, signal: EndingSignal): Promise<Round> {
@@ -96,7 +90,7 @@ async function oneRound(cluster: ProcessCluster, leader: MemberProcess, signal: 
       await pause(steadyMs);
       signalledMs = performance.now();
       leader.signal(signal);
-      const firstMs = await Promise.race([newTerm, pause(giveUpMs)]);
+      const firstMs = await Promise.race([newTerm, pause(giveUpMs, undefined, { ref: false })]);
       if (firstMs === undefined) throw new Error(`no grant within ${giveUpMs} ms of ${signal}`);
       return { firstGrantMs: firstMs - signalledMs, gapMs, refused };
     } finally {

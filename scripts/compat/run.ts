@@ -1,7 +1,7 @@
 /** Runs each client against leasehold and then etcd, and keeps its output if a check fails. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { progress } from '../bench/row.ts';
+import { progress } from '../bench/report.ts';
 import { type Check, type Client, Lacking, type Run } from './client.ts';
 import { Cluster, type Server } from './cluster.ts';
 import { type Gap, type Verdict, verdictOf } from './verdict.ts';

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
-import { progress } from '../bench/row.ts';
+import { progress } from '../bench/report.ts';
 import { root } from '../steps.ts';
 import { Lacking } from './client.ts';
 

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clientTarget } from '../../cluster/layout.ts';
-import { quantile } from '../bench/row.ts';
+import { quantile } from '../../src/base/quantile.ts';
 import { Cluster, type Server } from '../compat/cluster.ts';
 import type { Effect, Fault, Member } from './faults.ts';
 import { GoProgram } from './go-program.ts';

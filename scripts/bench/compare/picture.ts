@@ -1,5 +1,5 @@
 /** Draws the ratios as an SVG for light and dark pages: two bars per row, with etcd as 1. Pure. */
-import type { Compared } from './figures.ts';
+import { type Compared, cpuMicros, ratio as ratioOf, throughput } from './figures.ts';
 
 const width = 820;
 const labelWidth = 270;
@@ -12,12 +12,12 @@ const bottom = 30;
 const colours = { text: '#808080', rule: '#8c8c8c', rate: '#3b82c4', cpu: '#2f9e6e' };
 
 /** One bar for the ratio of rates, one for that of CPU per operation, on a logarithmic scale from 1/2. `etcd` is its name and version. */
-export function picture(rows: readonly Compared[], etcd = 'etcd'): string {
-  // Rows with a fixed rate have no ratio of rates.
-  const shown = rows.flatMap(({ name, ratios, msP99Max }) =>
-    ratios === undefined || msP99Max !== undefined ? [] : [{ name, ratios }],
-  );
-  const largest = Math.max(2, ...shown.flatMap(({ ratios }) => [ratios.rate.median, ratios.cpu.median]));
+export function picture(rows: readonly Compared[], etcd: string): string {
+  const shown = rows.map((row) => ({
+    name: row.name,
+    ratios: { rate: ratioOf(row, throughput), cpu: 1 / ratioOf(row, cpuMicros) },
+  }));
+  const largest = Math.max(2, ...shown.flatMap(({ ratios }) => [ratios.rate, ratios.cpu]));
   const doublings = Math.ceil(Math.log2(largest)) + 1;
   const height = top + shown.length * rowHeight + bottom;
   /** Horizontal position of a ratio. */
@@ -32,13 +32,13 @@ export function picture(rows: readonly Compared[], etcd = 'etcd'): string {
     parts.push(line(x(ratio), top - 8, height - bottom, dash));
     parts.push(text(x(ratio), height - bottom + 18, ratio === 1 ? etcd : `× ${ratio}`, 'middle'));
   }
-  parts.push(legend(labelWidth, colours.rate, 'operations a second'));
+  parts.push(legend(labelWidth, colours.rate, 'throughput'));
   parts.push(legend(labelWidth + 190, colours.cpu, 'operations per CPU second of the servers'));
   for (const [at, { name, ratios }] of shown.entries()) {
     const y = top + at * rowHeight;
     parts.push(text(labelWidth - 12, y + barHeight + 5, name, 'end'));
-    parts.push(bar(y, ratios.rate.median, colours.rate, x));
-    parts.push(bar(y + barHeight + 2, ratios.cpu.median, colours.cpu, x));
+    parts.push(bar(y, ratios.rate, colours.rate, x));
+    parts.push(bar(y + barHeight + 2, ratios.cpu, colours.cpu, x));
   }
   const title = `<title>leasehold and ${etcd} side by side</title>`;
   const font = 'font-family="system-ui, sans-serif" font-size="13"';

@@ -2,7 +2,7 @@
 
 import { startOurs } from '../../../test/real-clients/targets.ts';
 import { type Target as Cluster, EtcdCluster } from '../../../test/support/etcd-cluster.ts';
-import type { Target } from '../choices.ts';
+import type { Target } from '../options.ts';
 import { whileRunning } from '../while-running.ts';
 
 export function onFresh<T>(target: Target, work: (cluster: Cluster) => Promise<T>): Promise<T> {

@@ -2,10 +2,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Target } from '../choices.ts';
+import { prepareTargets } from '../etcd-program.ts';
 import { ask } from '../load/ask.ts';
 import { Connection } from '../load/connection.ts';
 import { paths, requests } from '../load/messages.ts';
+import type { Benchmark, Target } from '../options.ts';
+import { progress, type Row, table } from '../report.ts';
 import { onFresh } from './clusters.ts';
 
 const prefix = 'bench/power/';
@@ -20,8 +22,21 @@ const busySecondsMax = 180;
 const busyLoop = `const end = Date.now() + ${busySecondsMax}e3, parent = process.ppid;
 while (Date.now() < end && process.ppid === parent);`;
 
+export const power: Benchmark = {
+  summary: 'time to the first put after all members are killed and restarted on a busy host',
+  defaults: { target: 'both', busy: 20 },
+  async run(options) {
+    const rows: Row[] = [];
+    for (const target of prepareTargets(options.target).targets) {
+      progress(`restarting ${target}`);
+      rows.push([target, await secondsToPut(target, options.busy)]);
+    }
+    return table(['Server', 'First put, s'], rows);
+  },
+};
+
 /** Seconds from the start of the three processes to the first answered put. `busy` is the number of other processes per core. */
-export function secondsToPut(target: Target, busy: number): Promise<number> {
+function secondsToPut(target: Target, busy: number): Promise<number> {
   return onFresh(target, async (cluster) => {
     const others: ChildProcess[] = [];
     const connections = cluster.endpoints.map((endpoint) => new Connection(endpoint));

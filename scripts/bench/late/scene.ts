@@ -4,15 +4,17 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Target as Cluster } from '../../../test/support/etcd-cluster.ts';
-import type { Target } from '../choices.ts';
-import { leasesHeld } from '../client-hold-members.ts';
-import { HoldingClient } from '../client-hold-process.ts';
 import type { Answer } from '../load/ask.ts';
+import { JobProcess } from '../load/load.ts';
 import { grantedId, paths, requests } from '../load/messages.ts';
-import { progress } from '../row.ts';
+import type { Target } from '../options.ts';
+import { progress } from '../report.ts';
 import { onFresh } from './clusters.ts';
+import type { HolderJob } from './holder-process.ts';
 import { hurt, type Met, type Trouble } from './troubles.ts';
 import { Witness } from './witness.ts';
+
+type Holder = JobProcess<HolderJob, number>;
 
 export interface SceneOptions {
   readonly target: Target;
@@ -39,7 +41,6 @@ const patienceMs = 30_000;
 const freshAge = 0.2;
 const dueAge = 0.55;
 const everyTtls = 0.2;
-const servesMsMax = 60_000;
 const triesMax = 3;
 /** Maximum time until renewals of new leases are steady. */
 const settleMsMax = 3_000;
@@ -66,22 +67,18 @@ async function attempt(
   cluster: Cluster,
   mayGiveUp: boolean,
 ): Promise<readonly Ended[] | undefined> {
-  const { target, ttlSeconds, kept } = options;
+  const { ttlSeconds, kept } = options;
   const witness = new Witness(cluster.endpoints, prefix);
-  let client: HoldingClient | undefined;
+  const client: Holder = new JobProcess(new URL('holder-process.ts', import.meta.url));
   try {
-    const leader = cluster.endpoints[await witness.nextLeader()];
-    const streams = target === 'etcd' ? 'etcd' : 'batch';
-    const { endpoints } = cluster;
-    client = new HoldingClient({ endpoints, leader, leases: kept, ttlSeconds, streams, api: 'lease' });
-    const secondsToMake = await client.made();
+    await witness.nextLeader();
+    await client.run({ grant: { endpoints: cluster.endpoints, leases: kept, ttlSeconds } });
     await pause(Math.min(settleMsMax, 500 * ttlSeconds));
-    const { lost } = await client.counts();
-    if (lost > 0)
-      progress(`${lost} of ${kept} leases were lost while they were made, in ${secondsToMake.toFixed(1)} s`);
+    const lost = await client.run({});
+    if (lost > 0) progress(`${lost} of ${kept} leases were lost before the fault`);
     return lost > 0 && mayGiveUp ? undefined : await play(options, cluster, witness, client);
   } finally {
-    client?.end();
+    client.end();
     witness.close();
   }
 }
@@ -90,7 +87,7 @@ async function play(
   { trouble, ttlSeconds }: SceneOptions,
   cluster: Cluster,
   witness: Witness,
-  client: HoldingClient,
+  client: Holder,
 ): Promise<readonly Ended[]> {
   const ttlMs = ttlSeconds * 1_000;
   const due = trouble === 'killed' ? await granted(witness, 'due', ttlSeconds) : [];
@@ -106,7 +103,7 @@ async function play(
   while (!isOver()) await Promise.race([pause(20), hurting.then(() => pause(20))]);
   await hurting;
   const unledSeconds = (witness.unledMs - unledBeforeMs) / 1_000;
-  const keptLost = await lostBy(client, cluster, ttlSeconds);
+  const keptLost = await client.run({});
   return [due, fresh].flatMap((group, at) => {
     if (group.length === 0) return [];
     const ended = group.map((lease) => ({ ...lease, goneMs: witness.goneMs.get(lease.key) ?? endMs }));
@@ -141,22 +138,4 @@ async function granted(witness: Witness, group: string, ttlSeconds: number): Pro
     made.push({ key, sentMs, answeredMs: nowMs });
   }
   return made;
-}
-
-/** Number of leases that the client gave up or the members no longer hold. */
-async function lostBy(client: HoldingClient, cluster: Cluster, ttlSeconds: number): Promise<number> {
-  const ids = await client.ids();
-  const endMs = performance.now() + servesMsMax;
-  for (;;) {
-    try {
-      const { missing, expired } = await leasesHeld(cluster.endpoints, ids, ttlSeconds);
-      const { lost, lostReasons } = await client.counts();
-      if (lost + missing > 0) progress(`members lack ${missing}; the client gave up ${JSON.stringify(lostReasons)}`);
-      return Math.max(lost, missing, expired);
-    } catch (error) {
-      // Killed members may still be restarting.
-      if (performance.now() > endMs) throw error;
-      await pause(200);
-    }
-  }
 }

@@ -1,10 +1,10 @@
-/** Faults for the leader while leases expire, and leasehold's limits for how late these may end. */
+/** Faults for the leader while leases expire. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Target as Cluster } from '../../../test/support/etcd-cluster.ts';
 import { paths, requests } from '../load/messages.ts';
 import type { Witness } from './witness.ts';
 
-export const troubles = ['calm', 'moved', 'killed', 'stopped'] as const;
+export const troubles = ['healthy', 'moved', 'killed', 'stopped'] as const;
 export type Trouble = (typeof troubles)[number];
 
 const times = 3;
@@ -13,13 +13,13 @@ const goOnMs = 300;
 const moveTriesMax = 50;
 
 const titles: Readonly<Record<Trouble, string>> = {
-  calm: 'nobody touches the leader',
+  healthy: 'none',
   moved: 'leader moved three times',
   killed: 'leader killed three times',
   stopped: 'leader stopped 0.9 s of every 1.2 s',
 };
 
-/** Title for tables and pictures. */
+/** Title for tables. */
 export function titleOf({ trouble, wasDue }: Pick<Met, 'trouble' | 'wasDue'>): string {
   return wasDue ? `${titles[trouble]}, past half the TTL` : titles[trouble];
 }
@@ -36,7 +36,7 @@ export interface Scene {
 /** Resolves after the last fault. */
 export async function hurt(trouble: Trouble, scene: Scene): Promise<void> {
   const { cluster, witness, everyMs, isOver } = scene;
-  if (trouble === 'calm') return;
+  if (trouble === 'healthy') return;
   if (trouble === 'stopped') {
     while (!isOver()) {
       const leader = witness.leader;
@@ -81,12 +81,4 @@ export interface Met {
   /** True if they were older than half their TTL at the first fault, without renewal. */
   readonly wasDue: boolean;
   readonly unledSeconds: number;
-}
-
-/** Maximum seconds after its TTL at which a lease of leasehold ends; undefined if there is no limit. */
-export function lateSecondsMax({ trouble, ttlSeconds, wasDue, unledSeconds }: Met): number | undefined {
-  if (trouble === 'moved') return 1.5;
-  // Per kill one second, and half a TTL if the lease was not yet due for renewal; plus the time without a leader.
-  if (trouble === 'killed') return times * (1 + (wasDue ? 0 : ttlSeconds / 2)) + unledSeconds;
-  return trouble === 'stopped' && ttlSeconds === 20 ? 5 : undefined;
 }

@@ -45,29 +45,6 @@ export async function mustAsk(connection: Connection, path: string, framed: Buff
   return message;
 }
 
-class LongAnswer extends OneAnswer {
-  received = 0;
-
-  override bytes(length: number): void {
-    this.received += length;
-  }
-}
-
-/** Like `ask`, for answers of any size: counts their bytes and keeps none. */
-export async function askLong(
-  connection: Connection,
-  path: string,
-  framed: Buffer,
-): Promise<Answer & { readonly bytes: number }> {
-  let call: LongAnswer | undefined;
-  const answer = await new Promise<Answer>((resolve) => {
-    call = new LongAnswer(connection, resolve);
-    connection.open(path, call, framed);
-    connection.flush();
-  });
-  return { ...answer, bytes: call?.received ?? 0 };
-}
-
 /** A stream that stays open, and reports its messages and its end. */
 export class Listening extends Call {
   readonly #connection: Connection;

@@ -2,9 +2,8 @@
  * A gRPC client on a plain socket, for load: writes HTTP/2 frames from prepared bytes, and reads only frame heads, messages and the status
  * in trailers. Obeys windows, SETTINGS and PING. No deadlines or retries.
  */
-import type { Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { readUint31 } from '../../../src/h2/frame-reader.ts';
-import { type DialOptions, dial } from './dial.ts';
 import { FrameWriter, flag, frameBytesMax, frameHeadBytes, initialWindow, setting, type } from './frames.ts';
 import { HpackReader } from './hpack-read.ts';
 import { RequestHeads } from './request-heads.ts';
@@ -26,8 +25,6 @@ export abstract class Call {
   sendWindow = 0;
   unacknowledged = 0;
   part: Buffer | undefined;
-  /** Takes long answers: the stream's bytes as they come, instead of whole messages. */
-  bytes?(length: number): void;
 
   /** The message is valid in `bytes` only until this returns. */
   abstract message(bytes: Buffer, from: number, to: number): void;
@@ -67,15 +64,15 @@ export class Connection {
   #reading = false;
   #closed = false;
 
-  /** `token`: shown with each call. */
-  constructor(endpoint: string, { token, ...options }: DialOptions & { readonly token?: string | undefined } = {}) {
+  constructor(endpoint: string) {
     this.endpoint = endpoint;
-    this.#heads = new RequestHeads(endpoint, token);
+    this.#heads = new RequestHeads(endpoint);
     const callback = (bytes: number): boolean => {
       this.#received(bytes);
       return true;
     };
-    this.#socket = dial(endpoint, options, { buffer: readBuffer, callback });
+    const [host = '', port] = endpoint.split(':');
+    this.#socket = connect({ host, port: Number(port), noDelay: true, onread: { buffer: readBuffer, callback } });
     this.#writer = new FrameWriter(this.#socket);
     this.ready = new Promise((resolve, reject) => {
       this.#spoke = resolve;
@@ -200,11 +197,6 @@ export class Connection {
     if (call.unacknowledged >= streamWindow / 2) {
       this.#writer.windowUpdate(id, call.unacknowledged);
       call.unacknowledged = 0;
-    }
-    if (call.bytes !== undefined) {
-      call.bytes(to - from);
-      if ((flags & flag.endStream) !== 0) this.#end(id, unknown, 'ended without trailers');
-      return;
     }
     let data = bytes;
     let at = from;

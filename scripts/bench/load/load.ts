@@ -1,8 +1,6 @@
 /** Controls processes that do one job at a time, such as the load's. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import type { Measured } from './meter.ts';
-import type { Part } from './part.ts';
 
 interface Said<Result> {
   readonly result?: Result;
@@ -46,15 +44,4 @@ export function doJobs<Job, Result>(run: (job: Job) => Promise<Result>): void {
       (error: unknown) => process.send?.({ problem: error instanceof Error ? error.message : String(error) }),
     );
   });
-}
-
-export class LoadProcess extends JobProcess<Part, Measured> {
-  constructor() {
-    super(new URL('load-process.ts', import.meta.url));
-  }
-
-  /** Measures one part at a time. Rejects if it cannot be prepared or the process ends. */
-  measure(part: Part): Promise<Measured> {
-    return this.run(part);
-  }
 }

@@ -5,13 +5,7 @@
 
 export const paths = {
   grant: '/etcdserverpb.Lease/LeaseGrant',
-  revoke: '/etcdserverpb.Lease/LeaseRevoke',
-  timeToLive: '/etcdserverpb.Lease/LeaseTimeToLive',
   keepAlive: '/etcdserverpb.Lease/LeaseKeepAlive',
-  keepAliveBatch: '/leasehold.v1.Lease/KeepAlive',
-  leases: '/etcdserverpb.Lease/LeaseLeases',
-  leasePage: '/leasehold.v1.Lease/List',
-  leasedTxn: '/leasehold.v1.KV/Txn',
   put: '/etcdserverpb.KV/Put',
   range: '/etcdserverpb.KV/Range',
   txn: '/etcdserverpb.KV/Txn',
@@ -50,22 +44,13 @@ export const requests = {
   grant: (ttlSeconds: number): Buffer => framed(int(1, ttlSeconds)),
   /** A grant with an id chosen by the caller. */
   grantAs: (ttlSeconds: number, id: number): Buffer => framed(int(1, ttlSeconds), int(2, id)),
-  revoke: (lease: Buffer): Buffer => framed(int64(1, lease)),
-  timeToLive: (lease: Buffer): Buffer => framed(int64(1, lease), int(2, 1)),
   keepAlive: (lease: Buffer): Buffer => framed(int64(1, lease)),
   keepAliveAs: (id: number): Buffer => framed(int(1, id)),
-  keepAliveBatch: (ids: readonly number[]): Buffer => framed(bytes(1, Buffer.concat(ids.map(varint)))),
   put: (key: Buffer, value: Buffer, lease?: Buffer): Buffer => framed(put(key, value, lease)),
   putAs: (key: Buffer, value: Buffer, id: number): Buffer => framed(put(key, value, varint(id))),
-  /** A put that makes its lease. */
-  putFor: (key: Buffer, value: Buffer, lease: Buffer, ttlMs: number): Buffer =>
-    framed(
-      bytes(1, bytes(2, bytes(2, put(key, value, lease)))),
-      bytes(2, Buffer.concat([int64(1, lease), int(2, ttlMs)])),
-    ),
-  leasePage: (after: number, limit: number): Buffer => framed(int(3, after), int(4, limit)),
-  range: (key: Buffer, serializable: boolean): Buffer =>
-    framed(bytes(1, key), serializable ? int(7, 1) : Buffer.alloc(0)),
+  putAll: (keys: readonly Buffer[], value: Buffer): Buffer =>
+    framed(...keys.map((key) => bytes(2, bytes(2, put(key, value))))),
+  range: (key: Buffer): Buffer => framed(bytes(1, key)),
   /** A lock as etcd's clients take it: puts the key under the lease if it does not exist, else reads it. */
   lock: (key: Buffer, value: Buffer, lease: Buffer): Buffer =>
     framed(
@@ -189,27 +174,7 @@ export function renewedId(message: Buffer, from: number, to: number): number {
   return walk.over(message, from, to).find(2) ? walk.varint() : 0;
 }
 
-/** The number of leases in an answer to `keepAliveBatch`. */
-export function renewedInBatch(message: Buffer, from: number, to: number): number {
-  if (!walk.over(message, from, to).find(2)) return 0;
-  let ids = 0;
-  for (let at = walk.from; at < walk.to; at++) if ((message[at] as number) < 0x80) ids++;
-  return ids;
-}
-
-/** The ids in an answer to `leasePage`, which their callers chose, and where the next page begins; 0 after the last. */
-export function leasePageOf(message: Buffer): { readonly ids: readonly number[]; readonly next: number } {
-  const ids: number[] = [];
-  let next = 0;
-  walk.over(message, 0, message.length);
-  while (walk.next()) {
-    if (walk.number === 2 && inner.over(message, walk.from, walk.to).find(1)) ids.push(inner.varint());
-    if (walk.number === 3) next = walk.varint();
-  }
-  return { ids, next };
-}
-
-/** Whether the lease of an answer to `keepAlive` or `timeToLive` has time left. */
+/** Whether the lease of an answer to `keepAlive` has time left. */
 export function hasTimeLeft(message: Buffer, from: number, to: number): boolean {
   // 0 is not sent, and -1 takes ten bytes.
   return walk.over(message, from, to).find(3) && walk.to - walk.from < 10;

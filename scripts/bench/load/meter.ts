@@ -60,7 +60,7 @@ class Times {
 
 /** Measures between `begin` and `end`, and ignores operations outside. */
 export class Meter implements Told {
-  readonly #members: readonly { readonly pid: number }[];
+  readonly #pids: readonly number[];
   #times = new Times();
   #operations = 0;
   #errors = 0;
@@ -71,14 +71,14 @@ export class Meter implements Told {
   #ownCpu = process.cpuUsage();
   #measured: Measured | undefined;
 
-  constructor(members: readonly { readonly pid: number }[]) {
-    this.#members = members;
+  constructor(pids: readonly number[]) {
+    this.#pids = pids;
   }
 
   begin(): void {
     this.#times = new Times();
     this.#operations = 0;
-    this.#memberCpu = cpuSeconds(this.#members);
+    this.#memberCpu = cpuSeconds(this.#pids);
     this.#ownCpu = process.cpuUsage();
     this.#beganMs = performance.now();
     this.#on = true;
@@ -118,7 +118,7 @@ export class Meter implements Told {
       msMedian: this.#times.quantile(0.5),
       msP99: this.#times.quantile(0.99),
       msMax: this.#times.quantile(1),
-      memberCpuSeconds: cpuSeconds(this.#members) - this.#memberCpu,
+      memberCpuSeconds: cpuSeconds(this.#pids) - this.#memberCpu,
       loadCores: (user + system) / 1e6 / seconds,
     };
   }

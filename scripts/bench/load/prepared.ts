@@ -1,37 +1,35 @@
-/** Prepares a load: leases, keys, and its requests as bytes. */
-import { randomBytes } from 'node:crypto';
 import type { Connection } from './connection.ts';
 import type { Asked } from './loop.ts';
 import { grantedId, hasKey, hasTimeLeft, paths, requests, succeeded } from './messages.ts';
 import type { Told } from './meter.ts';
-import type { Part } from './part.ts';
 import { ClosedLoop } from './unary-loops.ts';
 
 /** The cluster has refused calls that a load needs first. */
 export class NotPrepared extends Error {}
 
+export type LoadKind = 'grant' | 'putLease' | 'lock' | 'range' | 'keepAlive' | 'watch';
+
 export interface Prepared extends Asked {
   /** Requests of stream number `n` of `keepAlive`. */
   readonly ofStream: (n: number) => Asked;
-  /** Resolves when there are no more requests. */
-  readonly spent: Promise<void>;
 }
 
 const ttlSeconds = 3_600;
-const leasesDefault = 1_000;
+const leaseCount = 1_000;
+const keys = 1_000;
+const valueBytes = 256;
 const prefillLanes = 128;
 
 /** Creates leases and keys over these connections, and returns the requests. */
-export async function prepared(part: Part, connections: readonly Connection[], prefix: string): Promise<Prepared> {
-  const { keys = 1_000, valueBytes = 256 } = part;
+export async function prepared(
+  part: { readonly kind: LoadKind; readonly clients: number },
+  connections: readonly Connection[],
+  prefix: string,
+): Promise<Prepared> {
   const value = Buffer.alloc(valueBytes, 'v');
   const key = (n: number): Buffer => Buffer.from(`${prefix}${String(n).padStart(8, '0')}`, 'latin1');
-  const leases = ['grant', 'watch', 'list'].includes(part.kind) ? [] : await granted(part, connections);
-  const withKeys = part.kind === 'timeToLive' || part.kind === 'revoke';
-  if (withKeys) await callAll(connections, paths.put, (n) => requests.put(key(n), value, leases[n]), leases.length);
-  // With a number of keys, all puts overwrite one.
-  if (part.kind.startsWith('range') || (part.kind === 'putLease' && part.keys !== undefined))
-    await callAll(connections, paths.put, (n) => requests.put(key(n), value), keys);
+  const leases = ['grant', 'watch'].includes(part.kind) ? [] : await granted(connections);
+  if (part.kind === 'range') await callAll(connections, paths.put, (n) => requests.put(key(n), value), keys);
 
   const anything = (): boolean => true;
   const cycle = (path: string, made: readonly Buffer[], check: Asked['check']): Asked => {
@@ -41,7 +39,6 @@ export async function prepared(part: Part, connections: readonly Connection[], p
   const always = (asked: Asked, ofStream = (): Asked => asked): Prepared => ({
     ...asked,
     ofStream,
-    spent: new Promise(() => undefined),
   });
   const each = <T>(count: number, make: (n: number) => T): T[] => Array.from({ length: count }, (_, n) => make(n));
   switch (part.kind) {
@@ -51,27 +48,18 @@ export async function prepared(part: Part, connections: readonly Connection[], p
       const puts = each(Math.max(keys, leases.length), (n) => requests.put(key(n), value, leases[n % leases.length]));
       return always(cycle(paths.put, puts, anything));
     }
-    case 'putTtl':
-      return always(putsWithTtl(each(keys, key), value));
     case 'lock':
       return always(locks(prefix, value, leases));
-    case 'revoke':
-      return revokes(leases);
-    case 'timeToLive':
-      return always(cycle(paths.timeToLive, leases.map(requests.timeToLive), hasTimeLeft));
-    case 'range':
-    case 'rangeSerializable': {
-      const made = each(keys, (n) => requests.range(key(n), part.kind === 'rangeSerializable'));
+    case 'range': {
+      const made = each(keys, (n) => requests.range(key(n)));
       return always(cycle(paths.range, made, hasKey));
     }
-    case 'keepAlive':
-    case 'keepAliveOnce': {
+    case 'keepAlive': {
       const made = leases.map(requests.keepAlive);
       const of = (n: number): Asked => new Cycle(paths.keepAlive, made, hasTimeLeft, n % made.length, part.clients);
       return { ...always(cycle(paths.keepAlive, made, hasTimeLeft)), ofStream: of };
     }
-    // These make their own requests.
-    case 'list':
+    // It creates its own requests.
     case 'watch':
       return always({ path: paths.watch, next: () => undefined, check: anything });
   }
@@ -124,46 +112,14 @@ function locks(prefix: string, value: Buffer, leases: readonly Buffer[]): Asked 
   return { path: paths.txn, next, check: succeeded };
 }
 
-/** Each put makes a new lease, and ends that of the put before it. */
-function putsWithTtl(keys: readonly Buffer[], value: Buffer): Asked {
-  // Nine bytes of a varint, of which the first four count up.
-  const id = Buffer.from([...randomBytes(8).map((byte) => byte | 0x80), 1]);
-  const made = keys.map((key) => {
-    const bytes = requests.putFor(key, value, id, ttlSeconds * 1_000);
-    return { bytes, places: [bytes.indexOf(id), bytes.lastIndexOf(id)] };
-  });
-  let n = 0;
-  const next = (): Buffer => {
-    const { bytes, places } = made[n++ % made.length] as (typeof made)[number];
-    for (const at of places) for (let i = 0; i < 4; i++) bytes[at + i] = (n >>> (7 * i)) | 0x80;
-    return bytes;
-  };
-  return { path: paths.leasedTxn, next, check: succeeded };
-}
-
-function revokes(leases: readonly Buffer[]): Prepared {
-  let spend: () => void = () => undefined;
-  const spent = new Promise<void>((resolve) => {
-    spend = resolve;
-  });
-  let n = 0;
-  const next = (): Buffer | undefined => {
-    const lease = leases[n++];
-    if (lease === undefined) spend();
-    return lease === undefined ? undefined : requests.revoke(lease);
-  };
-  const asked: Asked = { path: paths.revoke, next, check: () => true };
-  return { ...asked, ofStream: () => asked, spent };
-}
-
-async function granted(part: Part, connections: readonly Connection[]): Promise<readonly Buffer[]> {
+async function granted(connections: readonly Connection[]): Promise<readonly Buffer[]> {
   const leases: Buffer[] = [];
   const grant = requests.grant(ttlSeconds);
   await callAll(
     connections,
     paths.grant,
     () => grant,
-    part.leases ?? leasesDefault,
+    leaseCount,
     (message, from, to) => {
       const id = grantedId(message, from, to);
       if (id !== undefined) leases.push(id);
@@ -180,13 +136,12 @@ export async function callAll(
   request: (n: number) => Buffer,
   count: number,
   check: Asked['check'] = () => true,
-  lanes = prefillLanes,
 ): Promise<void> {
   let n = 0;
   const problems: string[] = [];
   const told: Told = { done: () => undefined, failed: (text) => problems.push(text), errors: 0 };
   const next = (): Buffer | undefined => (n < count ? request(n++) : undefined);
-  const loop = new ClosedLoop(told, connections, Math.min(count, lanes, prefillLanes), { path, next, check });
+  const loop = new ClosedLoop(told, connections, Math.min(count, prefillLanes), { path, next, check });
   loop.start();
   await loop.finished();
   if (problems.length > 0) throw new NotPrepared(`preparing for the load: ${problems[0]} (${problems.length} times)`);

@@ -21,14 +21,12 @@ export class RequestHeads {
   readonly #inserted: string[] = [];
   readonly #blocks = new Map<string, Buffer>();
 
-  /** `token`: of a user. */
-  constructor(authority: string, token?: string) {
+  constructor(authority: string) {
     this.#common = [
       [':authority', authority],
       ['content-type', 'application/grpc'],
       ['user-agent', 'leasehold-bench'],
       ['te', 'trailers'],
-      ...(token === undefined ? [] : [['token', token] as const]),
     ];
   }
 

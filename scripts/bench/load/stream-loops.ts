@@ -1,4 +1,4 @@
-/** Load on streams: several pending requests on each, or a new stream per request. */
+/** Load on streams: several pending requests on each. */
 import { Call, type Connection } from './connection.ts';
 import { type Asked, Loop, wrong } from './loop.ts';
 import type { Told } from './meter.ts';
@@ -77,62 +77,5 @@ export class Streams extends Loop {
       stream.start();
     }
     for (const { connection } of this.#streams) connection.flush();
-  }
-}
-
-/** One request on its own stream. The client continues when the answer arrives, not when the stream has ended. */
-class ShortStream extends Call {
-  readonly connection: Connection;
-  readonly #loop: ShortStreams;
-  readonly #sentMs: number;
-  #answered = false;
-
-  constructor(loop: ShortStreams, connection: Connection, sentMs: number) {
-    super();
-    this.#loop = loop;
-    this.connection = connection;
-    this.#sentMs = sentMs;
-  }
-
-  message(bytes: Buffer, from: number, to: number): void {
-    if (this.#answered || !this.#loop.asked.check(bytes, from, to)) this.#loop.failed(wrong);
-    else this.#loop.meter.done(this.#sentMs, this.connection.nowMs);
-    this.#answered = true;
-    this.connection.send(this, undefined, true);
-    this.#loop.open(this.connection, this.connection.nowMs);
-  }
-
-  ended(code: number, text: string): void {
-    if (code !== 0 || !this.#answered) this.#loop.failed(`${code} ${text}`);
-    this.#loop.over();
-  }
-}
-
-/** Clients that open a new stream for every renewal. */
-export class ShortStreams extends Loop {
-  readonly asked: Asked;
-  readonly #connections: readonly Connection[];
-  readonly #clients: number;
-
-  constructor(meter: Told, connections: readonly Connection[], clients: number, asked: Asked) {
-    super(meter);
-    this.asked = asked;
-    this.#connections = connections;
-    this.#clients = clients;
-  }
-
-  start(): void {
-    for (let n = 0; n < this.#clients; n++)
-      this.open(this.#connections[n % this.#connections.length] as Connection, performance.now());
-    for (const connection of this.#connections) connection.flush();
-  }
-
-  open(connection: Connection, nowMs: number): void {
-    const request = this.stopping || connection.closed ? undefined : this.asked.next();
-    if (request === undefined) return;
-    this.began();
-    const stream = new ShortStream(this, connection, nowMs);
-    connection.open(this.asked.path, stream);
-    connection.send(stream, request);
   }
 }

@@ -1,4 +1,4 @@
-/** Load of unary calls: clients that call again after each answer, or calls at a fixed rate. */
+/** Load of unary calls: clients that call again after each answer. */
 import { Call, type Connection } from './connection.ts';
 import { type Asked, type Check, Loop, wrong } from './loop.ts';
 import type { Told } from './meter.ts';
@@ -65,54 +65,5 @@ export class ClosedLoop extends Loop {
     if (problem === '') this.meter.done(call.sentMs, call.connection.nowMs);
     else this.failed(problem);
     this.#again(call, call.connection.nowMs);
-  }
-}
-
-/** Calls that start on schedule, whether earlier ones are answered or not. Latency counts from the schedule. */
-export class FixedRate extends Loop {
-  readonly #connections: readonly Connection[];
-  readonly #perSecond: number;
-  readonly #asked: Asked;
-  readonly #free: OneCall[] = [];
-  #timer: NodeJS.Timeout | undefined;
-
-  constructor(meter: Told, connections: readonly Connection[], perSecond: number, asked: Asked) {
-    super(meter);
-    this.#connections = connections;
-    this.#perSecond = perSecond;
-    this.#asked = asked;
-  }
-
-  start(): void {
-    const startMs = performance.now();
-    let sent = 0;
-    this.began();
-    this.#timer = setInterval(() => {
-      if (this.stopping) {
-        clearInterval(this.#timer);
-        this.over();
-        return;
-      }
-      const due = ((performance.now() - startMs) * this.#perSecond) / 1_000;
-      for (; sent < due; sent++) this.#send(sent, startMs + (sent * 1_000) / this.#perSecond);
-    }, 1);
-  }
-
-  #send(n: number, dueMs: number): void {
-    const request = this.#asked.next();
-    if (request === undefined) return;
-    this.began();
-    const connection = this.#connections[n % this.#connections.length] as Connection;
-    const call =
-      this.#free.pop() ?? new OneCall(connection, this.#asked.check, (done, problem) => this.#done(done, problem));
-    call.ask(this.#asked.path, request, dueMs);
-    call.connection.flush();
-  }
-
-  #done(call: OneCall, problem: string): void {
-    if (problem === '') this.meter.done(call.sentMs, call.connection.nowMs);
-    else this.failed(problem);
-    this.#free.push(call);
-    this.over();
   }
 }

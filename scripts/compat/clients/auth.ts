@@ -1,7 +1,7 @@
 /** Authentication suites: the token table, long-lived clients, and simultaneous logins. Each starts its own clusters. */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { progress } from '../../bench/row.ts';
+import { progress } from '../../bench/report.ts';
 import { type TokenType, tokenTypes, withAuthCluster } from '../auth/cluster.ts';
 import { loginBurst } from '../auth/login-burst.ts';
 import { observeCells } from '../auth/token-scenarios.ts';

@@ -2,7 +2,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -20,7 +19,6 @@ import (
 const (
 	ttlSeconds   = 3600
 	keyCount     = 1000
-	listedKeys   = 10_000
 	prefillLanes = 128
 )
 
@@ -45,34 +43,23 @@ func etcdLoad(p part, m *meter) {
 		must(err)
 		all[n] = client
 	}
-	leases := make([]clientv3.LeaseID, cmp.Or(p.Leases, keyCount))
+	leases := make([]clientv3.LeaseID, keyCount)
 	callAll(len(leases), prefillLanes, func(n int) {
 		granted, err := all.of(n).Grant(ctx, ttlSeconds)
 		must(err)
 		leases[n] = granted.ID
 	})
-	keys := map[string]int{"timeToLive": len(leases), "revoke": len(leases), "range": keyCount, "rangeSerializable": keyCount, "list": listedKeys}
-	callAll(keys[p.Kind], prefillLanes, func(n int) {
-		lease := clientv3.NoLease
-		if p.Kind == "timeToLive" || p.Kind == "revoke" {
-			lease = leases[n]
-		}
-		_, err := all.of(n).Put(ctx, keyAt(n), value, clientv3.WithLease(lease))
-		must(err)
-	})
+	if p.Kind == "range" {
+		callAll(keyCount, prefillLanes, func(n int) {
+			_, err := all.of(n).Put(ctx, keyAt(n), value)
+			must(err)
+		})
+	}
 	switch p.Kind {
 	case "keepAlive":
 		keepAlives(p, m, all, leases)
 	case "watch":
 		watches(p, m, all)
-	case "revoke":
-		m.begin()
-		callAll(len(leases), p.Clients, func(n int) {
-			sent := time.Now()
-			_, err := all.of(n).Revoke(ctx, leases[n])
-			m.done(sent, err)
-		})
-		m.end()
 	default:
 		var calls atomic.Int64
 		m.closedLoop(p, func(client int) {
@@ -84,10 +71,6 @@ func etcdLoad(p part, m *meter) {
 
 // Call number n of a load.
 func unary(kind string, client *clientv3.Client, n int, lease clientv3.LeaseID) error {
-	get := func(wanted int, key string, options ...clientv3.OpOption) error {
-		answer, err := client.Get(ctx, key, options...)
-		return checked(err, func() bool { return len(answer.Kvs) == wanted })
-	}
 	switch kind {
 	case "grant":
 		_, err := client.Grant(ctx, ttlSeconds)
@@ -100,18 +83,9 @@ func unary(kind string, client *clientv3.Client, n int, lease clientv3.LeaseID) 
 		free := clientv3.Compare(clientv3.CreateRevision(key), "=", 0)
 		answer, err := client.Txn(ctx).If(free).Then(clientv3.OpPut(key, value, clientv3.WithLease(lease))).Else(clientv3.OpGet(key)).Commit()
 		return checked(err, func() bool { return answer.Succeeded })
-	case "timeToLive":
-		answer, err := client.TimeToLive(ctx, lease, clientv3.WithAttachedKeys())
-		return checked(err, func() bool { return answer.TTL > 0 })
 	case "range":
-		return get(1, keyAt(n%keyCount))
-	case "rangeSerializable":
-		return get(1, keyAt(n%keyCount), clientv3.WithSerializable())
-	case "list":
-		return get(listedKeys, prefix, clientv3.WithPrefix())
-	case "keepAliveOnce":
-		_, err := client.KeepAliveOnce(ctx, lease)
-		return err
+		answer, err := client.Get(ctx, keyAt(n%keyCount))
+		return checked(err, func() bool { return len(answer.Kvs) == 1 })
 	}
 	must(fmt.Errorf("the Go client has no load %s", kind))
 	return nil

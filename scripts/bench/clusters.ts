@@ -1,10 +1,10 @@
 /** Starts the two clusters to compare in the same way: three members on free loopback ports, with data under the same temporary folder. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { ProcessCluster } from '../../../cluster/cluster.ts';
-import { metric } from '../../../cluster/member-process.ts';
-import { EtcdCluster } from '../../../test/support/etcd-cluster.ts';
-import type { Target } from '../choices.ts';
-import { whileRunning } from '../while-running.ts';
+import { ProcessCluster } from '../../cluster/cluster.ts';
+import { metric } from '../../cluster/member-process.ts';
+import { EtcdCluster } from '../../test/support/etcd-cluster.ts';
+import type { Target } from './options.ts';
+import { whileRunning } from './while-running.ts';
 
 export interface Cluster {
   readonly endpoints: readonly string[];
@@ -16,7 +16,7 @@ export interface Cluster {
 const flags = ['--quota-backend-bytes=8000000000'];
 const leaderTriesMax = 400;
 
-export async function start(target: Target): Promise<Cluster> {
+async function start(target: Target): Promise<Cluster> {
   if (target === 'etcd') {
     const cluster = await EtcdCluster.start(flags);
     return { endpoints: cluster.endpoints, pids: cluster.pids().map(({ pid }) => pid), stop: () => cluster.stop() };
@@ -39,6 +39,14 @@ export function onFreshClusters<T>(targets: readonly Target[], work: (clusters: 
   return whileRunning(starts, (...clusters) =>
     work(new Map(targets.map((target, at) => [target, clusters[at] as Cluster]))),
   );
+}
+
+/** Runs `work` on a new leasehold cluster. */
+export function onLeasehold<T>(members: number, work: (cluster: ProcessCluster) => Promise<T>): Promise<T> {
+  return whileRunning([() => ProcessCluster.start({ members, proxied: false, flags })], async (cluster) => {
+    await cluster.ready();
+    return work(cluster);
+  });
 }
 
 /** The endpoint of the member that reports itself as leader. */

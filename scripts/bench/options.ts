@@ -1,0 +1,66 @@
+/** The command line that all benchmarks share. */
+import { parseArgs } from 'node:util';
+
+/** A system to measure. */
+export type Target = 'leasehold' | 'etcd';
+
+export class UsageError extends Error {}
+
+/** Each flag's description and parser. A parser returns undefined for an invalid value. */
+const flags = {
+  target: ['leasehold, etcd or both', oneOf('leasehold', 'etcd', 'both')],
+  load: ["own (this project's load generator) or go (etcd's Go client)", oneOf('own', 'go')],
+  only: ['text that the names of the measured rows must contain', String],
+  svg: ['file to write a chart to', String],
+  endpoint: ['HOST:PORT of a server to use instead of starting one', String],
+  rounds: ['number of repetitions, at least 1', integerFrom(1)],
+  millis: ['duration of one measurement in milliseconds, at least 1', integerFrom(1)],
+  leases: ['number of leases, at least 1', integerFrom(1)],
+  keys: ['number of keys with 100-byte values, at least 1', integerFrom(1)],
+  ttl: ['lease TTL in seconds, at least 2', integerFrom(2)],
+  busy: ['number of busy processes per core', integerFrom(0)],
+} as const;
+
+export type Options = { readonly [Flag in keyof typeof flags]: NonNullable<ReturnType<(typeof flags)[Flag][1]>> };
+
+export interface Benchmark {
+  readonly summary: string;
+  /** The flags that it accepts. `run` receives only these. */
+  readonly defaults: Partial<Options>;
+  /** Returns the results as Markdown. */
+  run(options: Options): Promise<string>;
+}
+
+export const flagsHelp: string = Object.entries(flags)
+  .map(([name, [description]]) => `  --${name.padEnd(11)}${description}\n`)
+  .join('');
+
+export function parseOptions(args: string[], defaults: Partial<Options>): Options {
+  const options = Object.fromEntries(Object.keys(defaults).map((name) => [name, { type: 'string' } as const]));
+  try {
+    const given = Object.entries(parseArgs({ args, options }).values).map(([name, text]) => {
+      const [description, parse] = flags[name as keyof Options];
+      const value = parse(String(text));
+      if (value === undefined) throw new Error(`invalid --${name}=${text}: expected ${description}`);
+      return [name, value];
+    });
+    return { ...defaults, ...Object.fromEntries(given) };
+  } catch (error) {
+    throw new UsageError((error as Error).message);
+  }
+}
+
+/** The names that `--only` selects. */
+export function select<Name extends string>(names: readonly Name[], only: string): Name[] {
+  const selected = names.filter((name) => name.includes(only));
+  if (selected.length === 0) throw new UsageError(`--only=${only} matches none of: ${names.join('; ')}`);
+  return selected;
+}
+
+function oneOf<Word extends string>(...words: Word[]): (text: string) => Word | undefined {
+  return (text) => words.find((word) => word === text);
+}
+
+function integerFrom(min: number): (text: string) => number | undefined {
+  return (text) => (/^\d+$/.test(text) && Number(text) >= min ? Number(text) : undefined);
+}
