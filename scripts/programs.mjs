@@ -1,7 +1,7 @@
 /**
- * Bundles the programs of `dist/` from the compiled modules: one file for each program in `src/programs/` and for `npm start`, with all
- * imports and packages, as loading hundreds of modules takes three times as long. Packages run on first use, and `proto/` is read at build
- * time, so that no start pays for what it does not need. Also builds the console's page and the library.
+ * Bundles the programs of `dist/` from the compiled modules: one file for each program in `src/programs/` and for `npm start`, because
+ * loading hundreds of modules takes three times as long. The server loads its dependencies from `node_modules`, where `npm update`
+ * can patch them. `proto/` is parsed at build time. Also builds the console and the library.
  */
 import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -9,15 +9,14 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { buildLibrary, siblingModule } from './library.mjs';
+import { embeddedLicenses } from './licenses.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
 const require = createRequire(import.meta.url);
 
-/** Packages that run when one of their exports is first used. */
+/** Packages that load when one of their exports is first used. */
 const lazyPackages = ['@grpc/grpc-js', 'protobufjs', 'protobufjs/light.js', 'yaml'];
-/** Of these, packages that hardly any run needs. They stay in `node_modules`, as skipping them in the file costs time too. */
-const apart = ['yaml'];
 
 /** Replaces `import.meta.url` in CommonJS. */
 const ownUrl = "const programUrl = require('node:url').pathToFileURL(__filename).href;";
@@ -44,10 +43,10 @@ const ofPrograms = {
   define: { 'import.meta.url': 'programUrl' },
   // Before esbuild's own `use strict`, which then does not count.
   banner: { js: `'use strict'; ${ownUrl} ${ownGlobals}` },
-  external: apart,
+  packages: 'external',
   // Programs run as scripts, which can require modules but not import them.
   supported: { 'dynamic-import': false },
-  plugins: [protoTexts(), lazily(lazyPackages), modulesApart(), levelBinding()],
+  plugins: [protoTexts(), lazily(lazyPackages), modulesApart()],
 };
 
 // V8's compiled code of older programs is invalid, also what a start has left unfinished.
@@ -60,6 +59,7 @@ const ofPackage = readdirSync(join(root, 'src', 'programs')).map((file) => [
 /** Source files by program name. */
 const programs = { ...Object.fromEntries(ofPackage), cluster: 'cluster/program.ts' };
 const names = Object.keys(programs);
+const { leasehold, ...tools } = programs;
 await Promise.all([
   build({
     absWorkingDir: root,
@@ -76,7 +76,8 @@ await Promise.all([
     entryPoints: [...names, 'compiled'].map((name) => `src/bin/${name}.ts`),
     outdir: 'dist/bin',
   }),
-  build({ ...ofPrograms, entryPoints: programs }),
+  build({ ...ofPrograms, entryPoints: { leasehold } }),
+  buildTools(),
   build({ ...ofPrograms, entryPoints: { 'image-thread': 'src/disk/image-thread.ts' }, sourcemap: false }),
   build({ ...ofPrograms, entryPoints: { 'lock-supervisor': 'src/cli/lock/supervisor-process.ts' }, sourcemap: false }),
   buildLibrary(common, [protoTexts()]),
@@ -89,6 +90,18 @@ for (const name of names) {
   renameSync(`${file}.map`, `${file}.sources`);
   // Saves V8's code, as a first start would: an installed package may not be writable.
   compiled(file);
+}
+
+/** The command-line tools embed their dependencies: loading gRPC file by file adds about 60 % to the CPU time of `leasectl put`. */
+async function buildTools() {
+  const { metafile } = await build({
+    ...ofPrograms,
+    entryPoints: tools,
+    packages: 'bundle',
+    external: ['yaml'],
+    metafile: true,
+  });
+  writeFileSync(join(dist, 'THIRD-PARTY-LICENSES.txt'), embeddedLicenses(root, Object.keys(metafile.inputs)));
 }
 
 /** Replaces the module that reads `proto/` by its three texts, each parsed on first use. */
@@ -123,7 +136,7 @@ function lazily(packages) {
       onLoad({ filter, namespace }, ({ path }) => {
         const getters = Object.keys(require(path)).map((name) => `get ${name}() { return load().${name}; }`);
         return {
-          contents: `const load = () => require('${path}'); module.exports = { ${getters.join(', ')} };`,
+          contents: `let loaded; const load = () => (loaded ??= require('${path}')); module.exports = { ${getters.join(', ')} };`,
           resolveDir: root,
         };
       });
@@ -140,20 +153,6 @@ function modulesApart() {
         if (kind !== 'dynamic-import') return undefined;
         return { path: siblingModule(join(resolveDir, path)), external: true };
       });
-    },
-  };
-}
-
-/** Keeps LevelDB's native code where npm installed it, in the `classic-level` that `level` uses. */
-function levelBinding() {
-  return {
-    name: 'level binding',
-    setup({ onLoad }) {
-      onLoad({ filter: /classic-level.binding\.js$/ }, () => ({
-        contents: `const { createRequire } = require('node:module');
-          const level = createRequire(createRequire(__filename).resolve('level'));
-          module.exports = require('node-gyp-build')(require('node:path').dirname(level.resolve('classic-level/package.json')));`,
-      }));
     },
   };
 }

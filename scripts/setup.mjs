@@ -117,6 +117,7 @@ function sourceFiles() {
     'tsconfig.build.json',
     join('scripts', 'programs.mjs'),
     join('scripts', 'library.mjs'),
+    join('scripts', 'licenses.mjs'),
   ];
   for (const folder of ['src', 'cluster', 'proto']) {
     for (const entry of readdirSync(join(root, folder), { recursive: true, withFileTypes: true })) {

@@ -77,6 +77,30 @@ test('the first start writes a code cache for the next', () => {
   expect(run(['--max-old-space-size=300']).stdout).toMatch(said);
 });
 
+test('two builds of Node with the same V8 cache tag do not share a code cache', () => {
+  const script = `Object.defineProperty(process.versions, 'node', { value: process.versions.node + '-other' });
+    require('./dist/bin/leasectl.js');`;
+  const { stdout } = spawnSync(process.execPath, ['-e', script, 'leasectl', 'version'], {
+    cwd: home,
+    encoding: 'utf8',
+  });
+  expect(stdout).toMatch(said);
+  expect(codes()).toHaveLength(2);
+});
+
+test('the server embeds no package, and each package in the tools has its licence', () => {
+  const read = (file) => readFileSync(join(root, 'dist', file), 'utf8');
+  const embedded = (name) =>
+    [...read(`programs/${name}.cjs`).matchAll(/^\/\/ \S*node_modules\/((?:@[^/]+\/)?[^/]+)/gm)].map(
+      (match) => match[1],
+    );
+  expect(['leasehold', 'image-thread', 'lock-supervisor'].flatMap(embedded)).toEqual([]);
+  expect(embedded('leasectl')).toContain('protobufjs');
+  const licenses = read('THIRD-PARTY-LICENSES.txt');
+  for (const name of new Set(['leasectl', 'cluster'].flatMap(embedded))) expect(licenses).toContain(`===== ${name} `);
+  expect(licenses).toContain(read('../node_modules/protobufjs/LICENSE'));
+});
+
 test("a member sets V8's flags once its state is loaded", async () => {
   for (const file of readdirSync(join(root, 'dist', 'programs')))
     if (/^leasehold\.cjs(\.\w+\.code)?$/.test(file)) cpSync(join(root, 'dist', 'programs', file), join(programs, file));
