@@ -9,9 +9,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { clientTarget, freeLayout, memberFlagsOf, type Place } from '../../cluster/layout.ts';
 import { commandOn } from '../../cluster/machines.ts';
 import { metric, page } from '../../cluster/member-process.ts';
+import { ask } from './gateway.ts';
 import { type Guard, Guarded } from './guard.ts';
 import { owned } from './owned.ts';
-import { ask } from './tell.ts';
 
 /** The system to run: a command that takes etcd's flags. */
 export interface Server {

@@ -7,9 +7,10 @@ import { fileURLToPath } from 'node:url';
 import { freePorts } from '../../../cluster/layout.ts';
 import type { Check, Client, Log } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
+import { ask, base64 } from '../gateway.ts';
 import { goPrograms } from '../go-module.ts';
 import { owned } from '../owned.ts';
-import { ask, base64, Checks, until } from '../tell.ts';
+import { Checks, until } from '../tell.ts';
 
 export const coredns: Client = {
   name: 'coredns',

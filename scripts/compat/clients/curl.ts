@@ -2,8 +2,9 @@
 import { spawn } from 'node:child_process';
 import type { Client, Log } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
+import { base64 } from '../gateway.ts';
 import { password } from '../guard.ts';
-import { base64, Checks } from '../tell.ts';
+import { Checks } from '../tell.ts';
 import { step } from '../workshop.ts';
 
 interface Asked {

@@ -5,8 +5,9 @@ import { freePorts } from '../../../cluster/layout.ts';
 import { Background } from '../background.ts';
 import type { Check, Client, Log } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
+import { ask } from '../gateway.ts';
 import { goPrograms } from '../go-module.ts';
-import { ask, until } from '../tell.ts';
+import { until } from '../tell.ts';
 
 /** RFC 9113 §3.3 and §3.4 allow this; see docs/operate/networking.md. */
 const allowedFailure = 'cleartext http2/3.5 Sends invalid connection preface';

@@ -7,7 +7,8 @@ import { cacheHere, findEtcd } from '../../etcd/program.ts';
 import { Background } from '../background.ts';
 import type { Check, Log } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
-import { base64, Checks, until } from '../tell.ts';
+import { base64 } from '../gateway.ts';
+import { Checks, until } from '../tell.ts';
 import { step } from '../workshop.ts';
 
 const ttlSeconds = 10;
