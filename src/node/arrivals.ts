@@ -35,7 +35,7 @@ export class Arrivals {
 
   receive(message: PeerMessage, nowMs: number): void {
     const { raft, peers, clients, agreement, health } = this.#parts;
-    health.messageFrom(message.from);
+    if (!health.accepts(message)) return;
     switch (message.type) {
       case 'health':
         health.receive(message);

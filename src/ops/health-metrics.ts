@@ -6,13 +6,19 @@ export interface HealthFigures {
   readonly members: readonly bigint[];
   readonly problems: readonly Problem[];
   readonly slowLeaderTransfers: number;
+  readonly pendingMs: { readonly wal: number; readonly backend: number };
 }
 
 const kinds: readonly ProblemKind[] = ['slow_disk', 'hung_disk', 'slow_link', 'one_way_link', 'unreachable', 'cut_off'];
 
 export class HealthMetrics {
   /** Read at each scrape. */
-  figures = (): HealthFigures => ({ members: [], problems: [], slowLeaderTransfers: 0 });
+  figures = (): HealthFigures => ({
+    members: [],
+    problems: [],
+    slowLeaderTransfers: 0,
+    pendingMs: { wal: 0, backend: 0 },
+  });
 
   constructor(registry: Registry) {
     const figures = (): HealthFigures => this.figures();
@@ -27,6 +33,15 @@ export class HealthMetrics {
         for (const member of members)
           for (const problem of kinds) this.set({ member: member.toString(16), problem }, 0);
         for (const { member, kind } of problems) this.set({ member: member.toString(16), problem: kind }, 1);
+      },
+    });
+    new Gauge({
+      name: 'leasehold_disk_write_pending_seconds',
+      help: 'Age of the unfinished write to the WAL or the backend, or 0. The latency histograms count only finished writes.',
+      labelNames: ['file'],
+      registers: [registry],
+      collect() {
+        for (const [file, ms] of Object.entries(figures().pendingMs)) this.set({ file }, ms / 1_000);
       },
     });
     new Counter({

@@ -214,11 +214,6 @@ export class Raft {
     return beginTransfer(this.#core, target);
   }
 
-  /** Gives up leadership without choosing a successor. */
-  stepDown(): void {
-    this.#core.becomeFollower(this.term, NO_MEMBER);
-  }
-
   /** Tells a leader whether a follower is too slow to be a good successor. */
   markSlow(member: MemberId, isSlow: boolean): void {
     const progress = this.#core.leading?.followers.get(member);

@@ -29,17 +29,27 @@ test('V3: held without a leader for the whole hold, or past its deadline, a ques
   expect(questions.count).toBe(1);
 });
 
-test('aimed at another member, a question that hangs for an election timeout is asked again, in its old place', () => {
+test('a forwarded query without a response is resent after a quarter of an election timeout, in its original order', () => {
   const questions = new LeaseQueries(holdMs);
   submitted(questions, 1n);
   expect(aimed(questions, 5)).toEqual([1n]);
-  submitted(questions, 2n, 5_000, 900);
-  questions.expire(999, true, true);
+  submitted(questions, 2n, 5_000, 200);
+  questions.expire(249, true, true);
   expect(questions.heldCount).toBe(1);
-  questions.expire(1_000, true, false);
+  questions.expire(250, true, false);
   expect(questions.heldCount).toBe(1);
-  questions.expire(1_000, true, true);
+  questions.expire(250, true, true);
   expect(aimed(questions, 5)).toEqual([1n, 2n]);
+});
+
+test('under load, queries are resent only after a whole election timeout', () => {
+  const queries = new LeaseQueries(holdMs);
+  for (let id = 1n; id <= 1_000n; id++) submitted(queries, id);
+  aimed(queries, 5);
+  queries.expire(999, true, true);
+  expect(queries.heldCount).toBe(0);
+  queries.expire(1_000, true, true);
+  expect(queries.heldCount).toBe(1_000);
 });
 
 test('an answer counts once; "unavailable" asks again, of the next leader at once', () => {

@@ -97,7 +97,7 @@ test('a forwarded question that may be lost is asked again', () => {
   const lone = new LoneNode().follow(2, [empty(2, 2)], 2).ask('timeToLive', 7n);
   const asked = (): number => lone.sent.filter((message) => message.type === 'forwardQueries').length;
   expect(asked()).toBe(1);
-  for (let i = 0; i < 11; i++) lone.tick().follow(2, [], 2);
+  for (let i = 0; i < 3; i++) lone.tick().follow(2, [], 2);
   expect(asked()).toBe(2);
   // And at once where another leads now.
   lone.follow(3, [], 2, 3n);

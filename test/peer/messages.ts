@@ -23,6 +23,7 @@ export const messageTypes: readonly PeerMessage['type'][] = [
   'tellDigest',
   'otherDigest',
   'handOver',
+  'health',
 ];
 
 /** A safe integer with all sizes about equally likely. */
@@ -118,6 +119,14 @@ export function anyMessageOf(prng: Prng, type: PeerMessage['type'], from: bigint
       return { ...ends, type, index: number(), entryTerm: number(), digest: anyDigest(prng) };
     case 'otherDigest':
       return { ...ends, type, index: number(), digest: anyDigest(prng), agreed: flag() };
+    case 'health': {
+      const times = ['sentMs', 'echoMs', 'echoDelayMs', 'diskMs', 'diskPendingMs', 'linkMs'].map((name) => [
+        name,
+        number(),
+      ]);
+      const flags = { isCoolingDown: flag(), wantsResponse: flag() };
+      return { ...ends, type, leader: prng.uint64(), ...Object.fromEntries(times), ...flags };
+    }
     case 'handOver':
       return { ...ends, type, index: number(), entryTerm: number(), leases: anyBytes(prng, 100) };
   }

@@ -1,4 +1,4 @@
-/** Measures the latency of WAL writes, including the write that has not finished. */
+/** Measures the latency of a sequence of writes, including the write that has not finished. */
 
 /** The disk counts as slow between writes if this many writes in a row were slow. */
 const recentWrites = 3;
@@ -14,8 +14,9 @@ export class DiskLatency {
   /** The longest write that finished since the last sample. */
   #longestMs = 0;
 
+  /** Does nothing while a write is unfinished. */
   writeStarted(nowMs: number): void {
-    this.#startedMs = nowMs;
+    this.#startedMs ??= nowMs;
   }
 
   writeFinished(nowMs: number): void {

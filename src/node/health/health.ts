@@ -3,16 +3,17 @@
  * All members exchange health reports, followers too, so each can tell whether a fault is its own or the leader's (decision 0049).
  *
  * The reports lead to three actions, which together keep V13. A member that is cut off sends its clients elsewhere. A slow leader gives up
- * leadership. The followers of a leader that has stepped down start an election at once. Safety depends on none of them.
+ * leadership. Followers replace a leader that does not respond to them. Safety depends on none of them.
  */
 import type { LessorClock } from '../../primary/clock.ts';
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { type MemberId, NO_MEMBER } from '../../store/entry.ts';
 import type { NodeOptions } from '../options.ts';
-import type { HealthReport } from '../peer-message.ts';
+import type { HealthReport, PeerMessage } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
 import { DiskLatency } from './disk-latency.ts';
+import { LeaderMonitor } from './leader-monitor.ts';
 import { PeerHealth, reportsPerTimeout } from './peer-health.ts';
 import { type Latency, SlowLeader } from './slow-leader.ts';
 import { Slowness } from './slowness.ts';
@@ -27,12 +28,16 @@ export interface Problem {
 
 /** A follower applies nothing while its disk hangs. After this many election timeouts it counts as cut off. */
 const hungFollowerTimeouts = 3;
+/** A backend write can be large or wait for a repair, so it counts as hung only after this time. */
+const backendWriteMsMax = 60_000;
 
 type Clock = Pick<LessorClock, 'hostMs' | 'nowMs'>;
 
 export class Health {
   readonly disk = new DiskLatency();
+  readonly backend = new DiskLatency();
   readonly slowLeader: SlowLeader;
+  readonly #leaderMonitor: LeaderMonitor;
   readonly #raft: Raft;
   readonly #ports: Ports;
   readonly #clock: Clock;
@@ -53,6 +58,7 @@ export class Health {
     this.#timeoutMs = ticksPerTimeout * options.tickMs;
     this.#ticksPerInterval = Math.ceil(ticksPerTimeout / reportsPerTimeout);
     this.#diskSlowness = new Slowness(this.#timeoutMs);
+    this.#leaderMonitor = new LeaderMonitor(raft);
     this.slowLeader = new SlowLeader(raft, ports, this.#timeoutMs);
   }
 
@@ -74,24 +80,30 @@ export class Health {
     this.#latency = { diskMs: Math.round(this.disk.sample(this.#clock.nowMs)), linkMs: this.#majorityRoundTripMs() };
     this.#diskSlowness.add(this.#latency.diskMs);
     if (!isApplying) this.slowLeader.check(this.#latency, this.#peers);
+    this.#leaderMonitor.check(this.#peers);
     this.#updateCutOff();
     for (const [member, peer] of this.#peers) this.#send(member, peer, !peer.isReachable);
   }
 
   receive(report: HealthReport): void {
-    const { from, term, leader } = report;
+    const { from } = report;
     const peer = this.#peers.get(from);
     if (peer === undefined) return;
-    peer.received(report, this.#clock.hostMs);
-    const hasSteppedDown = from === this.#raft.leader && term === this.#raft.term && leader !== from;
-    if (hasSteppedDown) this.#raft.linkLost(from);
+    peer.received(report, this.#clock.hostMs, this.#latency.linkMs);
+    this.#leaderMonitor.received(report);
     this.#updateCutOff();
     if (report.wantsResponse) this.#send(from, peer, false);
   }
 
-  /** Call for every message. A member that is cut off probes the sender, so that it recovers in one round trip. */
-  messageFrom(member: MemberId): void {
-    const peer = this.isCutOff ? this.#peers.get(member) : undefined;
+  /** Call for every message from a peer. Returns false if it must be dropped. */
+  accepts(message: PeerMessage): boolean {
+    if (this.isCutOff) this.#probe(message.from);
+    return !this.#leaderMonitor.ignores(message);
+  }
+
+  /** Requests a report at once, so that this member serves again one round trip after its links work. */
+  #probe(member: MemberId): void {
+    const peer = this.#peers.get(member);
     if (peer === undefined || peer.isReachable || peer.isProbed) return;
     peer.isProbed = true;
     this.#send(member, peer, true);
@@ -102,13 +114,24 @@ export class Health {
     const add = (member: MemberId, kind: ProblemKind | undefined): void => {
       if (kind !== undefined) problems.push({ member, kind });
     };
-    add(this.#raft.id, this.#diskProblem(this.disk.pendingMs(this.#clock.nowMs), this.#diskSlowness));
+    add(this.#raft.id, this.#diskProblem(this.#diskPendingMs(), this.#diskSlowness));
     add(this.#raft.id, this.isCutOff ? 'cut_off' : undefined);
     for (const [member, peer] of this.#peers) {
       if (peer.isSending) add(member, this.#diskProblem(peer.report?.diskPendingMs ?? 0, peer.disk));
       add(member, linkProblem(peer));
     }
     return problems;
+  }
+
+  /** The ages of the unfinished writes. */
+  get pendingMs(): { readonly wal: number; readonly backend: number } {
+    const { nowMs } = this.#clock;
+    return { wal: this.disk.pendingMs(nowMs), backend: this.backend.pendingMs(nowMs) };
+  }
+
+  #diskPendingMs(): number {
+    const { wal, backend } = this.pendingMs;
+    return Math.max(wal, backend > backendWriteMsMax ? backend : 0);
   }
 
   #diskProblem(pendingMs: number, { isSlow }: Slowness): ProblemKind | undefined {
@@ -158,7 +181,7 @@ export class Health {
 
   #send(to: MemberId, peer: PeerHealth, wantsResponse: boolean): void {
     const { id, term, leader } = this.#raft;
-    const { hostMs, nowMs } = this.#clock;
+    const { hostMs } = this.#clock;
     this.#ports.peers.send(to, {
       type: 'health',
       from: id,
@@ -168,7 +191,7 @@ export class Health {
       sentMs: Math.round(hostMs),
       ...peer.echo(hostMs),
       ...this.#latency,
-      diskPendingMs: Math.round(this.disk.pendingMs(nowMs)),
+      diskPendingMs: Math.round(this.#diskPendingMs()),
       isCoolingDown: this.slowLeader.isCoolingDown,
       wantsResponse,
     });

@@ -12,6 +12,8 @@ import { Slowness } from './slowness.ts';
 export const reportsPerTimeout = 5;
 /** Two members send at different moments, so a healthy link can go this many intervals without a new echo. */
 const normalSilence = 2;
+/** One latency is much higher than another from this ratio on. */
+export const muchSlower = 4;
 /** The share of a peer's peak latency that is still remembered one interval later. */
 const peakDecay = 0.8;
 
@@ -20,6 +22,7 @@ export class PeerHealth {
   #receivedMs = 0;
   #intervalsWithoutReport = 0;
   #intervalsWithoutEcho = 0;
+  #intervalsWithoutTimelyEcho = 0;
   #lastRoundTripMs = 0;
   #longestRoundTripMs = 0;
   /** The peer's latest report. */
@@ -49,21 +52,30 @@ export class PeerHealth {
     return this.#intervalsWithoutEcho < reportsPerTimeout;
   }
 
-  /** Whether a request to the peer gets its response within about an election timeout. */
+  /** Whether a timely echo arrived within about an election timeout. */
   get isReachable(): boolean {
-    return this.isReceiving && this.#lastRoundTripMs < this.#timeoutMs;
+    return this.#intervalsWithoutTimelyEcho < reportsPerTimeout;
   }
 
-  /** Whether the peer is reachable and no echo is overdue. */
+  /** Whether no echo is overdue or late. */
   get isResponsive(): boolean {
-    return this.isReachable && this.#intervalsWithoutEcho <= normalSilence;
+    return this.#intervalsWithoutTimelyEcho <= normalSilence;
   }
 
-  received(report: HealthReport, hostMs: number): void {
+  /** Whether the peer has failed to respond in time for at least a whole election timeout. */
+  get hasTimedOut(): boolean {
+    return this.#intervalsWithoutTimelyEcho >= reportsPerTimeout + normalSilence;
+  }
+
+  /** `ownLinkMs`: this member's round-trip time to a majority. */
+  received(report: HealthReport, hostMs: number, ownLinkMs: number): void {
     if (report.echoMs > 0 && report.echoMs !== this.report?.echoMs) {
       this.#intervalsWithoutEcho = 0;
       this.#lastRoundTripMs = Math.max(0, hostMs - report.echoMs - report.echoDelayMs);
       this.#longestRoundTripMs = Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs);
+      // A renewal can take five round trips. A slow link still counts if neither end has much faster ones, as there is no alternative.
+      const timelyMs = Math.max(this.#timeoutMs / 2, muchSlower * Math.min(ownLinkMs, report.linkMs));
+      if (this.#lastRoundTripMs < timelyMs) this.#intervalsWithoutTimelyEcho = 0;
     }
     this.report = report;
     this.#receivedMs = hostMs;
@@ -79,6 +91,7 @@ export class PeerHealth {
   endInterval(): void {
     this.#intervalsWithoutReport++;
     this.#intervalsWithoutEcho++;
+    this.#intervalsWithoutTimelyEcho++;
     const overdueMs = ((this.#intervalsWithoutEcho - normalSilence) * this.#timeoutMs) / reportsPerTimeout;
     this.roundTripMs = Math.min(this.#timeoutMs, Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs, overdueMs));
     this.#longestRoundTripMs = 0;

@@ -6,11 +6,9 @@ import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { type MemberId, NO_MEMBER } from '../../store/entry.ts';
 import type { Ports } from '../ports.ts';
-import { type PeerHealth, reportsPerTimeout } from './peer-health.ts';
+import { muchSlower, type PeerHealth, reportsPerTimeout } from './peer-health.ts';
 import { Slowness, slowThresholdMs } from './slowness.ts';
 
-/** A successor must be this many times faster. */
-const speedupMin = 4;
 /**
  * Client load follows the leader, so it can slow down the successor too. For 600 election timeouts after a transfer, the whole cluster
  * therefore uses a higher threshold, which only a latency that endangers leases exceeds.
@@ -52,11 +50,11 @@ export class SlowLeader {
       return;
     }
     const latencyMs = own.diskMs + own.linkMs;
-    const acceptableMs = Math.max(latencyMs / speedupMin, slowThresholdMs(this.#timeoutMs));
+    const acceptableMs = Math.max(latencyMs / muchSlower, slowThresholdMs(this.#timeoutMs));
     for (const [member, peer] of peers) raft.markSlow(member, peer.peakLatencyMs > acceptableMs);
     const isOutperformed = hasQuorum(raft.configuration, (voter) => {
       const peer = peers.get(voter);
-      return peer?.report !== undefined && peer.isSending && peer.peakLatencyMs * speedupMin < latencyMs;
+      return peer?.report !== undefined && peer.isSending && peer.peakLatencyMs * muchSlower < latencyMs;
     });
     this.#slowness.add(isOutperformed ? latencyMs : 0, this.#thresholdMs(peers));
     if (this.#slowness.isSlow && raft.transferTarget === NO_MEMBER) this.#giveUp(own);
@@ -68,9 +66,7 @@ export class SlowLeader {
   }
 
   #giveUp(own: Latency): void {
-    // A transfer needs two round trips within an election timeout. Over slower links, an election among the others is faster.
-    if (own.linkMs > this.#timeoutMs / 2) this.#raft.stepDown();
-    else if (!this.#raft.transfer(NO_MEMBER)) return;
+    if (!this.#raft.transfer(NO_MEMBER)) return;
     this.#slowness.reset();
     this.#cooldown = cooldownIntervals;
     this.transfers++;

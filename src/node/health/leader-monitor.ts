@@ -1,0 +1,48 @@
+/**
+ * Replaces a leader that a majority cannot use (V13). Raft waits for heartbeats to stop, but they keep arriving from a leader that receives
+ * nothing, or whose links delay every message. Such a leader cannot announce a transfer in time either, so its followers decide: they
+ * ignore it and start a pre-vote, which still needs a majority.
+ */
+import { hasQuorum } from '../../raft/quorum.ts';
+import type { Raft } from '../../raft/raft.ts';
+import { type MemberId, NO_MEMBER } from '../../store/entry.ts';
+import type { HealthReport, PeerMessage } from '../peer-message.ts';
+import { type PeerHealth, reportsPerTimeout } from './peer-health.ts';
+
+/** If no election succeeds within this many intervals, the followers accept the leader again for `retryIntervals`. */
+const ignoreIntervals = reportsPerTimeout;
+const retryIntervals = 4 * reportsPerTimeout;
+
+export class LeaderMonitor {
+  readonly #raft: Raft;
+  /** The last attempt to replace a leader. */
+  #attempt = { leader: NO_MEMBER, term: 0, intervals: 0 };
+
+  constructor(raft: Raft) {
+    this.#raft = raft;
+  }
+
+  /** Whether a message must be dropped, because it would make this member follow the leader that it is replacing. */
+  ignores({ type, from, term }: PeerMessage): boolean {
+    const attempt = this.#attempt;
+    if (term !== attempt.term || attempt.intervals >= ignoreIntervals) return false;
+    return from === attempt.leader && (type === 'append' || type === 'heartbeat');
+  }
+
+  /** A leader that has stepped down says so in its next report. */
+  received({ from, term, leader }: HealthReport): void {
+    if (from === this.#raft.leader && term === this.#raft.term && leader !== from) this.#raft.linkLost(from);
+  }
+
+  /** Call once per report interval. */
+  check(peers: ReadonlyMap<MemberId, PeerHealth>): void {
+    const { id, leader, term, configuration } = this.#raft;
+    if (++this.#attempt.intervals < ignoreIntervals + retryIntervals && term === this.#attempt.term) return;
+    if (peers.get(leader)?.hasTimedOut !== true) return;
+    const agrees = (peer: PeerHealth | undefined): boolean =>
+      peer?.isResponsive === true && peer.report?.leader !== leader;
+    if (!hasQuorum(configuration, (voter) => voter === id || agrees(peers.get(voter)))) return;
+    this.#attempt = { leader, term, intervals: 0 };
+    this.#raft.linkLost(leader);
+  }
+}
