@@ -25,6 +25,7 @@ export const dataFormats: readonly DataFormat[] = [
   { number: 3, release: '0.2.0', allows: 'users, roles and callers' },
   { number: 4, release: '0.2.0', allows: 'causes of deletions, txns that make leases, freeze' },
   { number: 5, release: '0.2.0', allows: 'version files beside LevelDB' },
+  { number: 6, release: '0.3.0', allows: 'revision bumps in the log' },
 ];
 
 /** Format of a directory whose image was converted from an older image format; releases before 0.1.0 delete such an image. */
@@ -42,6 +43,9 @@ export const extrasDataFormat = 4;
 /** Format of an image with version files. It concerns one member's disk alone, see decision 0041. */
 export const versionFilesDataFormat = 5;
 
+/** Format of the `bump` command and of an image that awaits one. Only recovered clusters use it, see decision 0053. */
+export const bumpDataFormat = 6;
+
 /** Whether a directory in this format takes version files: no release reads it and not them, so they close no way back. */
 export function allowsVersionFiles(format: number): boolean {
   return format >= extrasDataFormat;
@@ -53,17 +57,18 @@ export function sharedDataFormat(format: number): number {
 }
 
 /** First byte of a commands entry: by the newest that is in it. */
-export const entryFormats = { plain: 1, withUsers: 2, withExtras: 3 } as const;
+export const entryFormats = { plain: 1, withUsers: 2, withExtras: 3, withBump: 4 } as const;
 
 /** The data format that a log needs before it holds a commands entry with this first byte. */
 export function dataFormatOfEntry(entryFormat: number | undefined): number {
+  if (entryFormat === entryFormats.withBump) return bumpDataFormat;
   if (entryFormat === entryFormats.withExtras) return extrasDataFormat;
   return entryFormat === entryFormats.withUsers ? usersDataFormat : oldestDataFormat;
 }
 
 /** Lowest and highest format this program reads. */
 export const oldestDataFormat = 1;
-export const newestDataFormat = 5;
+export const newestDataFormat = 6;
 
 /** The first release that knows `format`; undefined for formats of later programs. */
 export function releaseOfDataFormat(format: number): string | undefined {

@@ -5,7 +5,7 @@
 import { Unpackr } from 'msgpackr/unpack';
 
 /** First bytes of an entry's payload. */
-const knownFormats: readonly unknown[] = [1, 2, 3];
+const knownFormats: readonly unknown[] = [1, 2, 3, 4];
 const lengthBytes = 4;
 const unpackr = new Unpackr({ useRecords: false, int64AsType: 'bigint' });
 

@@ -140,6 +140,8 @@ function operation(tuple: Tuple, keyText: KeyText): Part {
       return line('freeze', time('for', tuple.number()), plain('by', tuple.text()), plain('why', tuple.text()));
     case 20:
       return line('freeze-left', time('before', tuple.number()), time('left', tuple.number()));
+    case 22:
+      return line('bump', plain('revision', tuple.number()), plain('only-if-pending', tuple.number()));
     default:
       throw new Unreadable(`a command of kind ${kind}, which this version does not know`);
   }

@@ -41,6 +41,12 @@ const usedFlags: readonly MemberFlag[] = [
       kind: 'switch',
     },
   ),
+  used(
+    'bump-revision-on-start',
+    'false',
+    'For recovery: move the revision to the Unix time in microseconds and compact all history',
+    { kind: 'switch', own: true },
+  ),
   used('discovery-endpoints', '', 'First start only. Endpoints of the etcd or leasehold cluster used for discovery'),
   used('discovery-token', '', 'First start only. Cluster identifier in the discovery service'),
   used('discovery-request-timeout', '5s', 'Timeout of requests to the discovery service', { kind: 'duration' }),

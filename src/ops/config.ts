@@ -41,6 +41,7 @@ export interface MemberConfig extends Addresses {
   readonly initialClusterToken: string;
   /** The member leaves its cluster and is a new one by itself, unless the last start had the flag too. */
   readonly forceNewCluster: boolean;
+  readonly bumpRevisionOnStart: boolean;
   /** Replaces the list at a first start. */
   readonly discovery: Discovery | undefined;
   /** By member name: the address to dial instead of its peer URL. */
@@ -181,6 +182,7 @@ function build(values: Values): MemberConfig {
     initialClusterState: choice(values, 'initial-cluster-state', ['new', 'existing']),
     initialClusterToken: values.text('initial-cluster-token'),
     forceNewCluster: switchOf(values, 'force-new-cluster'),
+    bumpRevisionOnStart: switchOf(values, 'bump-revision-on-start'),
     heartbeatMs,
     electionMs,
     quotaBytes: numbers.quota(),

@@ -7,8 +7,8 @@ import { type MemberConfig, memberSpecs, readConfig } from '../ops/config.ts';
 
 export interface RestoreOrder {
   readonly source: string;
-  /** How far the new revision lies above the last one of the source. */
-  readonly bump: number;
+  /** Added to the source's revision. If undefined, the new cluster derives its revision from the clock. */
+  readonly bump: number | undefined;
   readonly skipHashCheck: boolean;
   readonly withoutUsers: boolean;
   readonly config: MemberConfig;
@@ -20,8 +20,6 @@ export type OrderRead =
   | { readonly type: 'print'; readonly text: string }
   | { readonly type: 'refused'; readonly line: string; readonly exitCode: number };
 
-/** More than any cluster wrote since its last backup. */
-const defaultBump = 1_000_000_000;
 const bumpMax = 2 ** 50;
 
 const ownSpecs: readonly FlagSpec[] = [
@@ -32,32 +30,32 @@ const ownSpecs: readonly FlagSpec[] = [
   { name: 'initial-memory-map-size', kind: 'value' },
 ];
 
-const help = `leasehold restore: makes the data directory of a new cluster's member from a backup
+const help = `leasehold restore: creates the data directory for a member of a new cluster from a backup
 
 Usage:
   leasehold restore SOURCE --data-dir=DIR [flags]
 
-SOURCE is one of these, and is only read:
-  a file of \`leasectl snapshot save\` or \`etcdctl snapshot save\`
-  the data directory of an etcd that is stopped
-  the data directory of a member that is stopped: the way out when a majority is lost for good
+SOURCE is never modified. It is one of:
+  a file from \`leasectl snapshot save\` or \`etcdctl snapshot save\`
+  the data directory of a stopped etcd
+  the data directory of a stopped leasehold member
 
-Run it once for each member of the new cluster, on the same source and with the same --initial-cluster, and start them all.
-Keys keep their versions, and leases what was left of them. The new revisions lie far above the old ones: watchers from
-before hear that theirs is compacted and read anew, and storage that remembers a lock's token sees higher ones only.
+Run it once for each member, with the same source and the same --initial-cluster, then start all members.
+Keys keep their versions and leases keep their remaining TTL. Before the new cluster serves, it moves its revision to the
+Unix time in microseconds, so fencing tokens keep rising and old watchers get a compaction error and resynchronize.
 
 Flags and their defaults:
-  --data-dir                                     Where the member is made; it must hold none (<name>.leasehold)
+  --data-dir                                     Directory to create the member in (<name>.leasehold)
   --name 'default'                               This member's name
   --initial-cluster                              All members: n1=http://host:2380,n2=… (this one alone)
   --initial-advertise-peer-urls                  Where other members reach this one ('http://127.0.0.1:2380')
-  --initial-cluster-token 'etcd-cluster'         Keeps clusters with the same members apart
-  --bump-revision '${defaultBump}'                   How far the new revisions lie above the old ones, 1 at least
-  --mark-compacted                               Always so
-  --skip-hash-check                              Take a copy of etcd's db, which has no hash at its end
-  --without-users                                Leave users and roles behind: everybody can then do anything
+  --initial-cluster-token 'etcd-cluster'         Distinguishes clusters that have the same members
+  --bump-revision                                Add exactly this number to the source's revision instead of using the clock
+  --mark-compacted                               Accepted for compatibility with etcdutl; always on
+  --skip-hash-check                              Accept a copy of etcd's db file, which has no trailing hash
+  --without-users                                Omit users and roles, which disables authentication
 
-Other flags, variables and the configuration file of the member are read as the member reads them.
+The member's other flags, environment variables and configuration file are also accepted.
 `;
 
 /** `argv`: what follows the word restore. Never throws for user input. */
@@ -80,10 +78,10 @@ export function readOrder(argv: readonly string[], env: Readonly<Record<string, 
   for (const { name, kind } of ownSpecs)
     if (kind === 'switch' && parseSwitch(flags.get(name) ?? 'false') === undefined)
       return refused(2, `--${name}: ${JSON.stringify(flags.get(name))} is neither true nor false`);
-  const bump = parseWhole(flags.get('bump-revision') ?? String(defaultBump));
-  if (bump === undefined || bump < 1 || bump > bumpMax) {
-    const why = 'clients would take old revisions for new ones';
-    return refused(2, `--bump-revision: ${flags.get('bump-revision')} is not a number from 1 on; with 0 ${why}`);
+  const bumpText = flags.get('bump-revision');
+  const bump = bumpText === undefined ? undefined : (parseWhole(bumpText) ?? 0);
+  if (bump !== undefined && (bump < 1 || bump > bumpMax)) {
+    return refused(2, `--bump-revision: ${bumpText} is not a number from 1 to 2^50; omit it to use the clock`);
   }
   const isOwn = (name: string): boolean => ownSpecs.some((own) => own.name === name);
   const rest = [...flags].filter(([name]) => !isOwn(name)).map(([name, value]) => `--${name}=${value}`);

@@ -6,7 +6,7 @@
 import { realpath, rmdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { emptyBytes } from '../base/bytes.ts';
-import { oldestDataFormat, usersDataFormat } from '../base/data-format.ts';
+import { bumpDataFormat, oldestDataFormat, usersDataFormat } from '../base/data-format.ts';
 import { createMember, memberExists } from '../disk/data-dir.ts';
 import { DataDirError, fileSystemError, isFileSystemAnswer } from '../disk/data-dir-error.ts';
 import { type DataPaths, dataPaths } from '../disk/data-paths.ts';
@@ -26,14 +26,18 @@ import {
 import { settle } from '../server/first-members.ts';
 import { systemAddresses } from '../server/network-places.ts';
 import { StartFailure } from '../server/start-failure.ts';
+import { bumpedRevisionMax, fixedBump } from '../state/bump.ts';
 import { NO_MEMBER } from '../store/entry.ts';
 import { encodeMembership } from '../store/membership.ts';
 import { RestoreMistake } from './mistake.ts';
 import { type RestoreOrder, readOrder } from './order.ts';
 import { Progress } from './progress.ts';
-import { makeRestoredImage, restoredAt, type TakeOps } from './restored-image.ts';
+import { makeRestoredImage, type RestoredRevision, restoredAt, type TakeOps } from './restored-image.ts';
 import { holdsMember, openSource, placeOfSource } from './source.ts';
 import { summaryOf } from './summary.ts';
+
+/** Higher revisions come from a clock: this is September 2001 in microseconds. */
+const clockRevisionMin = 1e15;
 
 /** Resolves with the process's exit code; never rejects. `argv`: what follows the word restore. */
 export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
@@ -124,13 +128,11 @@ async function restoreInto(paths: DataPaths, place: string, order: RestoreOrder,
   const { bump, config } = order;
   const source = await openSource(place, { ...order, scratch: join(paths.memberNew, 'source'), progress });
   const { contents } = source;
-  const revision = contents.revision + bump;
-  if (!Number.isSafeInteger(revision))
-    throw new RestoreMistake(`--bump-revision: ${contents.revision} and ${bump} are more than 2^53; give less`);
+  const start = restoredRevision(contents.revision, bump);
   // A first pass writes nothing: it finds damage, and the digest that the ids are made of.
   const judged = await makeRestoredImage(
     contents,
-    revision,
+    start,
     emptyBytes,
     async () => undefined,
     (keys) => progress.show(`reading: ${keys} keys`),
@@ -139,16 +141,29 @@ async function restoreInto(paths: DataPaths, place: string, order: RestoreOrder,
   const self = membership.members.find(({ name }) => name === config.name);
   if (self === undefined) throw new RestoreMistake(`--initial-cluster: does not name this member, ${config.name}`);
   const pace = progress.of('writing', judged.keys);
+  const contentsFormat = contents.auth().length === 0 ? oldestDataFormat : usersDataFormat;
   await createMember(paths, {
     identity: { clusterId, memberId: self.id },
     membership,
     base: restoredAt,
-    dataFormat: contents.auth().length === 0 ? oldestDataFormat : usersDataFormat,
+    dataFormat: start.bumpPending ? bumpDataFormat : contentsFormat,
     initial: { hardState: { term: restoredAt.term, vote: NO_MEMBER, commit: restoredAt.index }, entries: [] },
     fill: async (image) =>
-      void (await makeRestoredImage(contents, revision, encodeMembership(membership), writerOf(image), pace)),
+      void (await makeRestoredImage(contents, start, encodeMembership(membership), writerOf(image), pace)),
   });
-  return summaryOf({ order, source, place, paths, revision, state: judged, clusterId, self, membership });
+  return summaryOf({ order, source, place, paths, ...start, state: judged, clusterId, self, membership });
+}
+
+/** Does not read the clock, because members that are restored at different times must get equal images. */
+function restoredRevision(source: number, bump: number | undefined): RestoredRevision {
+  if (bump !== undefined) {
+    if (Number.isSafeInteger(source + bump)) return { revision: source + bump, bumpPending: false };
+    throw new RestoreMistake(`--bump-revision: ${source} plus ${bump} exceeds 2^53; use a smaller value`);
+  }
+  if (source + 2 * fixedBump > bumpedRevisionMax)
+    throw new RestoreMistake(`the source's revision, ${source}, is too high for the default bump; set --bump-revision`);
+  // A revision from a clock must stay behind the clock, or two restores within 1,000 s would start at the same revision.
+  return { revision: source + (source < clockRevisionMin ? fixedBump : 1), bumpPending: true };
 }
 
 /** Equal on all members that are restored from equal states by the same flags. */

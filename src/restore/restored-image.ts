@@ -1,14 +1,9 @@
 /**
- * Makes the image of a restored member: the keys with their versions, the leases, and a new revision above all that the source ever gave
- * out. Owns that jump. Everything up to the new revision counts as compacted, so watchers from before are told to read anew, and storage
- * that remembers a fencing token never sees a lower one. Invariants: K2, K6, D1, S8.
- *
- * A store has a change at each revision that it can show, in the formats of all releases. So at the new one stands the deletion of a key
- * that has no value: nobody misses anything, and the next compaction sweeps it.
+ * Builds the image of a restored member: the source's keys, leases and users, at a higher revision. All lower revisions are compacted, so
+ * that watchers of the old cluster resynchronize. Invariants: K2, K6, D1, S8.
  */
-import { bytesOf, emptyBytes } from '../base/bytes.ts';
 import { authRecord } from '../state/auth/codec.ts';
-import { NO_LEASE } from '../state/command.ts';
+import { markerAt, markerPrefix } from '../state/bump.ts';
 import { RecordSum } from '../state/digest.ts';
 import { quotaBytesOf } from '../state/growth.ts';
 import { type ImageMeta, metaRecord } from '../state/image-meta.ts';
@@ -16,6 +11,7 @@ import { ImageQueue } from '../state/image-queue.ts';
 import { sealed } from '../state/image-records.ts';
 import type { KeyVersion } from '../state/key-version.ts';
 import { Lessor } from '../state/lessor.ts';
+import { Numbers } from '../state/numbers.ts';
 import { stateDigest } from '../state/state-digest.ts';
 import { loneVersion } from '../state/version-writer.ts';
 import type { ImageOps } from '../store/image.ts';
@@ -26,7 +22,12 @@ export const restoredAt = { index: 1, term: 1 } as const;
 
 /** Bytes of records in one write. */
 const batchBytes = 4 * 1024 * 1024;
-const markName = 'leasehold/restored';
+
+export interface RestoredRevision {
+  readonly revision: number;
+  /** The cluster must bump the revision again, from a clock, before it serves. */
+  readonly bumpPending: boolean;
+}
 
 export interface RestoredCounts {
   readonly keys: number;
@@ -46,7 +47,7 @@ export type TakeOps = (ops: ImageOps) => Promise<void>;
 /** `configuration`: the payload of the entry that names the members. `pace` is called now and then with the number of keys done. */
 export async function makeRestoredImage(
   contents: Contents,
-  revision: number,
+  { revision, bumpPending }: RestoredRevision,
   configuration: Uint8Array,
   take: TakeOps,
   pace: (keys: number) => void,
@@ -67,17 +68,15 @@ export async function makeRestoredImage(
   for (const version of contents.versions()) {
     put(version);
     keys += 1;
-    if (version.key.startsWith(markName)) marks.add(version.key);
+    if (version.key.startsWith(markerPrefix)) marks.add(version.key);
     if (records.pendingBytes < batchBytes) continue;
     await take(records.drain());
     pace(keys);
   }
   for (const record of contents.auth()) records.putRecord(authRecord(record));
-  let mark = markName;
-  while (marks.has(mark)) mark += '.';
-  const key = bytesOf(mark);
-  const deletion = { key, modRevision: revision, sub: 0, createRevision: 0, version: 0 };
-  put(loneVersion({ ...deletion, value: emptyBytes, lease: NO_LEASE }));
+  put(loneVersion(markerAt(revision, (key) => marks.has(key))));
+  const numbers = new Numbers();
+  numbers.set('bumpPending', Number(bumpPending));
   const counters = {
     revision,
     compactRevision: revision,
@@ -86,9 +85,9 @@ export async function makeRestoredImage(
     stamps: lessor.stampsGiven,
     configuration,
   };
-  const digest = stateDigest([lessor.sum, records.sum], counters);
+  const digest = stateDigest([lessor.sum, records.sum, numbers.records.sum], counters);
   const meta: ImageMeta = { appliedIndex: restoredAt.index, appliedTerm: restoredAt.term, digest, ...counters };
   await take(records.drain());
-  await take([...lessor.drainImageOps(), sealed(metaRecord(meta))]);
+  await take([...lessor.drainImageOps(), ...numbers.records.drain(), sealed(metaRecord(meta))]);
   return { digest, keys, leases: lessor.count, quotaBytes: quotaBytes + lessor.sizeBytes };
 }

@@ -2,15 +2,14 @@
 import type { DataPaths } from '../disk/data-paths.ts';
 import type { Membership, MembershipMember } from '../store/membership.ts';
 import type { RestoreOrder } from './order.ts';
-import type { RestoredState } from './restored-image.ts';
+import type { RestoredRevision, RestoredState } from './restored-image.ts';
 import type { Source } from './source.ts';
 
-export interface Restored {
+export interface Restored extends RestoredRevision {
   readonly order: RestoreOrder;
   readonly source: Source;
   readonly place: string;
   readonly paths: DataPaths;
-  readonly revision: number;
   readonly state: RestoredState;
   readonly clusterId: bigint;
   readonly self: MembershipMember;
@@ -20,6 +19,7 @@ export interface Restored {
 /** The part of the quota that a restored state may take before a larger one is advised. */
 const quotaShareMax = 0.8;
 const gibibyte = 2 ** 30;
+const bumpNote = 'the revision moves to the Unix time in microseconds when the cluster starts; check the clocks first';
 
 export function summaryOf(restored: Restored): string {
   const { order, source, place, paths, revision, state, clusterId, self, membership } = restored;
@@ -34,6 +34,7 @@ export function summaryOf(restored: Restored): string {
     `  member      ${self.name}, id ${self.id.toString(16)}`,
     `  cluster     id ${clusterId.toString(16)}, the same for all members that are restored from this source`,
     `  revision    ${revision}, where the source had ${source.contents.revision}`,
+    ...(restored.bumpPending ? [`  note        ${bumpNote}`] : []),
     ...source.notes.map((note) => `  note        ${note}`),
     ...order.config.initialNotes.map((note) => `  note        ${note}`),
   ];

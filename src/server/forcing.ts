@@ -43,6 +43,10 @@ export async function forceNewCluster(
       index,
       term,
     });
+    if (!config.bumpRevisionOnStart) {
+      const risk = 'if this member lagged behind, fencing tokens repeat and watchers miss events';
+      log.warn(`--force-new-cluster: ${risk}; restart once with --bump-revision-on-start to prevent that`);
+    }
     return await residentOf(paths);
   } finally {
     await lock.release();

@@ -111,6 +111,7 @@ function isFrozen(command: Command): boolean {
     case 'changeMember':
     case 'authChange':
     case 'raise':
+    case 'bump':
     case 'freeze':
     case 'frozen':
       return false;

@@ -28,6 +28,7 @@ export const KIND = {
   freeze: 19,
   frozen: 20,
   txnWithLeases: 21,
+  bump: 22,
 } as const;
 /** Stand before a caller and the kind of the caller's command, which is below or above them. */
 export const BY = 16;
@@ -35,6 +36,8 @@ export const BY_ABOVE = 17;
 
 /** The format of an entry, by the first number after the origin of a command in it. */
 export function entryFormatOf(firstKind: number): number {
+  // A bump never has a caller.
+  if (firstKind >= KIND.bump) return entryFormats.withBump;
   if (firstKind >= BY_ABOVE) return entryFormats.withExtras;
   return firstKind >= KIND.authChange ? entryFormats.withUsers : entryFormats.plain;
 }
@@ -70,4 +73,5 @@ export const fieldCount = {
   raise: 2,
   freeze: 4,
   frozen: 3,
+  bump: 3,
 } as const;

@@ -99,6 +99,8 @@ function readFields(fields: Fields, kind: number): Command {
       return readAuthChange(fields);
     case KIND.raise:
       return { type: 'raise', format: fields.count() };
+    case KIND.bump:
+      return { type: 'bump', revision: fields.count(), onlyIfPending: fields.flags(1) === 1 };
     case KIND.freeze:
       return { type: 'freeze', forMs: fields.whole(), by: fields.text(), why: fields.text() };
     case KIND.frozen:

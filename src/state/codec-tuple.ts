@@ -71,6 +71,9 @@ export function writeCommand(writer: TupleWriter, { origin, command, caller }: O
     case 'raise':
       writer.whole(command.format);
       break;
+    case 'bump':
+      writer.whole(command.revision).whole(Number(command.onlyIfPending));
+      break;
     case 'freeze':
       writer.whole(command.forMs).text(command.by).text(command.why);
       break;

@@ -115,7 +115,7 @@ export function* unpacking(payload: Uint8Array): Steps<OriginatedCommand[]> {
 export function* readingCommands(payload: Uint8Array): Steps<OriginatedCommand[] | string> {
   const bytes = asBuffer(payload);
   const format = bytes[0];
-  if (format === undefined || format < entryFormats.plain || format > entryFormats.withExtras)
+  if (format === undefined || format < entryFormats.plain || format > entryFormats.withBump)
     return 'D4: a commands entry has a known format';
   const commands: OriginatedCommand[] = [];
   const cursor = new Cursor(bytes);

@@ -192,6 +192,14 @@ export interface Frozen {
   readonly leftMs: number;
 }
 
+/** Moves the store to a higher revision and compacts all history. A member proposes it during a recovery (`server/revision-bump.ts`). */
+export interface Bump {
+  readonly type: 'bump';
+  readonly revision: number;
+  /** Takes effect only in a restored state that has not been bumped yet. */
+  readonly onlyIfPending: boolean;
+}
+
 export type Command =
   | Grant
   | Revoke
@@ -209,7 +217,8 @@ export type Command =
   | AuthChange
   | Raise
   | Freeze
-  | Frozen;
+  | Frozen
+  | Bump;
 
 /** A command with its origin and caller, as stored in an entry. Without users, there are no callers. */
 export interface OriginatedCommand {

@@ -116,6 +116,12 @@ export class Compaction {
     return { revision: revisions.compacted + 1, sub: 0 };
   }
 
+  /** Ends a sweep that has reached the revisions that a bump skipped. */
+  skipGap(): void {
+    this.#position = undefined;
+    this.#kv.history.restart(this.start);
+  }
+
   /** Restores the position from an image. Returns false if it is impossible. */
   restore(position: Position | undefined): boolean {
     if (position !== undefined && (position.revision < FIRST_REVISION || this.#isOver(position))) return false;

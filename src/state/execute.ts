@@ -10,7 +10,8 @@ import type { Term } from '../store/entry.ts';
 import type { Alarms } from './alarms.ts';
 import type { Permits } from './auth/permits.ts';
 import type { Users } from './auth/users.ts';
-import type { Command, DeleteRange, OriginatedCommand } from './command.ts';
+import { applyingBump } from './bump.ts';
+import type { Bump, Command, DeleteRange, OriginatedCommand } from './command.ts';
 import { applyFreeze, applyFrozen, isFrozen } from './freeze.ts';
 import { type Kv, type Refused, refused } from './kv.ts';
 import { applyCheckpoint, applyClear, applyGrant, applyingExpire, applyRevoke, type LeaseObserver } from './lease.ts';
@@ -98,6 +99,8 @@ function execute(
       return kv.compact(command);
     case 'sweep':
       return sweeping(kv, command, openReads);
+    case 'bump':
+      return bumping(kv, numbers, command, openReads);
     case 'changeMember':
       return { type: 'done', touched: 0 };
     case 'authChange':
@@ -149,6 +152,10 @@ function* executingFor(
 function* sweeping(kv: Kv, to: Position, openReads: ReadonlySet<OpenRead<unknown>>): Steps<DoneResult> {
   for (const read of openReads) if (read.revision < kv.revisions.compacted) yield* read.settling();
   return { type: 'done', touched: yield* kv.compaction.sweeping(to) };
+}
+
+function bumping(kv: Kv, numbers: Numbers, command: Bump, openReads: StateParts['openReads']): Steps<DoneResult> {
+  return applyingBump(kv, numbers, command, (to) => sweeping(kv, to, openReads));
 }
 
 function* deleting(kv: Kv, command: DeleteRange): Steps<Result | Refused> {

@@ -55,6 +55,7 @@ export function growthBytes(command: Command): number {
     case 'sweep':
     case 'changeMember':
     case 'raise':
+    case 'bump':
     case 'freeze':
     case 'frozen':
       return 0;

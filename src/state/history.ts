@@ -45,10 +45,10 @@ export class History {
     this.revisions = revisions;
   }
 
-  /** Prepares for the versions of an image, whose revisions are restored; before `start` some may be missing. */
+  /** Makes an empty history continue at `start`, for the versions of an image or after a bump. */
   restart(start: Position): void {
-    assert(this.#starts.end === 0, 'D3: an image is restored into an empty history');
-    this.#origin = start.revision;
+    assert(this.#starts.end === this.#starts.start, 'D3: only an empty history restarts');
+    this.#origin = start.revision - this.#starts.end;
     this.#first = start.revision;
     this.#firstSub = start.sub;
   }

@@ -4,7 +4,7 @@
  * log or peers.
  */
 
-import { extrasDataFormat, oldestDataFormat, usersDataFormat } from '../base/data-format.ts';
+import { oldestDataFormat, usersDataFormat } from '../base/data-format.ts';
 import { LastKey } from '../base/key-order.ts';
 import type { ImagePiece, ImageRecord } from '../store/image.ts';
 import { RecordPack } from '../store/record-pack.ts';
@@ -19,6 +19,7 @@ import {
   type LeasePage,
   leasesIn,
 } from './image-records.ts';
+import { dataFormatOfNumber } from './numbers.ts';
 import { Opener } from './opener.ts';
 import { stateDigest } from './state-digest.ts';
 import { sumsInOrder } from './version-pack.ts';
@@ -67,7 +68,7 @@ export class ImageVerifier {
     if (typeof decoded === 'string') return this.#damage(record, decoded);
     if (decoded.type === 'unknown') return new UnknownImage(decoded.what);
     if (decoded.type === 'auth') this.dataFormat = usersDataFormat;
-    if (decoded.type === 'number') this.dataFormat = extrasDataFormat;
+    if (decoded.type === 'number') this.dataFormat = Math.max(this.dataFormat, dataFormatOfNumber(decoded.id));
     if (decoded.type === 'meta') this.#meta = decoded;
     else if (decoded.type === 'lease') this.#addLeases(decoded);
     else this.sums[decoded.type].add(room.bytes, start, end - CRC_BYTES, room.view);

@@ -167,6 +167,11 @@ export class Kv {
     this.#record(this.#add(newest, content));
   }
 
+  /** Adds the only change of the revision that a bump has moved to. */
+  addMarker(marker: VersionContent): void {
+    this.#record(this.#add(undefined, marker));
+  }
+
   /** Removes the oldest `count` versions of a key from memory and image. */
   forget(slot: KeySlot, count: number): void {
     for (let i = 0; i < count; i++) {

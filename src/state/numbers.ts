@@ -2,6 +2,8 @@
  * Single numbers of the state, each with a record of its own once it is not 0: images and digests of states without any are as ever.
  * Members of releases that cannot read them never meet one, as its command needs a newer data format. Keeps D1.
  */
+
+import { bumpDataFormat, extrasDataFormat } from '../base/data-format.ts';
 import { ImageQueue } from './image-queue.ts';
 import { numberRecord } from './image-records.ts';
 import { isSumOf } from './recount.ts';
@@ -12,7 +14,14 @@ const ids = {
   format: 1,
   /** What is left of a freeze, as of the last record of it; 0 without one. */
   frozenMs: 2,
+  /** 1 from a restore until the revision is bumped. */
+  bumpPending: 3,
 } as const;
+
+/** The data format of an image that contains the number with this id. */
+export function dataFormatOfNumber(id: number): number {
+  return id === ids.bumpPending ? bumpDataFormat : extrasDataFormat;
+}
 
 export class Numbers {
   readonly #values = new Map<number, number>();

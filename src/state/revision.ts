@@ -1,5 +1,5 @@
 /**
- * The store's revision (K2): grows by one with every command that changes a key, never otherwise. Changes of one command
+ * The store's revision (K2): grows by one with every command that changes a key, and otherwise only by a bump. Changes of one command
  * share a main revision and are numbered within it by `sub` from 0.
  */
 import { assert } from '../base/assert.ts';
@@ -59,6 +59,11 @@ export class Revisions {
     if (this.#sub === 0) return;
     this.#current += 1;
     this.#sub = 0;
+  }
+
+  skipTo(revision: number): void {
+    assert(revision > this.#current && !this.open, 'K2: a bump raises the revision between commands');
+    this.#current = revision;
   }
 
   /** Refuses reads below `revision` from then on. */

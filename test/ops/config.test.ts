@@ -43,6 +43,7 @@ describe('what is read', () => {
       initialClusterState: 'new',
       initialClusterToken: 'etcd-cluster',
       forceNewCluster: false,
+      bumpRevisionOnStart: false,
       heartbeatMs: 100,
       electionMs: 1000,
       quotaBytes: 2 * 1024 * 1024 * 1024,

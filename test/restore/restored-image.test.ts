@@ -24,7 +24,13 @@ async function restored(from: Machine, revision: number): Promise<[Machine, Rest
   const image = new ImageDouble();
   const take = async (ops: Parameters<ImageDouble['write']>[0]['ops']): Promise<void> =>
     image.write({ ops, appliedIndex: 1 });
-  const state = await makeRestoredImage(new MachineContents(from), revision, emptyBytes, take, () => undefined);
+  const state = await makeRestoredImage(
+    new MachineContents(from),
+    { revision, bumpPending: false },
+    emptyBytes,
+    take,
+    () => undefined,
+  );
   const machine = loadMachine(image.records());
   if (machine instanceof ImageDamage) throw new Error(machine.what);
   return [machine, state];

@@ -105,6 +105,11 @@ const goldens: readonly [string, Command, string][] = [
     '97cffedcba987654321003ce000111700e03d3000000000000000991aa687474703a2f2f613a31',
   ],
   ['raise', { type: 'raise', format: 4 }, '95cffedcba987654321003ce000111701204'],
+  [
+    'bump',
+    { type: 'bump', revision: 2 ** 50, onlyIfPending: true },
+    '96cffedcba987654321003ce0001117016cb431000000000000001',
+  ],
   ['freeze', { type: 'freeze', forMs: 5, by: 'a', why: 'b' }, '97cffedcba987654321003ce000111701305a161a162'],
   ['frozen', { type: 'frozen', beforeMs: 5, leftMs: 4 }, '96cffedcba987654321003ce00011170140504'],
 ];

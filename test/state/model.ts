@@ -213,6 +213,8 @@ export class Model {
         return this.#compact(command.revision);
       case 'sweep':
         return { type: 'done', touched: this.#sweep(command) };
+      case 'bump':
+        return { type: 'done', touched: command.onlyIfPending ? 0 : this.#bump(command.revision) };
       case 'authChange':
         return this.users.apply(command);
       case 'raise': {
@@ -236,6 +238,18 @@ export class Model {
       default:
         throw new Error('a command without a model');
     }
+  }
+
+  /** Only the current values remain, and one deletion at the new revision. */
+  #bump(revision: number): number {
+    if (revision <= this.revision) return 0;
+    const newest = new Map(this.versions.map((version) => [version.key, version]));
+    this.versions = this.versions.filter((version) => !version.deletes && newest.get(version.key) === version);
+    this.revision = revision - 1;
+    this.compacted = revision;
+    this.sweepAt = undefined;
+    this.#pending.push({ type: 'delete', key: 'leasehold/restored', now: undefined, before: undefined });
+    return 1;
   }
 
   #compact(revision: number): unknown {

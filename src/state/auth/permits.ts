@@ -143,6 +143,7 @@ export class Permits {
       case 'clear':
       case 'sweep':
       case 'raise':
+      case 'bump':
       case 'freeze':
       case 'frozen':
         return false;
@@ -224,6 +225,7 @@ const duties: ReadonlySet<Command['type']> = new Set([
   'sweep',
   'publish',
   'raise',
+  'bump',
   'frozen',
 ]);
 
