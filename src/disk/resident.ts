@@ -12,7 +12,8 @@ import { readMembers } from './members-file.ts';
 
 /** The second line of DISOWNED, if the member was removed from its cluster. */
 export const removedMark = 'removed';
-const removedRemedy = 'to have it back, add it as a new member, with another --data-dir';
+const removedRemedy =
+  'to have it back, add it as a new member, with an empty --data-dir (in Kubernetes, delete its volume claim)';
 
 /** The member that owns a directory. */
 export interface Resident {
