@@ -2,6 +2,8 @@
  * Runs one row against one product and prints the outcome as JSON. It is the first process of its own PID namespace, so members and
  * clients end when it exits.
  */
+
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clientTarget } from '../../cluster/layout.ts';
 import { quantile } from '../../src/base/quantile.ts';
@@ -35,15 +37,23 @@ async function measure(): Promise<Measurement> {
   const cluster = await Cluster.start({ ...server, command });
   const load = row.load === undefined ? undefined : await prepareLoad(cluster, row.load);
   const sessions = await prepareSessions(cluster);
+  const members = await targetAndPeers(cluster);
+  const delays = monitorEventLoopDelay({ resolution: 50 });
+  delays.enable();
   sessions.start();
-  const effect = await (load === undefined ? runFault(cluster, row.fault as Fault) : runLoad(load));
+  const effect = await (load === undefined ? runFault(members, row.fault as Fault) : runLoad(load));
   if (effect.count === 0) throw new Error(`the row had no effect: 0 ${effect.unit}`);
   const { latenciesMs, ...counts } = await sessions.finish<{
     lost: number;
     leaderChanges: number;
     latenciesMs: number[];
   }>();
-  return { ...counts, renewalP99Ms: quantile(Float64Array.from(latenciesMs).sort(), 0.99), effect };
+  return {
+    ...counts,
+    renewalP99Ms: quantile(Float64Array.from(latenciesMs).sort(), 0.99),
+    effect,
+    hostPauseMs: Math.round(delays.max / 1e6),
+  };
 }
 
 async function prepareSessions({ endpoints, folder }: Cluster): Promise<GoProgram> {
@@ -76,8 +86,7 @@ async function runLoad(load: GoProgram): Promise<Effect> {
   return { count: succeeded, unit: `calls served, ${failed} failed` };
 }
 
-async function runFault(cluster: Cluster, fault: Fault): Promise<Effect> {
-  const [target, ...peers] = await targetAndPeers(cluster);
+async function runFault([target, ...peers]: [Member, ...Member[]], fault: Fault): Promise<Effect> {
   const measureEffect = fault(target, peers);
   await sleep(seconds * 1_000);
   const { count, unit } = measureEffect();
