@@ -107,7 +107,7 @@ export const imageOpsPerStepMax = 250;
 
 /** Requests of a member's own clients that wait for an outcome, a round or a leader. */
 export const waitingRequestsMax = 100_000;
-/** Bytes of commands among them, and of txns that wait to be read. One counts a quarter of it at most, so that others may wait too. */
+/** Bytes of commands among them. One counts a quarter of it at most, so that others may wait too. */
 export const waitingBytesMax = 64 * 1024 * 1024;
 /** Bytes queued to one peer before messages are dropped; one message never counts more than half of it. */
 export const peerQueueBytesMax = 64 * 1024 * 1024;
@@ -118,29 +118,30 @@ export const peerPartBytes = 128 * 1024;
 /** One frame that is joined from parts: an entry may take twice the bytes of its request. */
 export const peerJoinedBytesMax = 2 * requestBytesLargest + receiveSlackBytes;
 
-/** Calls waiting in the queues of locks and elections on one member; each holds a stream and two watchers. */
-export const queueCallsMax = 10_000;
+/** Shared limit on the bytes of requests in progress or queued on one member. Each request counts 4 KiB more than its size. */
+export const pendingRequestBytesMax = 320 * 1024 * 1024;
+/** Received bytes that may wait on one HTTP/2 connection, for admission or on paused streams, before flow control stops the client. */
+export const connectionBacklogBytesMax = 32 * 1024 * 1024;
+/** Shared limit on waiting Lock and Campaign requests on one member. Each 16 KiB of a request counts as another one. */
+export const lockWaitersMax = 12_500;
 /** Attempts to remove the key of a cancelled call from a queue, an election timeout apart; after that its lease must end it. */
 export const queueLeaveAttemptsMax = 5;
 
-/** Watchers per stream, and in all. */
+/** Watchers per stream. */
 export const watchersPerStreamMax = 10_000;
-export const watchersMax = 200_000;
+/** Shared limit on watchers on one member. Each KiB of a watcher's keys counts as another one. */
+export const watchersMax = 250_000;
 /** Encoded event bytes that the transport has not taken, per watch stream, before the stream is paused. */
 export const watchStreamBufferBytesMax = 4 * 1024 * 1024;
 
-/** Client connections in all and per address; streams per connection. */
+/** Shared limit on client connections; lower if the process may open fewer files. */
 export const connectionsMax = 20_000;
-export const connectionsPerAddressMax = 10_000;
+/** Concurrent streams per connection: the default of --max-concurrent-streams. */
 export const streamsPerConnectionMax = 10_000;
-/**
- * HTTP/2 streams open on all connections: an idle keep-alive stream takes 5.5 KB of memory, an idle watch stream 6.3 KB, so all of them
- * some 0.6 GB. And bytes of their request headers as HPACK counts them, mostly half a kilobyte each.
- */
+/** Shared limit on HTTP/2 streams per client port. An idle stream takes about 6 KB of memory. */
 export const streamsMax = 100_000;
-export const streamHeadsBytesMax = 128 * 1024 * 1024;
-/** Share of both that one address may use. */
-export const streamShareOfAddress = 1 / 2;
+/** A stream counts against that limit once for each this many bytes of request headers. */
+export const streamHeaderBytes = 2_048;
 /** Commands forwarded by followers that a leader holds before it proposes them. */
 export const forwardedCommandsMax = 100_000;
 /** Bytes of these commands, counted like those above. */
@@ -288,8 +289,8 @@ export const grpcPingAnswerMsMax = 10_000;
 
 /** Length of a JSON body relative to its binary message: base64, names and white space make it longer. */
 export const jsonBytesPerMessageByteMax = 2;
-/** Bytes of incomplete JSON bodies on all connections; more are refused. */
-export const jsonBodiesBytesMax = 64 * 1024 * 1024;
+/** Shared limit on the bytes of incomplete JSON bodies per client port. */
+export const jsonBodiesBytesMax = 80 * 1024 * 1024;
 /** Nested braces and brackets of a JSON body, as in Go's encoding/json. */
 export const jsonDepthMax = 10_000;
 /** Alarms raised at once. etcd has no limit, and raises one for any member id that a client names. */

@@ -17,6 +17,16 @@ export class LinkedQueue<T extends Linked<T>> {
     return this.#first === undefined;
   }
 
+  get first(): T | undefined {
+    return this.#first;
+  }
+
+  toArray(): T[] {
+    const items: T[] = [];
+    for (let item = this.#first; item !== undefined; item = item.behind) items.push(item);
+    return items;
+  }
+
   /** An item that waits already keeps its place. */
   add(item: T): void {
     if (this.#has(item)) return;

@@ -2,6 +2,8 @@
  * Cuts a request's body into JSON values as they arrive. Holds the bytes of one value at most, and counts them against a budget for all
  * bodies; a body that breaks off gives its bytes back.
  */
+
+import type { Account } from '../base/shared-limit.ts';
 import { HeldBytes } from '../grpc/held-bytes.ts';
 import { JsonScanner, type Scanned } from './json-scan.ts';
 
@@ -13,32 +15,8 @@ export type NextValue =
   | { readonly type: 'empty' }
   | { readonly type: 'refused'; readonly why: 'tooLong' | 'tooMany' };
 
-/** Budget of bytes for all bodies together. */
-export class BodyBudget {
-  #left: number;
-
-  constructor(bytesMax: number) {
-    this.#left = bytesMax;
-  }
-
-  get left(): number {
-    return this.#left;
-  }
-
-  /** Returns false, and takes nothing, if there is too little left. */
-  take(bytes: number): boolean {
-    if (bytes > this.#left) return false;
-    this.#left -= bytes;
-    return true;
-  }
-
-  giveBack(bytes: number): void {
-    this.#left += bytes;
-  }
-}
-
 export class JsonBody {
-  readonly #budget: BodyBudget;
+  readonly #budget: Account;
   readonly #valueBytesMax: number;
   readonly #scanner = new JsonScanner();
   /** Start of an incomplete value, already read by the scanner. */
@@ -48,7 +26,7 @@ export class JsonBody {
   #unread: Buffer = Buffer.alloc(0);
   #over: NextValue | undefined;
 
-  constructor(budget: BodyBudget, valueBytesMax: number) {
+  constructor(budget: Account, valueBytesMax: number) {
     this.#budget = budget;
     this.#valueBytesMax = valueBytesMax;
   }
@@ -92,7 +70,7 @@ export class JsonBody {
     // White space between values is not kept.
     if (!this.#scanner.started || chunk.length === 0) return { type: 'more' };
     if (this.#heldBytes + chunk.length > this.#valueBytesMax) return this.#end({ type: 'refused', why: 'tooLong' });
-    if (!this.#budget.take(chunk.length)) return this.#end({ type: 'refused', why: 'tooMany' });
+    if (!this.#budget.acquire(chunk.length)) return this.#end({ type: 'refused', why: 'tooMany' });
     this.#held = (this.#held ?? new HeldBytes()).add(chunk, 0, chunk.length);
     this.#heldBytes += chunk.length;
     return { type: 'more' };
@@ -113,7 +91,7 @@ export class JsonBody {
   }
 
   #release(): void {
-    this.#budget.giveBack(this.#heldBytes);
+    this.#budget.release(this.#heldBytes);
     this.#held = undefined;
     this.#heldBytes = 0;
   }

@@ -12,6 +12,7 @@ import { GrpcServer, type GrpcServerOptions } from '../grpc/grpc-server.ts';
 import type { ProtocolServer } from '../grpc/protocol-server.ts';
 import type { Log } from '../ops/log.ts';
 import type { Metrics } from '../ops/metrics.ts';
+import type { Admission } from '../services/admission/admission.ts';
 import { Logins } from '../services/auth/logins.ts';
 import type { Member } from '../services/member.ts';
 import { services } from '../services/services.ts';
@@ -26,13 +27,12 @@ export interface ClientPortOptions {
   readonly metrics: Metrics;
   /** Called with our own bugs; the program logs them and exits. */
   readonly onBug: (error: unknown) => void;
-  /** Reports refused connections, at most once a minute. */
+  /** Reports refused and delayed clients, at most once a minute. */
   readonly log?: Pick<Log, 'warn'>;
   /** etcd's --max-concurrent-streams. */
   readonly streamsPerConnection?: number;
   readonly streamBufferBytes?: number;
   readonly keepAlivesPerStream?: number;
-  readonly queueCalls?: number;
   /** Limit for all JSON bodies that are arriving. */
   readonly jsonBodiesBytes?: number;
   readonly progressIntervalMs?: number;
@@ -50,11 +50,13 @@ export interface ClientPortOptions {
   readonly guard?: HttpGuard;
   /** Shared by the ports of a member. */
   readonly logins?: Logins;
+  readonly admission?: Admission;
   readonly certificatesNameUsers?: boolean;
 }
 
 /** Returns a listener that is not open yet: call `listen(host, port)`, and `close(graceMs)` at the end. */
 export function clientPort(options: ClientPortOptions): ClientListener {
+  options.metrics.clients.log = options.log;
   const room = roomFor(options.member.options.maxRequestBytes + receiveSlackBytes);
   return new ClientListener({
     ...room,
@@ -66,7 +68,7 @@ export function clientPort(options: ClientPortOptions): ClientListener {
 
 /** The servers behind a client port's listener. */
 export function protocolServers(options: ClientPortOptions): AcceptOptions['servers'] {
-  const { member, metrics, onBug, progressIntervalMs, keepAlivesPerStream, queueCalls } = options;
+  const { member, metrics, onBug, progressIntervalMs, keepAlivesPerStream, admission } = options;
   const logins = options.logins ?? new Logins(member);
   const table = services(member, {
     metrics,
@@ -74,13 +76,14 @@ export function protocolServers(options: ClientPortOptions): AcceptOptions['serv
     logins,
     ...(progressIntervalMs === undefined ? {} : { progressIntervalMs }),
     ...(keepAlivesPerStream === undefined ? {} : { keepAlivesPerStream }),
-    ...(queueCalls === undefined ? {} : { queueCalls }),
+    ...(admission === undefined ? {} : { admission }),
   });
   const messageBytesMax = member.options.maxRequestBytes + receiveSlackBytes;
   const streamBytesMax = options.streamBufferBytes ?? watchStreamBufferBytesMax;
   const { jsonBodiesBytes: bodiesBytesMax } = options;
   const limits = { messageBytesMax, streamBufferBytesMax: streamBytesMax };
-  const api = { table, ...limits, ...(bodiesBytesMax === undefined ? {} : { bodiesBytesMax }) };
+  const onBodyRefused = (host: string): void => metrics.clients.refused('json_bytes', host);
+  const api = { table, onBodyRefused, ...limits, ...(bodiesBytesMax === undefined ? {} : { bodiesBytesMax }) };
   const served = {
     ...(options.gateway === false ? {} : { api }),
     console: options.console !== false && options.gateway !== false,
@@ -105,12 +108,14 @@ function http2Options({
   streamsPerConnection,
   ping,
   grpcIdleMs,
+  metrics,
   onBug,
 }: ClientPortOptions): Omit<GrpcServerOptions, 'receiveBytesMax' | 'streamBufferBytesMax'> {
   return {
     streamsPerConnectionMax: streamsPerConnection ?? streamsPerConnectionMax,
     ...(ping === undefined ? {} : { ping }),
     ...(grpcIdleMs === undefined ? {} : { idleMs: grpcIdleMs }),
+    onStreamRefused: (host) => metrics.clients.refused('streams', host),
     onBug,
   };
 }
@@ -140,22 +145,17 @@ function roomFor(messageBytesMax: number): Pick<AcceptOptions, 'unreadBytesPerCo
 
 /** Only the pages, for --listen-metrics-urls: a metrics collector needs no access to keys and leases. */
 export function pagesPort(
-  options: Pick<ClientPortOptions, 'member' | 'metrics' | 'onBug' | 'log' | 'accept' | 'http' | 'logins'>,
+  options: Pick<ClientPortOptions, 'member' | 'metrics' | 'onBug' | 'accept' | 'http' | 'logins'>,
 ): ClientListener {
   const { member, metrics, onBug, logins = new Logins(member) } = options;
   const servers = httpServers(gatewayHandler({ member, metrics, onBug, logins }), options);
   return new ClientListener({ onRefused: refusals(options), ...options.accept, servers });
 }
 
-const tellEveryMs = 60_000;
-
-function refusals({ metrics, log }: Pick<ClientPortOptions, 'metrics' | 'log'>): (why: string) => void {
-  let toldAtMs = Number.NEGATIVE_INFINITY;
-  return (why) => {
+function refusals({ metrics }: Pick<ClientPortOptions, 'metrics'>): (host: string) => void {
+  return (host) => {
     metrics.connectionRefused();
-    if (performance.now() - toldAtMs < tellEveryMs) return;
-    toldAtMs = performance.now();
-    log?.warn('connections of clients are turned away', { why });
+    metrics.clients.refused('connections', host);
   };
 }
 

@@ -43,7 +43,7 @@ export interface HttpCallOptions {
 export class HttpCall implements CallContext, Outgoing {
   readonly route: Route;
   readonly request: HttpRequest;
-  readonly timeoutMs: number | undefined;
+  timeoutMs: number | undefined;
   readonly metadata = { get: (name: string): string | undefined => this.#metadatum(name) };
   readonly #response: HttpResponse;
   readonly #abort = new AbortController();

@@ -3,11 +3,15 @@
  * Owns how bodies become calls; paths are in routes.ts, JSON in json-*.ts, answers in http-call.ts. A body must arrive before its
  * connection's deadline, which `waits` suspends while the client waits for us.
  */
+
+import type { Socket } from 'node:net';
 import { answerPartBytes, jsonBodiesBytesMax, jsonBytesPerMessageByteMax } from '../base/limits.ts';
+import { type Account, SharedLimit } from '../base/shared-limit.ts';
+import { remoteHost } from '../socket/remote-host.ts';
 import { RpcError, rpcError, toRpcError } from '../wire/errors.ts';
 import { LongAnswer } from '../wire/long-answer.ts';
 import { answerOf, type BidiStream, type Method, type ServiceTable } from '../wire/transport.ts';
-import { BodyBudget, JsonBody, type NextValue } from './body.ts';
+import { JsonBody, type NextValue } from './body.ts';
 import { gatewayErrors } from './errors.ts';
 import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
 import { HttpCall } from './http-call.ts';
@@ -22,6 +26,7 @@ export interface JsonApiOptions {
   readonly streamBufferBytesMax: number;
   /** Limit for all bodies that are arriving. */
   readonly bodiesBytesMax?: number;
+  readonly onBodyRefused?: (host: string) => void;
   readonly onBug: (error: unknown) => void;
 }
 
@@ -34,13 +39,18 @@ const queued = /\/(Lock|Campaign)$/;
 export class JsonApi {
   readonly #options: JsonApiOptions;
   readonly #routes: ReadonlyMap<string, Route>;
-  readonly #budget: BodyBudget;
+  readonly #budget: SharedLimit;
+  readonly #accounts = new WeakMap<Socket, Account>();
 
   constructor(options: JsonApiOptions) {
     this.#options = options;
     this.#routes = routesOf(options.table);
     const oneBodyBytesMax = options.messageBytesMax * jsonBytesPerMessageByteMax;
-    this.#budget = new BodyBudget(options.bodiesBytesMax ?? Math.max(jsonBodiesBytesMax, oneBodyBytesMax));
+    // One body of the largest size fits below the part that is reserved for light clients.
+    this.#budget = new SharedLimit(
+      options.bodiesBytesMax ?? Math.max(jsonBodiesBytesMax, 1.25 * oneBodyBytesMax),
+      options.onBodyRefused,
+    );
   }
 
   /** Undefined if the path is not the gateway's. `path` is decoded; etcd 3.4 still serves its old name /v3beta. */
@@ -54,7 +64,10 @@ export class JsonApi {
   serve(route: Route, request: HttpRequest, response: HttpResponse, connections: HttpConnections): void {
     const { streamBufferBytesMax } = this.#options;
     const call = new HttpCall(route, request, response, { bufferBytesMax: streamBufferBytesMax, connections });
-    const body = new JsonBody(this.#budget, this.#options.messageBytesMax * jsonBytesPerMessageByteMax);
+    const body = new JsonBody(
+      this.#accountOf(request.socket),
+      this.#options.messageBytesMax * jsonBytesPerMessageByteMax,
+    );
     call.signal.addEventListener('abort', () => {
       body.close();
       // Reads and drops what the client still sends, or its connection would stall.
@@ -64,6 +77,12 @@ export class JsonApi {
     if (call.over) request.resume();
     else if (route.method?.kind === 'bidi') this.#stream(route.method.call, call, body);
     else this.#once(route.method, call, body);
+  }
+
+  #accountOf(socket: Socket): Account {
+    const account = this.#accounts.get(socket) ?? this.#budget.account(remoteHost(socket) ?? 'unix');
+    this.#accounts.set(socket, account);
+    return account;
   }
 
   /** Makes one call of one value. Anything after the value is read and dropped, as in etcd. */

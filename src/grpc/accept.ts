@@ -1,17 +1,17 @@
 /**
  * The client port: listens on one or several addresses and tells protocols apart (spoken.ts). Owns every socket until its protocol is
- * known, and afterwards its deadline and its place in the limits: in all, per address, and by the files this process may open. Passes
+ * known, and afterwards its deadline and its place in the limit on connections. Passes
  * sockets on with all bytes put back (protocol-server.ts), from behind TLS if they come with it. Knows neither services nor routes.
  */
 import { type AddressInfo, createServer, type ListenOptions, type Server, type Socket } from 'node:net';
 import {
   clientSocketBytesMax,
   connectionsMax,
-  connectionsPerAddressMax,
   firstRequestMsMax,
   unreadBytesMax,
   unreadBytesPerConnectionMax,
 } from '../base/limits.ts';
+import { SharedLimit } from '../base/shared-limit.ts';
 import { clientConnectionsRoom } from '../ops/open-files.ts';
 import { remoteHost } from '../socket/remote-host.ts';
 import type { TlsDoor } from '../tls/door.ts';
@@ -27,18 +27,16 @@ export interface AcceptOptions {
   readonly tls?: { readonly door: TlsDoor; readonly only: boolean };
   /** Defaults are in base/limits.ts; tests set small ones. */
   readonly connectionsMax?: number;
-  readonly connectionsPerAddressMax?: number;
   readonly firstRequestMs?: number;
   readonly unreadBytesPerConnectionMax?: number;
   readonly unreadBytesMax?: number;
-  /** Called with the reason when a connection is refused. */
-  readonly onRefused?: (why: string) => void;
+  /** Called with the client's host when a connection is refused. */
+  readonly onRefused?: (host: string) => void;
 }
 
 class Connection implements AcceptedConnection, Keeper {
   /** The accepted one, and from the TLS handshake on the one above it. */
   socket: Socket;
-  readonly address: string;
   /** Undefined until the first bytes show it. */
   protocol: Protocol | undefined;
   estimate = 0;
@@ -47,10 +45,9 @@ class Connection implements AcceptedConnection, Keeper {
   readonly #sendBudget: SendBudget;
   #count: () => number = () => 0;
 
-  constructor(socket: Socket, address: string, sendBudget: SendBudget) {
+  constructor(socket: Socket, sendBudget: SendBudget) {
     this.#sendBudget = sendBudget;
     this.socket = socket;
-    this.address = address;
   }
 
   allow(ms: number): void {
@@ -102,21 +99,28 @@ const socketOptions = {
   highWaterMark: clientSocketBytesMax,
 };
 
+let sharedByListeners: SharedLimit | undefined;
+
+/** All listeners share the process's limit on open files. */
+function processLimit(): SharedLimit {
+  sharedByListeners ??= new SharedLimit(Math.min(connectionsMax, clientConnectionsRoom()));
+  return sharedByListeners;
+}
+
 export class ClientListener {
   readonly #options: AcceptOptions;
   readonly #servers: Server[] = [];
   readonly #connections = new Map<Socket, Connection>();
-  readonly #byAddress = new Map<string, number>();
+  readonly #limit: SharedLimit;
   readonly #firstRequestMs: number;
   readonly #sendBudget: SendBudget;
   readonly #sweeper: NodeJS.Timeout;
   readonly #endings = new Endings();
   readonly #turnedAway = new TurnedAway();
-  /** Connections of all listeners in this process, which share its limit of open files. */
-  static #inProcess = 0;
 
   constructor(options: AcceptOptions) {
     this.#options = options;
+    this.#limit = options.connectionsMax === undefined ? processLimit() : new SharedLimit(options.connectionsMax);
     this.#firstRequestMs = options.firstRequestMs ?? firstRequestMsMax;
     this.#sendBudget = new SendBudget({
       perConnectionBytesMax: options.unreadBytesPerConnectionMax ?? unreadBytesPerConnectionMax,
@@ -179,41 +183,24 @@ export class ClientListener {
 
   #accept(socket: Socket): void {
     socket.on('error', () => socket.destroy());
-    const address = remoteHost(socket) ?? '';
-    const fromAddress = this.#byAddress.get(address) ?? 0;
-    const why = this.#full(fromAddress);
-    if (why !== undefined) {
-      this.#options.onRefused?.(why);
-      this.#turnedAway.take(socket, why);
+    const host = remoteHost(socket) ?? 'unix';
+    const account = this.#limit.account(host);
+    if (!account.acquire()) {
+      const { used, capacity } = this.#limit;
+      const reserved = used < capacity ? ', and the last ones are reserved for other addresses' : '';
+      this.#options.onRefused?.(host);
+      this.#turnedAway.take(socket, `this member takes ${capacity} connections${reserved}`);
       return;
     }
-    ClientListener.#inProcess++;
-    this.#byAddress.set(address, fromAddress + 1);
-    const connection = new Connection(socket, address, this.#sendBudget);
+    const connection = new Connection(socket, this.#sendBudget);
     connection.allow(this.#firstRequestMs);
     this.#connections.set(socket, connection);
-    socket.once('close', () => this.#closed(socket, connection));
+    socket.once('close', () => {
+      account.release();
+      this.#sendBudget.remove(connection);
+      this.#connections.delete(socket);
+    });
     this.#peek(connection);
-  }
-
-  /** Why one more connection is refused. */
-  #full(fromAddress: number): string | undefined {
-    const perAddressMax = this.#options.connectionsPerAddressMax ?? connectionsPerAddressMax;
-    if (fromAddress >= perAddressMax) return `one address may have ${perAddressMax} connections`;
-    const totalMax = this.#options.connectionsMax ?? connectionsMax;
-    if (this.#connections.size >= totalMax) return `this member takes ${totalMax} connections`;
-    const room = clientConnectionsRoom();
-    return ClientListener.#inProcess < room ? undefined : `this member may open files for ${room} connections`;
-  }
-
-  #closed(socket: Socket, connection: Connection): void {
-    const { address } = connection;
-    ClientListener.#inProcess--;
-    this.#sendBudget.remove(connection);
-    this.#connections.delete(socket);
-    const left = (this.#byAddress.get(address) ?? 1) - 1;
-    if (left === 0) this.#byAddress.delete(address);
-    else this.#byAddress.set(address, left);
   }
 
   /** Passes the socket to its protocol's server once the first bytes tell. */

@@ -26,7 +26,7 @@ export class Call implements CallContext, Reply, Outgoing, Incoming, StreamUser,
   readonly #stream: Stream;
   readonly connection: Peer;
   readonly metadata: RequestHead;
-  readonly timeoutMs: number | undefined;
+  timeoutMs: number | undefined;
   readonly #arrivedMs: number;
   /** The client packs its messages, and gets packed answers. */
   readonly #packs: boolean;

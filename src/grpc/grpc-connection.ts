@@ -6,11 +6,11 @@ import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { append } from '../base/append.ts';
 import { grpcGoodbyeMsMax, statusTextCrampedBytesMax, waitingMessageBytes } from '../base/limits.ts';
+import type { SharedLimit } from '../base/shared-limit.ts';
 import { Connection, type ConnectionHost, writerBytes } from '../h2/connection.ts';
 import type { FrameWriter } from '../h2/frame-writer.ts';
 import type { RequestHead } from '../h2/request-head.ts';
 import type { Stream } from '../h2/stream.ts';
-import type { StreamRoom, StreamShare } from '../h2/stream-room.ts';
 import { DirectSocket, largeChunkBytesMin } from '../socket/direct-socket.ts';
 import { remoteHost } from '../socket/remote-host.ts';
 import { ClientLine } from './client-line.ts';
@@ -31,7 +31,7 @@ const lentBytesMin = writerBytes / 4;
 export interface GrpcHost {
   readonly options: CallOptions & { readonly streamsPerConnectionMax: number };
   readonly deadlines: Deadlines;
-  readonly room: StreamRoom;
+  readonly streamLimit: SharedLimit;
   /** Calls `send` at the end of this turn. Asked once until then. */
   sendable(connection: GrpcConnection): void;
   /** A socket has brought bytes. */
@@ -52,7 +52,6 @@ export class GrpcConnection implements ConnectionHost, Peer {
   readonly #socket: Socket;
   readonly #direct: DirectSocket;
   readonly #http2: Connection;
-  readonly #room: StreamShare;
   #name: string | undefined;
   #line: ClientLine | undefined;
   /** Calls whose request arrived in the chunk being read. */
@@ -76,9 +75,16 @@ export class GrpcConnection implements ConnectionHost, Peer {
     this.nowMs = performance.now();
     this.pingedMs = this.nowMs;
     this.idleSinceMs = this.nowMs;
-    this.#room = host.room.share(remoteHost(accepted.socket) ?? '');
-    this.#http2 = new Connection(this, host.options.streamsPerConnectionMax, this.#room);
-    accepted.keepsBy(() => this.#http2.keptBytes + this.#socket.writableLength + this.#lentBytes() + this.#partBytes);
+    const account = host.streamLimit.account(remoteHost(accepted.socket) ?? 'unix');
+    this.#http2 = new Connection(this, host.options.streamsPerConnectionMax, account);
+    accepted.keepsBy(
+      () =>
+        this.#http2.keptBytes +
+        this.#http2.untakenBytes +
+        this.#socket.writableLength +
+        this.#lentBytes() +
+        this.#partBytes,
+    );
   }
 
   /** Starts reading. */
@@ -141,6 +147,10 @@ export class GrpcConnection implements ConnectionHost, Peer {
     this.#partBytes += bytes;
   }
 
+  addBacklog(bytes: number): void {
+    this.#http2.addBacklog(bytes);
+  }
+
   get full(): boolean {
     return this.accepted.full;
   }
@@ -173,7 +183,6 @@ export class GrpcConnection implements ConnectionHost, Peer {
     // Made now if there is none: one that a late answer makes would count as open, and keep this connection.
     this.line.closed();
     if (this.#http2.lost(endedPerTurnMax)) setImmediate(() => this.lost());
-    else this.#room.close();
   }
 
   /** Writes pending output, unless `socketBytesMax` still wait in the socket; then at its next 'drain'. */
@@ -248,7 +257,10 @@ export class GrpcConnection implements ConnectionHost, Peer {
 
   /** Reads a chunk. One of thousands of frames takes several turns of the event loop. */
   #read(chunk: Buffer, isLarge: boolean): void {
+    const { untakenBytes } = this.#http2;
     const read = this.#http2.read(chunk, this.nowMs, frameWorkMax);
+    // Only counted: flow control has allowed these bytes.
+    if (this.#http2.untakenBytes > untakenBytes) this.accepted.mayKeep(this.#http2.untakenBytes - untakenBytes);
     if (read < chunk.length) this.#rest(chunk.subarray(read));
     if (this.#asked.length > 0) this.#run();
     if (read === chunk.length && isLarge && this.#host.hasReadEnough) this.#rest(undefined);

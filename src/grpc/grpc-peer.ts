@@ -27,6 +27,8 @@ export interface Peer {
   keepsPart(bytes: number): void;
   /** Whether a call may be refused so that the client retries it elsewhere. Not twice in quick succession: that is the retry. */
   mayRedirect(): boolean;
+  /** The same for complete requests that wait for admission. */
+  addBacklog(bytes: number): void;
   statusText(message: string): string;
   /** So much is unsent that the next answer need not be made. */
   readonly full: boolean;

@@ -3,20 +3,13 @@
  * pings, idle time and end. Calls are in grpc-call.ts. Knows no service. Decision 0022.
  */
 
-import {
-  clientSocketBytesMax,
-  grpcIdleMsMax,
-  grpcPingAnswerMsMax,
-  grpcPingMs,
-  streamHeadsBytesMax,
-  streamsMax,
-} from '../base/limits.ts';
+import { clientSocketBytesMax, grpcIdleMsMax, grpcPingAnswerMsMax, grpcPingMs, streamsMax } from '../base/limits.ts';
+import { SharedLimit } from '../base/shared-limit.ts';
 import { stepsMsMax } from '../base/steps.ts';
 import { writerBytes } from '../h2/connection.ts';
 import { FrameWriter } from '../h2/frame-writer.ts';
 import type { RequestHead } from '../h2/request-head.ts';
 import type { Stream } from '../h2/stream.ts';
-import { StreamRoom } from '../h2/stream-room.ts';
 import { readBytesPerTurnMax } from '../socket/direct-socket.ts';
 import { isLongTurn } from '../socket/long-turn.ts';
 import { RpcError } from '../wire/errors.ts';
@@ -37,6 +30,7 @@ export interface GrpcServerOptions extends CallOptions {
   readonly streamsPerConnectionMax: number;
   /** Over all connections. Defaults to base/limits.ts; tests set a small one. */
   readonly streamsMax?: number;
+  readonly onStreamRefused?: (host: string) => void;
   /** How often a connection is pinged, and how long its answer may take. */
   readonly ping?: { readonly everyMs: number; readonly answerMsMax: number };
   /** How long a connection may be without a call. */
@@ -51,7 +45,7 @@ const sweepMsMin = 5;
 export class GrpcServer implements ProtocolServer, GrpcHost {
   readonly options: GrpcServerOptions;
   readonly deadlines = new Deadlines();
-  readonly room: StreamRoom;
+  readonly streamLimit: SharedLimit;
   readonly #methods: ReadonlyMap<string, Method>;
   readonly #services: ReadonlySet<string>;
   readonly #ping: { readonly everyMs: number; readonly answerMsMax: number };
@@ -70,7 +64,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     this.#methods = new Map(Object.entries(table));
     this.#services = new Set(Object.keys(table).map((name) => splitMethodName(name)[0]));
     this.options = options;
-    this.room = new StreamRoom(options.streamsMax ?? streamsMax, streamHeadsBytesMax);
+    this.streamLimit = new SharedLimit(options.streamsMax ?? streamsMax, options.onStreamRefused);
     this.#ping = options.ping ?? { everyMs: grpcPingMs, answerMsMax: grpcPingAnswerMsMax };
     this.#idleMs = options.idleMs ?? grpcIdleMsMax;
     const everyMs = Math.min(this.#ping.everyMs, this.#ping.answerMsMax, this.#idleMs) / sweepsPerPeriod;

@@ -3,6 +3,8 @@
  * frames, settings, pings and shutdown. Protocol errors end a stream or the connection, as the RFC says; floods end the connection
  * (floods.ts). Knows no gRPC beyond the shape of an answer.
  */
+
+import type { Account } from '../base/shared-limit.ts';
 import { ControlFrames } from './control-frames.ts';
 import { Floods } from './floods.ts';
 import { FrameReader, type FrameSink, readUint31, readUint32 } from './frame-reader.ts';
@@ -10,7 +12,6 @@ import type { FrameWriter } from './frame-writer.ts';
 import { checkDependency, HeaderBlocks } from './header-blocks.ts';
 import type { RequestHead } from './request-head.ts';
 import type { Stream } from './stream.ts';
-import type { StreamShare } from './stream-room.ts';
 import { Streams, type StreamsHost } from './streams.ts';
 import {
   ConnectionFault,
@@ -46,10 +47,10 @@ export class Connection implements FrameSink, StreamsHost {
   /** The client has answered our last ping. */
   alive = true;
 
-  /** `streamsMax` limits this connection, `room` all connections from its address. */
-  constructor(host: ConnectionHost, streamsMax: number, room: StreamShare) {
+  /** `streamsMax` limits this connection, and `account` is its part of the limit on all streams. */
+  constructor(host: ConnectionHost, streamsMax: number, account: Account) {
     this.#host = host;
-    this.#streams = new Streams(this, streamsMax, room, this.#control, this.#floods);
+    this.#streams = new Streams(this, streamsMax, account, this.#control, this.#floods);
     this.#control.open(streamsMax);
     host.sendable();
   }
@@ -57,6 +58,16 @@ export class Connection implements FrameSink, StreamsHost {
   /** Open streams. */
   get streamCount(): number {
     return this.#streams.count;
+  }
+
+  /** Received bytes that paused streams have not processed. */
+  get untakenBytes(): number {
+    return this.#streams.untakenBytes;
+  }
+
+  /** Adds to the request bytes that wait for admission, or subtracts. */
+  addBacklog(bytes: number): void {
+    if (!this.ended) this.#streams.addBacklog(bytes);
   }
 
   /** Bytes of answers not yet written into frames. */

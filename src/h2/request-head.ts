@@ -22,8 +22,6 @@ export class RequestHead implements FieldSink {
   #scheme = '';
   #bytes = 0;
   readonly #fields: HeaderField[] = [];
-  /** Open streams that share it. */
-  streams = 0;
 
   /** Size by HPACK's rule. */
   get bytes(): number {

@@ -6,7 +6,6 @@ import { waitingMessageBytes } from '../base/limits.ts';
 import type { AnswerHeads, EndStatus, HeadField } from './answer-heads.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import { LaterMessages } from './later-messages.ts';
-import type { KeptHead } from './stream-room.ts';
 import { flags, frameHeadBytes, framePayloadBytesMax, frameTypes } from './words.ts';
 
 /** Serves the stream. */
@@ -59,8 +58,8 @@ export const writeRoomBytes = framePayloadBytesMax + 3 * frameHeadBytes + 6 * 10
 
 export class Stream {
   readonly id: number;
-  /** Request head, kept while the stream is open. */
-  readonly head: KeptHead;
+  /** What it counts for in the limit on streams. */
+  readonly weight: number;
   readonly #home: StreamHome;
   user: StreamUser | undefined;
   /** Extra field in the answer's head. Set it before anything is sent. */
@@ -93,10 +92,10 @@ export class Stream {
   #end: EndStatus | undefined;
   #http: HttpOutput | undefined;
 
-  constructor(id: number, home: StreamHome, head: KeptHead, receiveWindow: number, sendWindow: number) {
+  constructor(id: number, home: StreamHome, weight: number, receiveWindow: number, sendWindow: number) {
     this.id = id;
     this.#home = home;
-    this.head = head;
+    this.weight = weight;
     this.receiveWindow = receiveWindow;
     this.sendWindow = sendWindow;
   }

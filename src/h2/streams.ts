@@ -3,13 +3,18 @@
  * them, and the record of used ids.
  */
 import { AscendingMap } from '../base/ascending-map.ts';
-import { connectionWindowBytes, streamWindowBytes } from '../base/limits.ts';
+import {
+  connectionBacklogBytesMax,
+  connectionWindowBytes,
+  streamHeaderBytes,
+  streamWindowBytes,
+} from '../base/limits.ts';
+import type { Account } from '../base/shared-limit.ts';
 import type { ControlFrames } from './control-frames.ts';
 import type { Floods } from './floods.ts';
 import type { RequestHead } from './request-head.ts';
 import { SendQueue } from './send-queue.ts';
 import { Stream, type StreamHome } from './stream.ts';
-import type { StreamShare } from './stream-room.ts';
 import { ConnectionFault, errorCodes, flags, int31Max, windowBytesDefault } from './words.ts';
 
 /** Serves the calls of a connection. */
@@ -27,7 +32,7 @@ export interface StreamsHost {
 export class Streams implements StreamHome {
   readonly #host: StreamsHost;
   readonly #max: number;
-  readonly #room: StreamShare;
+  readonly #account: Account;
   readonly #control: ControlFrames;
   readonly #floods: Floods;
   readonly #open = new AscendingMap<Stream>();
@@ -44,14 +49,17 @@ export class Streams implements StreamHome {
   #firstWindow = windowBytesDefault;
   sendWindow = windowBytesDefault;
   #receiveWindow = connectionWindowBytes;
-  #untoldBytes = 0;
+  /** Received bytes that paused streams have not processed. */
+  untakenBytes = 0;
+  /** Bytes of complete requests that wait for admission. */
+  #backlogBytes = 0;
   /** Bytes of answers not yet written into frames. */
   keptBytes = 0;
 
-  constructor(host: StreamsHost, max: number, room: StreamShare, control: ControlFrames, floods: Floods) {
+  constructor(host: StreamsHost, max: number, account: Account, control: ControlFrames, floods: Floods) {
     this.#host = host;
     this.#max = max;
-    this.#room = room;
+    this.#account = account;
     this.#control = control;
     this.#floods = floods;
   }
@@ -79,6 +87,7 @@ export class Streams implements StreamHome {
     if (padding > length) throw new ConnectionFault(errorCodes.protocol, 'padding is longer than its frame');
     this.#receiveWindow -= length;
     if (this.#receiveWindow < 0) throw new ConnectionFault(errorCodes.flowControl, 'more than the window');
+    this.#refillWindow();
     const ends = (frameFlags & flags.endStream) !== 0;
     const body = length - padding;
     if (body === 0 && !ends) this.#floods.idle();
@@ -87,11 +96,11 @@ export class Streams implements StreamHome {
       this.#insistUsed(id);
       if (id > this.#resetMax) this.#refuse(id, errorCodes.streamClosed);
       else this.#floods.idle();
-      this.#tookOfAll(length);
       return;
     }
     stream.receiveWindow -= length;
     stream.untakenBytes += length;
+    this.untakenBytes += length;
     const wrong = errorOfData(stream, body, ends);
     if (wrong !== errorCodes.noError) {
       this.reset(stream, wrong);
@@ -193,7 +202,7 @@ export class Streams implements StreamHome {
 
   took(stream: Stream, bytes: number): void {
     stream.untakenBytes -= bytes;
-    this.#tookOfAll(bytes);
+    this.#release(bytes);
     stream.untoldBytes += bytes;
     if (stream.remoteEnded || stream.localEnded || stream.untoldBytes < streamWindowBytes / 2) return;
     this.#control.windowUpdate(stream.id, stream.untoldBytes);
@@ -220,11 +229,12 @@ export class Streams implements StreamHome {
       return;
     }
     this.lastServed = id;
+    const weight = Math.ceil(head.bytes / streamHeaderBytes);
     if (head.tooLarge) this.#refuse(id, errorCodes.enhanceYourCalm);
     else if (!head.wellFormed || (ends && (head.contentLength ?? 0) > 0)) this.#refuse(id, errorCodes.protocol);
-    else if (this.#open.size >= this.#max || !this.#room.enter(head)) this.#refuse(id, errorCodes.refusedStream);
+    else if (this.#open.size >= this.#max || !this.#account.acquire(weight)) this.#refuse(id, errorCodes.refusedStream);
     else {
-      const stream = new Stream(id, this, head, streamWindowBytes, this.#firstWindow);
+      const stream = new Stream(id, this, weight, streamWindowBytes, this.#firstWindow);
       stream.bodyLeft = head.contentLength;
       this.#open.add(id, stream);
       this.#host.called(stream, head);
@@ -253,13 +263,23 @@ export class Streams implements StreamHome {
     else stream.user?.halfClosed();
   }
 
-  #tookOfAll(bytes: number): void {
-    this.#untoldBytes += bytes;
-    if (this.#untoldBytes < connectionWindowBytes / 2) return;
-    this.#control.windowUpdate(0, this.#untoldBytes);
+  #release(bytes: number): void {
+    this.untakenBytes -= bytes;
+    this.#refillWindow();
+  }
+
+  addBacklog(bytes: number): void {
+    this.#backlogBytes += bytes;
+    this.#refillWindow();
+  }
+
+  /** Bytes are credited on arrival, so that paused streams do not stall others, unless too many of them wait on this connection. */
+  #refillWindow(): void {
+    if (this.#receiveWindow > connectionWindowBytes / 2) return;
+    if (this.untakenBytes + this.#backlogBytes >= connectionBacklogBytesMax) return;
+    this.#control.windowUpdate(0, connectionWindowBytes - this.#receiveWindow);
     this.#host.sendable();
-    this.#receiveWindow += this.#untoldBytes;
-    this.#untoldBytes = 0;
+    this.#receiveWindow = connectionWindowBytes;
   }
 
   /** Throws if the stream is idle: only HEADERS may start one. */
@@ -269,8 +289,8 @@ export class Streams implements StreamHome {
 
   #forget(stream: Stream, gone: boolean): void {
     if (!this.#open.delete(stream.id)) return;
-    this.#room.leave(stream.head);
-    this.#tookOfAll(stream.untakenBytes);
+    this.#account.release(stream.weight);
+    this.#release(stream.untakenBytes);
     stream.drop();
     if (gone && stream.queued) this.queue.gone();
     if (gone) stream.user?.gone();

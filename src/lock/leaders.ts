@@ -62,7 +62,7 @@ export class Leaders {
   }
 
   /** The next values, about `bytesMax` of them. The first call, after a read barrier, starts with the current leader. */
-  pull(state: LeadersState, bytesMax: number): LeadersPulled | 'tooManyWatchers' {
+  pull(state: LeadersState, bytesMax: number): LeadersPulled {
     if (this.#watcher === undefined) return this.#seek(state);
     const pulled = this.#hub.pull(this.#watcher, bytesMax);
     if (pulled.type === 'compacted') return this.#restart(0, []);
@@ -102,7 +102,7 @@ export class Leaders {
     return this.#search;
   }
 
-  #seek(state: LeadersState): LeadersPulled | 'tooManyWatchers' {
+  #seek(state: LeadersState): LeadersPulled {
     const { at, read } = this.#searched(state);
     const found = read.result?.value;
     if (found === undefined) return { seen: [], more: true, stepped: true };
@@ -111,7 +111,7 @@ export class Leaders {
     const [kv] = found.kvs;
     this.#led = kv !== undefined;
     const made = this.#hub.watch(this.#next(kv, at + 1), this.#wake);
-    if ('type' in made) return made.type === 'tooMany' ? 'tooManyWatchers' : this.#restart(0, []);
+    if ('type' in made) return this.#restart(0, []);
     this.#watcher = made;
     const more = !this.#hub.synced(made);
     if (kv === undefined || this.#wasSeen(kv)) return { seen: [], more };

@@ -45,9 +45,7 @@ export type Place =
   /** An older key exists; `wake` is called when the position may have changed. */
   | 'waits'
   /** Its key is deleted, for good: a new one of the same name is another candidate. */
-  | 'gone'
-  /** This member has no free watcher for it. */
-  | 'tooManyWatchers';
+  | 'gone';
 
 /** `<name>/` */
 export function queuePrefix(name: Uint8Array): Uint8Array {
@@ -140,7 +138,9 @@ export class QueueWait {
       maxCreateRevision: createRevision - 1,
     });
     if (older === undefined) return 'first';
-    return this.#watch(key) && this.#watch(older.key) ? 'waits' : 'tooManyWatchers';
+    this.#watch(key);
+    this.#watch(older.key);
+    return 'waits';
   }
 
   /** Removes its watchers; repeated calls are harmless. */
@@ -150,18 +150,14 @@ export class QueueWait {
   }
 
   /** Watches from the next revision on; this step has examined everything before it. */
-  #watch(key: Uint8Array): boolean {
+  #watch(key: Uint8Array): void {
     const made = this.#hub.watch(watchFor(key, emptyBytes, 0, true), () => {
       if (this.#watchers.length === 0) return;
       this.end();
       this.#wake();
     });
-    if ('type' in made) {
-      this.end();
-      return false;
-    }
+    assert(!('type' in made), 'a watcher of one key from now on is never refused');
     this.#watchers.push(made);
-    return true;
   }
 }
 

@@ -6,6 +6,7 @@ import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import { openFiles } from '../platform/proc.ts';
 import { AccessMetrics } from './access-metrics.ts';
 import { lagBuckets, powersOfTwo, shareBuckets } from './buckets.ts';
+import { ClientMetrics } from './client-metrics.ts';
 import { DiskMetrics } from './disk-metrics.ts';
 import { EtcdCounters } from './etcd-counters.ts';
 import { metricsText } from './metrics-text.ts';
@@ -75,6 +76,7 @@ export class Metrics {
   readonly etcd = new EtcdCounters(this.registry);
   readonly disk = new DiskMetrics(this.registry);
   readonly peers = new PeerMetrics(this.registry);
+  readonly clients = new ClientMetrics(this.registry);
   readonly access = new AccessMetrics(this.registry);
   /** Oldest first. */
   readonly pastTotals: LeaseTotals[] = [];

@@ -5,6 +5,7 @@ import type { ClientListener } from '../grpc/accept.ts';
 import type { MemberConfig } from '../ops/config.ts';
 import type { ListenUrl } from '../ops/config-urls.ts';
 import type { Log } from '../ops/log.ts';
+import { Admission } from '../services/admission/admission.ts';
 import { makingSeries } from '../services/instrument.ts';
 import type { TlsDoor } from '../tls/door.ts';
 import { type Listener, listenAt } from './listen.ts';
@@ -44,6 +45,7 @@ export function listenersOf(
   const port = {
     ...options,
     ...guard,
+    admission: new Admission(options.member, options.metrics.clients),
     gateway: config.jsonGateway,
     console: config.console,
     certificatesNameUsers: config.certificatesNameUsers,

@@ -1,15 +1,13 @@
 /**
  * Slows large writes down to what the image and one turn take. The log is written faster than the image, and all of it that the image lacks
  * stays in memory and is applied again at a start (V6). So while this member's image is far behind, or the node has yet to take a whole
- * lot, its clients wait with large writes before they propose them. Small ones pass.
+ * lot, its clients wait with large writes before they propose them. Small ones pass. Admission limits how many wait here.
  */
-import { waitingBytesMax } from '../base/limits.ts';
 import { largeBytesMin } from '../node/input-queue.ts';
 import type { Node } from '../node/node.ts';
 import { keptBy } from '../node/space.ts';
 import type { HostClock } from '../services/host-clock.ts';
-import { encodeCommand } from '../state/codec.ts';
-import type { Command, Txn } from '../state/command.ts';
+import type { Command } from '../state/command.ts';
 import { growthBytes } from '../state/growth.ts';
 
 /** Bytes that wait for the next write of the image, from which on it is far behind. */
@@ -17,10 +15,9 @@ export const backlogBytesMax = 16 * 1024 * 1024;
 /** What goes at a time. The backlog shows a write only once it is applied, and one turn copies all of a lot several times. */
 export const lotBytes = 256 * 1024;
 const lookEveryMs = 1;
-const anyOrigin = { member: 0n, boot: 0, seq: 0 };
 
 /** How long a write has waited, or why it is not to be proposed. */
-export type Waited = number | 'overloaded' | 'timedOut';
+export type Waited = number | 'timedOut';
 
 type Writer = Pick<Node, 'machine' | 'queue' | 'refusesClients'>;
 
@@ -37,7 +34,6 @@ export class LargeWrites {
   readonly #clock: HostClock;
   /** In the order in which they came. */
   readonly #waiting = new Set<Write>();
-  #waitingBytes = 0;
 
   constructor(node: Writer, clock: HostClock) {
     this.#node = node;
@@ -50,12 +46,9 @@ export class LargeWrites {
    */
   wait(command: Command, timeoutMs: number, call: { readonly signal: AbortSignal }): Promise<Waited> | undefined {
     if (this.#waiting.size === 0 && !this.#isBehind()) return undefined;
-    const addedBytes = growthBytes(command) + keptBy(command, this.#node.machine);
-    if (addedBytes < largeBytesMin) return undefined;
-    if (this.#waitingBytes >= waitingBytesMax) return Promise.resolve('overloaded');
-    const bytes = Math.min(Math.max(addedBytes, command.type === 'txn' ? sizeOf(command) : 0), waitingBytesMax / 4);
+    const bytes = growthBytes(command) + keptBy(command, this.#node.machine);
+    if (bytes < largeBytesMin) return undefined;
     if (this.#waiting.size === 0) this.#lookLater();
-    this.#waitingBytes += bytes;
     const sinceMs = this.#clock.nowMs();
     return new Promise((end) => this.#waiting.add({ bytes, sinceMs, msMax: timeoutMs / 2, signal: call.signal, end }));
   }
@@ -86,12 +79,6 @@ export class LargeWrites {
 
   #end(write: Write, waited: Waited): void {
     this.#waiting.delete(write);
-    this.#waitingBytes -= write.bytes;
     write.end(waited);
   }
-}
-
-/** Compares, deletions and the other branch add nothing to the state, but wait in memory too. */
-function sizeOf(txn: Txn): number {
-  return txn.encoded?.length ?? txn.aboutBytes ?? encodeCommand({ origin: anyOrigin, command: txn }).length;
 }

@@ -18,6 +18,8 @@ import {
   type Unary,
 } from '../wire/transport.ts';
 import { Before } from '../wire/waiter.ts';
+import type { Admission } from './admission/admission.ts';
+import { admitUnary } from './admission/admit-calls.ts';
 import type { Logins } from './auth/logins.ts';
 import { guarded } from './guarded.ts';
 import type { Member } from './member.ts';
@@ -34,6 +36,7 @@ interface MethodGuard {
   readonly member: Member;
   readonly logins: Logins;
   readonly metrics: AccessMetrics;
+  readonly admission: Admission;
 }
 
 const metricReasons = { userEmpty: 'no_user', badAuthToken: 'bad_token', permissionDenied: 'not_permitted' } as const;
@@ -44,12 +47,13 @@ export function guardCallers(
   member: Member,
   logins: Logins,
   metrics: AccessMetrics,
+  admission: Admission,
 ): ServiceTable {
   return Object.fromEntries(
     Object.entries(table).map(([name, method]) => {
       const need = needs.get(name);
       assert(need !== undefined, 'A1: every method says what its callers need');
-      const guard = { name, rootOnly: need === 'root', member, logins, metrics };
+      const guard = { name, rootOnly: need === 'root', member, logins, metrics, admission };
       return [name, need === 'nothing' ? method : guardMethod(method, guard)];
     }),
   );
@@ -69,10 +73,14 @@ function guardUnary(call: Unary, guard: MethodGuard): Unary {
     if (error === undefined) call(request, ctx, reply);
     else reply.failed(hasUnknownCodes && isAuthError(error) ? unknownError(rpcError(error)) : rpcError(error));
   };
+  const afterBarrier = admitUnary(
+    (request, ctx, reply) => member.barrierFor(new Before(reply, () => answerOf(checked, request, ctx)), ctx),
+    guard.admission,
+  );
   return (request, ctx, reply) => {
     // Another member may have applied a new password first.
     const waits = member.state.permits.enabled && logins.isAhead(ctx);
-    if (waits) member.barrierFor(new Before(reply, () => answerOf(checked, request, ctx)), ctx);
+    if (waits) afterBarrier(request, ctx, reply);
     else checked(request, ctx, reply);
   };
 }

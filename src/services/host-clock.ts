@@ -10,6 +10,8 @@ export interface HostTimer {
 export interface HostClock {
   /** Milliseconds from some fixed point; never goes back. */
   nowMs(): number;
+  /** Like `nowMs`, but stands still while the event loop is idle. Missing in simulated time, where work takes none. */
+  busyMs?(): number;
   /** Runs `step` once, after `ms`. Keeps no process alive. */
   after(ms: number, step: () => void): HostTimer;
   /** Runs `step` every `ms`. Keeps no process alive. */
@@ -21,6 +23,7 @@ export interface HostClock {
 /** The host's own. */
 export const hostClock: HostClock = {
   nowMs: () => performance.now(),
+  busyMs: () => performance.eventLoopUtilization().active,
   after(ms, step) {
     const timer = setTimeout(step, ms).unref();
     return { cancel: () => clearTimeout(timer) };

@@ -10,6 +10,7 @@ import { bigintOf } from '../wire/int64.ts';
 import { keepAliveBatchResponse, readKeepAliveBatch } from '../wire/keep-alive-codec.ts';
 import type { Message } from '../wire/messages.ts';
 import { halvesOf } from '../wire/proto-fields.ts';
+import type { Admission } from './admission/admission.ts';
 import { type HeaderField, Headers } from './header.ts';
 import { type KeepAliveMessages, keepAliveStream, type Renewal } from './keep-alive-stream.ts';
 import type { LeaseObserver } from './lease-wire.ts';
@@ -25,12 +26,23 @@ export const batchWire = {
   KeepAliveResponse: wireType<KeepAliveResponse>('leasehold.v1.KeepAliveResponse'),
 };
 
-export function leaseBatchService(member: Member, observer: LeaseObserver, keepAlivesPerStream?: number): Served {
-  const method = keepAliveStream(batches, member, new Headers(member), observer, keepAlivesPerStream);
+export function leaseBatchService(
+  member: Member,
+  observer: LeaseObserver,
+  admission: Admission,
+  keepAlivesPerStream?: number,
+): Served {
+  const method = keepAliveStream(batches, member, new Headers(member), observer, admission, keepAlivesPerStream);
   return { '/leasehold.v1.Lease/KeepAlive': method };
 }
 
 const batches: KeepAliveMessages = {
+  // Each varint ends with a byte below 0x80.
+  countIn: (bytes, from, to) => {
+    let count = 0;
+    for (let at = from; at < to && count < leasesPerKeepAliveMax; at++) if ((bytes[at] as number) < 0x80) count++;
+    return Math.max(1, count);
+  },
   read: (bytes, from, to, taker) => {
     const request = bytes.subarray(from, to);
     if (readKeepAliveBatch(request, leasesPerKeepAliveMax, taker)) return;

@@ -10,19 +10,21 @@ import type { ClientLeaseReply, Unavailable } from '../node/answer.ts';
 import { ClientLeaseQuery, type QuerySource } from '../node/lease-query.ts';
 import type { Denial } from '../state/auth/caller.ts';
 import { onceOver } from '../wire/call-end.ts';
-import { rpcError, unavailableError } from '../wire/errors.ts';
+import { RpcError, rpcError, unavailableError } from '../wire/errors.ts';
 import type { IdTaker } from '../wire/keep-alive-codec.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext, Incoming, Method, Outgoing, Sink } from '../wire/transport.ts';
+import type { Admission } from './admission/admission.ts';
+import type { Client } from './admission/client.ts';
+import { renewalCostUs } from './admission/costs.ts';
+import type { Task, Ticket } from './admission/fair-queue.ts';
+import { RenewalPermit } from './admission/renewal-permit.ts';
 import { authErrorOf } from './callers.ts';
 import type { HeaderField, Headers } from './header.ts';
 import { type LeaseCaller, leaseCallerOf } from './lease-callers.ts';
 import type { LeaseObserver } from './lease-wire.ts';
 import type { Member } from './member.ts';
 import { type Flushed, RenewalTurns } from './renewal-turns.ts';
-
-/** Leases of one stream after which other work gets the event loop. */
-const askedPerTurnMax = 1_000;
 
 /** One lease to renew, and its answer. */
 export class Renewal extends ClientLeaseQuery {
@@ -31,20 +33,24 @@ export class Renewal extends ClientLeaseQuery {
   readonly lo: number;
   /** Header from when the lease was asked for. */
   readonly header: HeaderField;
+  readonly permit: RenewalPermit;
   answered = false;
   /** TTL in the answer's unit; 0 if there is no such lease. */
   ttl = 0;
 
-  constructor(hi: number, lo: number, header: HeaderField, asker: QuerySource) {
+  constructor(hi: number, lo: number, header: HeaderField, asker: QuerySource, permit: RenewalPermit) {
     super('keepAlive', int64From(hi, lo), asker);
     this.hi = hi;
     this.lo = lo;
     this.header = header;
+    this.permit = permit;
   }
 }
 
 /** Reads and writes the messages of a stream. */
 export interface KeepAliveMessages {
+  /** At least the number of leases that a valid request names, and at least 1. */
+  countIn(bytes: Uint8Array, from: number, to: number): number;
   /** Gives `taker` each lease that the request in `bytes[from, to)` names. Throws `RpcError`, which ends the stream. */
   read(bytes: Uint8Array, from: number, to: number, taker: IdTaker): void;
   /** Converts a TTL into the answer's unit. */
@@ -59,10 +65,20 @@ export function keepAliveStream(
   member: Member,
   headers: Headers,
   observer: LeaseObserver,
+  admission: Admission,
   unansweredMax = keepAlivesPerStreamMax,
 ): Method {
   const request = { header: undefined, judges: false, receivedMs: 0 };
-  const shared = { messages, member, headers, observer, unansweredMax, turns: new RenewalTurns(member), request };
+  const shared = {
+    messages,
+    member,
+    headers,
+    observer,
+    admission,
+    unansweredMax,
+    turns: new RenewalTurns(member),
+    request,
+  };
   return { kind: 'bidi', call: (incoming, outgoing, ctx) => new KeepAliveStream(shared, incoming, outgoing, ctx) };
 }
 
@@ -72,6 +88,7 @@ interface Shared {
   readonly member: Member;
   readonly headers: Headers;
   readonly observer: LeaseObserver;
+  readonly admission: Admission;
   readonly unansweredMax: number;
   readonly turns: RenewalTurns;
   /** Of the request that is being read. Among a thousand streams, whatever one keeps for itself is not in the processor's cache. */
@@ -81,7 +98,7 @@ interface Shared {
 /** Never added to. */
 const noRenewals: Renewal[] = [];
 
-class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
+class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed, Task {
   readonly #shared: Shared;
   readonly #incoming: Incoming;
   readonly #outgoing: Outgoing;
@@ -89,9 +106,10 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
   readonly #caller: LeaseCaller;
   /** The caller's, which is read for each request. */
   readonly #line: LeaseCaller['line'];
-  /** Its queries that wait for the turn of this number. */
-  #turn = 0;
-  #queued = 0;
+  readonly #client: Client;
+  #permit: RenewalPermit | undefined;
+  /** Requests that wait for a permit each, oldest first. Reading pauses meanwhile, so there is rarely more than one. */
+  #queued: Uint8Array[] | undefined;
   /** Renewals without a sent answer, oldest first. */
   #asked = noRenewals;
   /** Number of these that are answered. */
@@ -101,12 +119,12 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
   #halfClosed = false;
   #over = false;
   #blocked = false;
-  #rests = false;
   #paused = false;
 
   constructor(shared: Shared, incoming: Incoming, outgoing: Outgoing, ctx: CallContext) {
     this.#shared = shared;
     this.#caller = leaseCallerOf(ctx);
+    this.#client = shared.admission.clientOf(ctx);
     this.#line = this.#caller.line;
     this.#incoming = incoming;
     this.#outgoing = outgoing;
@@ -121,13 +139,43 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
 
   messageIn(bytes: Uint8Array, from: number, to: number): void {
     if (this.#over) return;
+    const count = this.#shared.messages.countIn(bytes, from, to);
+    this.#client.record(1, to - from, count * renewalCostUs);
+    if (this.#queued === undefined && this.#permit?.covers(count) === true) this.#read(bytes, from, to);
+    else {
+      this.#queued = [...(this.#queued ?? []), bytes.subarray(from, to)];
+      const costUs = Math.max(count, this.#permit?.nextSize ?? 1) * renewalCostUs;
+      this.#shared.admission.renewals.submit(this.#client.renewals, costUs, this);
+    }
+    this.#adjustReading();
+  }
+
+  /** The oldest queued request is admitted. */
+  start(ticket: Ticket): void {
+    const request = this.#queued?.shift();
+    if (this.#queued?.length === 0) this.#queued = undefined;
+    this.#permit = new RenewalPermit(ticket);
+    try {
+      if (request !== undefined) this.#read(request, 0, request.length);
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      this.#outgoing.fail(error);
+    }
+    this.#permit.releaseIfUnused();
+    this.#adjustReading();
+    this.#endIfDone();
+  }
+
+  timedOut(): void {
+    this.#outgoing.fail(unavailableError('timedOut'));
+  }
+
+  #read(bytes: Uint8Array, from: number, to: number): void {
     const { headers, member, messages, request } = this.#shared;
     request.header = headers.field();
     request.judges = member.state.permits.enabled;
     request.receivedMs = this.#line?.heardMs ?? member.clock.nowMs();
     messages.read(bytes, from, to, this);
-    if (this.#queued >= askedPerTurnMax) this.#rest();
-    this.#adjustReading();
   }
 
   end(): void {
@@ -135,39 +183,24 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
     this.#endIfDone();
   }
 
-  /** Reads on in the next turn of the event loop. */
-  #rest(): void {
-    this.#queued = 0;
-    this.#rests = true;
-    setImmediate(() => {
-      this.#rests = false;
-      this.#adjustReading();
-    });
-  }
-
   takeId(hi: number, lo: number): void {
     const { member, request } = this.#shared;
     member.leaseCallers.renews(hi, lo, this.#caller, request.receivedMs);
-    const renewal = new Renewal(hi, lo, request.header as HeaderField, this);
+    const renewal = new Renewal(hi, lo, request.header as HeaderField, this, (this.#permit as RenewalPermit).use());
     // Mostly the only one, and an array that grows reserves room for 17.
     if (this.#asked.length === 0) this.#asked = [renewal];
     else this.#asked.push(renewal);
     if (request.judges) this.#judge(renewal);
-    else this.#renew(renewal);
-  }
-
-  #renew(renewal: Renewal): void {
-    const turn = this.#shared.turns.ask(renewal, this.#ctx);
-    this.#queued = turn === this.#turn ? this.#queued + 1 : 1;
-    this.#turn = turn;
+    else this.#shared.turns.ask(renewal, this.#ctx);
   }
 
   /** Users may renew leases whose keys they may all write. Only a lease of thousands takes more than one step. */
   #judge(renewal: Renewal): void {
     const judging = this.#shared.member.state.permits.leaseDenial(this.#ctx.caller, renewal.id, 'write');
     const judged = (denial: Denial | undefined): void => {
+      if (this.#over || denial !== undefined) renewal.permit.finish(false);
       if (this.#over) return;
-      if (denial === undefined) this.#renew(renewal);
+      if (denial === undefined) this.#shared.turns.ask(renewal, this.#ctx);
       else this.#outgoing.fail(rpcError(authErrorOf(denial)));
     };
     const first = judging.next();
@@ -177,7 +210,9 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
 
   /** Called inside a turn. Answers of one turn are sent together after it. */
   answered(renewal: ClientLeaseQuery, answer: ClientLeaseReply): void {
-    if (this.#over || !(renewal instanceof Renewal)) return;
+    if (!(renewal instanceof Renewal)) return;
+    renewal.permit.finish(answer.type !== 'unavailable');
+    if (this.#over) return;
     if (answer.type === 'unavailable') this.#unavailable ??= answer.why;
     else {
       renewal.answered = true;
@@ -244,7 +279,7 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
   /** Pauses reading while the caller does not take its answers, or is owed too many. */
   #adjustReading(): void {
     if (this.#over) return;
-    const pause = this.#blocked || this.#rests || this.#asked.length >= this.#shared.unansweredMax;
+    const pause = this.#blocked || this.#queued !== undefined || this.#asked.length >= this.#shared.unansweredMax;
     if (pause === this.#paused) return;
     this.#paused = pause;
     if (pause) this.#incoming.pause();
@@ -253,12 +288,13 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed {
 
   /** After the caller's half-close, ends the stream with OK once all requests are answered. */
   #endIfDone(): void {
-    if (this.#over || !this.#halfClosed || this.#asked.length > 0) return;
+    if (this.#over || !this.#halfClosed || this.#asked.length > 0 || this.#queued !== undefined) return;
     this.#outgoing.end();
   }
 
   #close(): void {
     this.#over = true;
+    this.#queued = undefined;
     this.#asked = noRenewals;
   }
 }

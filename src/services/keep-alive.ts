@@ -7,6 +7,7 @@ import { wholeSeconds } from './lease-wire.ts';
 const byProtobufjs = (request: Uint8Array) => wire.LeaseKeepAliveRequest.decode(request).ID;
 
 export const keepAlives: KeepAliveMessages = {
+  countIn: () => 1,
   read: (bytes, from, to, taker) => readKeepAlive(bytes, from, to, taker, byProtobufjs),
   ttlOf: wholeSeconds,
   send: (renewals, outgoing) =>

@@ -20,6 +20,7 @@ import { refusalError, rpcError } from '../wire/errors.ts';
 import { bigintOf, type Int, numberOf } from '../wire/int64.ts';
 import { longAnswer } from '../wire/long-kv-answers.ts';
 import { type TxnRequest, wire } from '../wire/messages.ts';
+import { readTurns } from '../wire/read-turns.ts';
 import type { Answer, CallContext } from '../wire/transport.ts';
 import { type FlatTxnRequest, flatTxnRequest, isUnfolded, unfolding } from '../wire/txn-steps.ts';
 import { keyAnswer } from '../wire/version-encode.ts';
@@ -33,7 +34,6 @@ import { encodingUnary, hotUnary, unary, weighed } from './method.ts';
 import type { Served } from './needs.ts';
 import { rangeStreamMethod } from './range-stream.ts';
 import { openFor, steppedRead } from './stepped-reads.ts';
-import { TxnBacklog } from './txn-backlog.ts';
 import { checkingTxn, checkSimpleTxn, isSimple } from './txn-check.ts';
 import { checkDeleteRange, checkPut, checkRange } from './validate.ts';
 import { type Written, write, writeFor } from './write.ts';
@@ -87,9 +87,8 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
       wire.TxnResponse.encode(txnResponse(result, headers.at(revision), revision));
     return weighed(answer, ctx);
   };
-  const backlog = new TxnBacklog();
-  const readTxn = (flat: FlatTxnRequest, ctx: CallContext, requestBytes: number): Soon<ReadTxn> => {
-    if (!isSimple(flat)) return backlog.work(readingTxn(flat, member.options.maxTxnOps), ctx, requestBytes);
+  const readTxn = (flat: FlatTxnRequest, ctx: CallContext): Soon<ReadTxn> => {
+    if (!isSimple(flat)) return inSteps(readingTxn(flat, member.options.maxTxnOps), ctx);
     checkSimpleTxn(flat, member.options.maxTxnOps);
     return described(flatTxnOf(flat), flat);
   };
@@ -101,6 +100,7 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
   ): Promise<Answer> => {
     const { txn, reads, serializable } = await read;
     if (reads) {
+      ctx.ticket?.release(false);
       await mayRead(member, ctx, serializable);
       const { result, revision } = await steppedRead(member, ctx, (state) => {
         mustPass(state.permits.txnDenial(ctx.caller, txn));
@@ -111,9 +111,7 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
     }
     const whole = leases.length === 0 ? txn : withLeases(txn, leases);
     const command =
-      requestBytes < largeTxnBytes
-        ? whole
-        : await backlog.work(preparing(whole, requestBytes, member.state), ctx, requestBytes);
+      requestBytes < largeTxnBytes ? whole : await inSteps(preparing(whole, requestBytes, member.state), ctx);
     return promised((reply) => writeFor(reply, member, command, 'txn', ctx, requestBytes, answerTxn));
   };
   return {
@@ -136,7 +134,7 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
       writeFor(reply, member, deleteRangeOf(message), 'deleteRange', ctx, requestBytes, answerDelete);
     }),
     '/etcdserverpb.KV/Txn': hotUnary(flatTxnRequest, (flat, ctx, reply, requestBytes) => {
-      const read = readTxn(flat, ctx, requestBytes);
+      const read = readTxn(flat, ctx);
       const isShortWrite = !(read instanceof Promise) && !read.reads && requestBytes < largeTxnBytes;
       if (isShortWrite) writeFor(reply, member, read.txn, 'txn', ctx, requestBytes, answerTxn);
       else settle(reply, runTxn(read, [], ctx, requestBytes));
@@ -148,7 +146,7 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
         ttlMs: Math.max(numberOf(ttlMs), member.options.minTtlMs),
       }));
       if (shortcut && !isLikeGrant(member, made)) throw rpcError('noShortcut');
-      const answer = await runTxn(readTxn(flatTxnRequest.decode(txn), ctx, requestBytes), made, ctx, requestBytes);
+      const answer = await runTxn(readTxn(flatTxnRequest.decode(txn), ctx), made, ctx, requestBytes);
       for (const { id } of made)
         if (shortcut && member.state.lessor.slotOf(id) >= 0)
           member.leaseCallers.granted(id, leaseCallerOf(ctx, true), member.clock.nowMs());
@@ -172,6 +170,16 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
 function isLikeGrant({ state, options }: Member, leases: readonly NewLease[]): boolean {
   const hasRisen = state.numbers.get('format') >= extrasDataFormat;
   return hasRisen && leases.every(({ ttlMs }) => ttlMs >= options.minTtlSeconds * 1_000);
+}
+
+/** Runs the first step at once, and further ones interleaved with other callers until the call ends. */
+function inSteps<T>(steps: Steps<T>, ctx: CallContext): Soon<T> {
+  const step = steps.next();
+  if (step.done === true) return step.value;
+  return readTurns.step(ctx.peer).then(() => {
+    if (ctx.over ?? ctx.signal.aborted) throw rpcError('callOver');
+    return inSteps(steps, ctx);
+  });
 }
 
 /** Checks and converts a txn in steps. Nothing else of its message is kept, which takes several times its memory. */

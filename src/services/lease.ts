@@ -9,6 +9,7 @@ import { leasesAnswer } from '../wire/lease-answers.ts';
 import { wire } from '../wire/messages.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { Answer, CallContext } from '../wire/transport.ts';
+import type { Admission } from './admission/admission.ts';
 import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
 import { keepAlives } from './keep-alive.ts';
@@ -21,7 +22,12 @@ import type { Served } from './needs.ts';
 import { timeToLiveMethod } from './time-to-live.ts';
 import { type Written, writeFor } from './write.ts';
 
-export function leaseService(member: Member, observer: LeaseObserver, keepAlivesPerStream?: number): Served {
+export function leaseService(
+  member: Member,
+  observer: LeaseObserver,
+  admission: Admission,
+  keepAlivesPerStream?: number,
+): Served {
   const headers = new Headers(member);
   const { options } = member;
   const answerGrant = ({ result, revision }: Written<'grant'>, ctx: CallContext): Answer => {
@@ -46,7 +52,14 @@ export function leaseService(member: Member, observer: LeaseObserver, keepAlives
         return headers.field(revision).bytes;
       });
     }),
-    '/etcdserverpb.Lease/LeaseKeepAlive': keepAliveStream(keepAlives, member, headers, observer, keepAlivesPerStream),
+    '/etcdserverpb.Lease/LeaseKeepAlive': keepAliveStream(
+      keepAlives,
+      member,
+      headers,
+      observer,
+      admission,
+      keepAlivesPerStream,
+    ),
     '/etcdserverpb.Lease/LeaseTimeToLive': timeToLiveMethod(member, headers),
     '/etcdserverpb.Lease/LeaseLeases': encodingUnary(wire.LeaseLeasesRequest, async (_message, ctx) => {
       await member.barrier(ctx);

@@ -3,6 +3,7 @@
  * others, at most once a second however many people look.
  */
 import { emptyBytes } from '../base/bytes.ts';
+import type { ClientLoad } from '../ops/client-metrics.ts';
 import type { Metrics } from '../ops/metrics.ts';
 import type { RecentLine } from '../ops/recent-lines.ts';
 import { leaseholdVersion } from '../ops/version.ts';
@@ -50,6 +51,9 @@ interface MemberReport extends Totals {
   readonly history: readonly Totals[];
   readonly frozenLeftMs: Int;
   readonly tokenActivity: Uint8Array;
+  readonly heaviestClients: readonly {
+    readonly [Field in keyof ClientLoad]: ClientLoad[Field] extends number ? Int : string;
+  }[];
 }
 interface MemberLook {
   readonly id: Int;
@@ -78,9 +82,9 @@ export function lookService(member: Member, metrics: Metrics): Served {
         asked = looks(member, metrics);
       }
       const members = await asked;
-      // Lines name addresses and users.
+      // Log lines and the heaviest clients name addresses and users.
       const isRoot = member.state.permits.rootDenial(ctx.caller) === undefined;
-      const hidden = { ...(isRoot ? {} : { lines: [] }), ...(history ? {} : { history: [] }) };
+      const hidden = { ...(isRoot ? {} : { lines: [], heaviestClients: [] }), ...(history ? {} : { history: [] }) };
       const shown = members.map((each) => (each.report ? { ...each, report: { ...each.report, ...hidden } } : each));
       return { header: headers.now(), members: shown };
     }),
@@ -131,6 +135,7 @@ function reportOf(member: Member, metrics: Metrics): Sparse<MemberReport> {
     sizeBytes: status.sizeBytes,
     errors: statusErrors(status, member),
     ...metrics.leaseTotals(),
+    heaviestClients: metrics.clients.heaviest,
     history: metrics.pastTotals,
     frozenLeftMs: Math.ceil(member.frozenLeftMs),
     roundTrips: [...metrics.peers.lastRoundTrips].map(([id, ms]) => ({

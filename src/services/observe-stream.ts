@@ -67,10 +67,6 @@ export class ObserveStream {
         return;
       }
       const pulled = this.#leaders.pull(state, watchPullBytesMax);
-      if (pulled === 'tooManyWatchers') {
-        this.#fail(unknownError(rpcError('tooManyWatchers')));
-        return;
-      }
       for (const { kv, revision } of pulled.seen) {
         const response = { header: this.#headers.at(revision), kv: keyValueMessage(kv) };
         this.#write(queueWire.LeaderResponse.encode(response));

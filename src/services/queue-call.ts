@@ -23,7 +23,6 @@ import { rpcError, UnavailableError } from '../wire/errors.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext } from '../wire/transport.ts';
 import { mustPass } from './callers.ts';
-import type { Task } from './few-at-once.ts';
 import type { Member } from './member.ts';
 import { write } from './write.ts';
 
@@ -57,16 +56,18 @@ interface Sharers {
   answered: boolean;
 }
 
-/** What all calls of a member have in common. */
+/** What a call needs from its member. */
 export interface QueueHall {
   readonly member: Member;
   /** By key and create revision. */
   readonly sharers: PartedMap<Sharers>;
+  /** Runs a write once the fair queue admits it. */
+  admit<T>(work: () => Promise<T>): Promise<T>;
   /** Removes a key in the background. `command` makes the command when it is due. */
   leave(command: () => Command): void;
 }
 
-export class QueueCall implements Task {
+export class QueueCall {
   readonly #hall: QueueHall;
   readonly #request: QueueRequest;
   readonly #ctx: CallContext;
@@ -97,12 +98,9 @@ export class QueueCall implements Task {
     this.#failed = failed;
   }
 
-  /** Enters the queue. */
+  /** Enters the queue. If that fails it rejects, and calls neither `done` nor `failed`. */
   async start(): Promise<void> {
-    if (this.#isOver()) {
-      this.#failed(rpcError('callOver'));
-      return;
-    }
+    if (this.#isOver()) throw rpcError('callOver');
     const { name, lease, value, bytes } = this.#request;
     const prefix = queuePrefix(name);
     const { member } = this.#hall;
@@ -114,7 +112,7 @@ export class QueueCall implements Task {
       // The join may still happen, or have happened. Its key is then newer than this member's state was.
       if (error instanceof UnavailableError && this.#leaves)
         this.#hall.leave(() => leaveUnknownCommand(candidateKey(prefix, lease), revisionBefore));
-      this.#failed(error);
+      throw error;
     }
   }
 
@@ -175,7 +173,6 @@ export class QueueCall implements Task {
     if (place === 'waits') return;
     this.#sleeps = false;
     if (place === 'gone') this.#end('gone');
-    else if (place === 'tooManyWatchers') throw rpcError('tooManyWatchers');
     else if (confirmed) this.#first(state.revision);
     else this.#confirm(this.#ctx.signal).then((sure) => this.#lookSoon(sure), this.#fail);
   }

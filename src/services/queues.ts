@@ -3,13 +3,16 @@
  * and the cleanup. A call that ends before its turn removes its key, unless another call of this member shares it, and revokes a lease that
  * was granted for it. A member that stops leaves the keys, so that callers can ask another one and keep their place.
  */
-import { queueCallsMax, queueLeaveAttemptsMax } from '../base/limits.ts';
+import { queueLeaveAttemptsMax } from '../base/limits.ts';
 import { PartedMap } from '../base/parted-map.ts';
 import { memberItself } from '../state/auth/caller.ts';
 import { type Command, type LeaseId, NO_LEASE } from '../state/command.ts';
 import { rpcError, UnavailableError } from '../wire/errors.ts';
 import type { CallContext } from '../wire/transport.ts';
-import { FewAtOnce } from './few-at-once.ts';
+import type { Admission } from './admission/admission.ts';
+import type { Client } from './admission/client.ts';
+import { lockCostUs, lockWaiterWeight } from './admission/costs.ts';
+import type { Ticket } from './admission/fair-queue.ts';
 import type { LeaseObserver } from './lease-wire.ts';
 import type { Member, Patience } from './member.ts';
 import { QueueCall, type QueueHall, type QueueRequest, type Turn } from './queue-call.ts';
@@ -24,27 +27,36 @@ const neverOver = new AbortController().signal;
 export class Queues {
   readonly #member: Member;
   readonly #observer: LeaseObserver;
-  readonly #callsMax: number;
-  readonly #hall: QueueHall;
-  /** Those that enter or leave. */
-  readonly #few: FewAtOnce;
-  #calls = 0;
+  readonly #admission: Admission;
+  readonly #sharers: QueueHall['sharers'] = new PartedMap();
 
-  constructor(member: Member, observer: LeaseObserver, callsMax = queueCallsMax) {
+  constructor(member: Member, observer: LeaseObserver, admission: Admission) {
     this.#member = member;
     this.#observer = observer;
-    this.#callsMax = callsMax;
-    this.#few = new FewAtOnce(member.clock);
-    this.#hall = { member, sharers: new PartedMap(), leave: (command) => this.#leave(command) };
+    this.#admission = admission;
   }
 
   /** Enters the queue and resolves at the key's turn, or with 'gone' if the key is deleted before. */
   turn(request: QueueRequest, ctx: CallContext): Promise<Turn | 'gone'> {
-    if (this.#calls >= this.#callsMax) return Promise.reject(rpcError('tooManyRequests'));
-    this.#calls++;
-    const hasLease = request.lease !== NO_LEASE;
-    const turn = hasLease ? this.#turn(request, ctx, true) : this.#turnOfOwnSession(request, ctx);
-    turn.then(this.#ended, this.#ended);
+    const client = this.#admission.clientOf(ctx);
+    const [weight, costUs] = [lockWaiterWeight(request.bytes), lockCostUs(request.bytes)];
+    client.record(1, request.bytes, costUs);
+    if (!client.acquire('lock_waiters', weight)) return Promise.reject(rpcError('tooManyRequests'));
+    let cleanup: Promise<void> | undefined;
+    const hall: QueueHall = {
+      member: this.#member,
+      sharers: this.#sharers,
+      admit: (work) => this.#admit(client, costUs, work),
+      leave: (command) => {
+        cleanup = leaveInTheEnd(hall, command);
+      },
+    };
+    const turn =
+      request.lease === NO_LEASE ? this.#turnOfOwnSession(hall, request, ctx) : join(hall, request, ctx, true);
+    // A call counts until its key is removed, which limits pending cleanups too.
+    const release = (): void => client.release('lock_waiters', weight);
+    const ended = (): void => (cleanup === undefined ? release() : void cleanup.then(release, release));
+    turn.then(ended, ended);
     return turn;
   }
 
@@ -58,41 +70,46 @@ export class Queues {
     return result.id;
   }
 
-  #turn(request: QueueRequest, ctx: CallContext, leaves: boolean): Promise<Turn | 'gone'> {
-    return new Promise((done, failed) => {
-      this.#few.add(new QueueCall(this.#hall, request, ctx, leaves, done, failed));
-    });
-  }
-
   /** Only this call uses the lease, so revoking it removes the key, whatever happened to it. */
-  async #turnOfOwnSession(request: QueueRequest, ctx: CallContext): Promise<Turn | 'gone'> {
-    const lease = await this.grant(ctx);
+  async #turnOfOwnSession(hall: QueueHall, request: QueueRequest, ctx: CallContext): Promise<Turn | 'gone'> {
+    const lease = await hall.admit(() => this.grant(ctx));
     let turn: Turn | 'gone' = 'gone';
     try {
-      turn = await this.#turn({ ...request, lease }, ctx, false);
+      turn = await join(hall, { ...request, lease }, ctx, false);
       return turn;
     } finally {
-      if (turn === 'gone') this.#leave(() => ({ type: 'revoke', id: lease }));
+      if (turn === 'gone') hall.leave(() => ({ type: 'revoke', id: lease }));
     }
   }
 
-  readonly #ended = (): void => {
-    this.#calls--;
-  };
-
-  /** Leaves in the background. Counts as a call until done, so that there is a limit. */
-  #leave(command: () => Command): void {
-    this.#calls++;
-    this.#few.add({ start: () => leaveInTheEnd(this.#member, command()).then(this.#ended, this.#ended) });
+  async #admit<T>(client: Client, costUs: number, work: () => Promise<T>): Promise<T> {
+    const ticket = await new Promise<Ticket>((start, reject) => {
+      const timedOut = (): void => reject(new UnavailableError('timedOut'));
+      this.#admission.writes.submit(client.writes, costUs, { start, timedOut });
+    });
+    try {
+      const result = await work();
+      ticket.release(true);
+      return result;
+    } catch (error) {
+      ticket.release(false);
+      throw error;
+    }
   }
 }
 
+function join(hall: QueueHall, request: QueueRequest, ctx: CallContext, leaves: boolean): Promise<Turn | 'gone'> {
+  return new Promise((done, failed) => {
+    hall.admit(() => new QueueCall(hall, request, ctx, leaves, done, failed).start()).catch(failed);
+  });
+}
+
 /** Tries a few times. If all fail, the key ends with its lease. */
-async function leaveInTheEnd(member: Member, command: Command): Promise<void> {
+async function leaveInTheEnd({ member, admit }: QueueHall, command: () => Command): Promise<void> {
   const patience: Patience = { caller: memberItself, timeoutMs: undefined, signal: neverOver };
   for (let attempt = 1; attempt <= queueLeaveAttemptsMax; attempt++) {
     try {
-      await member.propose(command, patience);
+      await admit(() => member.propose(command(), patience));
       return;
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error;

@@ -20,17 +20,15 @@ export class RenewalTurns {
   #batch: LeaseQueryBatch | undefined;
   /** That of its callers. */
   #timeoutMs: number | undefined;
-  #turn = 0;
   #due: Flushed[] = [];
 
   constructor(member: Pick<Member, 'leaseQueries'>) {
     this.#member = member;
   }
 
-  /** Adds a query to the newest batch, so that queries reach the node in their order. Returns a number that stays until a turn takes it. */
-  ask(query: ClientLeaseQuery, patience: Patience): number {
+  /** Adds a query to the newest batch, so that queries reach the node in their order. */
+  ask(query: ClientLeaseQuery, patience: Patience): void {
     let batch = this.#batch;
-    if (batch === undefined || batch.taken) this.#turn = (this.#turn + 1) | 0;
     if (
       batch === undefined ||
       batch.taken ||
@@ -42,7 +40,6 @@ export class RenewalTurns {
       this.#timeoutMs = patience.timeoutMs;
     }
     batch.add(query);
-    return this.#turn;
   }
 
   /** May be called inside a turn: flushes the stream after it. */

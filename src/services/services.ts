@@ -1,6 +1,8 @@
 /** All services of a member in one table, guarded and counted, for a transport. */
 import type { Metrics } from '../ops/metrics.ts';
 import type { ServiceTable } from '../wire/transport.ts';
+import { Admission } from './admission/admission.ts';
+import { admitCalls } from './admission/admit-calls.ts';
 import { Logins } from './auth/logins.ts';
 import { authService } from './auth/service.ts';
 import { guardCallers } from './callers.ts';
@@ -13,7 +15,6 @@ import { healthService } from './health.ts';
 import { instrument } from './instrument.ts';
 import { leaseBatchService } from './keep-alive-batches.ts';
 import { kvService } from './kv.ts';
-import { limitLargeRequests } from './large-requests.ts';
 import { guardLeader } from './leader-guard.ts';
 import { leaseService } from './lease.ts';
 import { leaseGrantService } from './lease-grant.ts';
@@ -36,20 +37,20 @@ export interface ServicesOptions {
   readonly progressIntervalMs?: number;
   /** Unanswered keep-alives of one stream; by default the limit of base/limits.ts. */
   readonly keepAlivesPerStream?: number;
-  /** Calls that wait for a lock or an election; by default the limit of base/limits.ts. */
-  readonly queueCalls?: number;
   /** Shared by the client ports of a member. */
   readonly logins?: Logins;
+  readonly admission?: Admission;
 }
 
 export function services(member: Member, { metrics, onBug, ...options }: ServicesOptions): ServiceTable {
   const logins = options.logins ?? new Logins(member);
-  const queues = new Queues(member, metrics, options.queueCalls);
+  const admission = options.admission ?? new Admission(member, metrics.clients);
+  const queues = new Queues(member, metrics, admission);
   const ofState: ServiceTable = {
     ...kvService(member, onBug),
-    ...watchService(member, metrics, onBug, options.progressIntervalMs),
-    ...leaseService(member, metrics, options.keepAlivesPerStream),
-    ...leaseBatchService(member, metrics, options.keepAlivesPerStream),
+    ...watchService(member, admission, metrics, onBug, options.progressIntervalMs),
+    ...leaseService(member, metrics, admission, options.keepAlivesPerStream),
+    ...leaseBatchService(member, metrics, admission, options.keepAlivesPerStream),
     ...leaseGrantService(member, metrics),
     ...freezeService(member),
     ...soonestService(member),
@@ -66,7 +67,13 @@ export function services(member: Member, { metrics, onBug, ...options }: Service
     ...authService(member, logins),
     ...healthService(member),
   };
-  const all = { ...table, ...reflectionService(Object.keys(table)) };
-  const guarded = guardCallers(guardClients(guardLeader(all, member), member), member, logins, metrics.access);
-  return instrument(limitLargeRequests(guarded), metrics, onBug);
+  const all = admitCalls({ ...table, ...reflectionService(Object.keys(table)) }, admission);
+  const guarded = guardCallers(
+    guardClients(guardLeader(all, member), member),
+    member,
+    logins,
+    metrics.access,
+    admission,
+  );
+  return instrument(guarded, metrics, onBug);
 }

@@ -4,12 +4,14 @@ import type { Watcher, WatchSpec } from '../watch/watcher.ts';
 import { goErrorText } from '../wire/errors.ts';
 import type { CallContext } from '../wire/transport.ts';
 import type { EventBytes, FieldBytes } from '../wire/watch-encode.ts';
+import type { Admission } from './admission/admission.ts';
 import type { Member } from './member.ts';
 import type { WatchChores } from './watch-chores.ts';
 import type { WatchTurns } from './watch-turns.ts';
 
 /** Shared by all watch streams of a member. */
 export interface WatchShared {
+  readonly admission: Admission;
   readonly events: EventBytes;
   readonly turns: WatchTurns;
   readonly chores: WatchChores;

@@ -7,7 +7,7 @@
 import { receiveSlackBytes, watchersPerStreamMax, watchPullBytesMax } from '../base/limits.ts';
 import { LinkedQueue } from '../base/linked-queue.ts';
 import type { Steps } from '../base/steps.ts';
-import { rangeOf, type WatchSpec } from '../watch/watcher.ts';
+import { rangeOf, type Watcher, type WatchSpec } from '../watch/watcher.ts';
 import { onceOver } from '../wire/call-end.ts';
 import type { Sparse } from '../wire/codec.ts';
 import { rpcError } from '../wire/errors.ts';
@@ -18,6 +18,8 @@ import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messa
 import type { CallContext, Incoming, Outgoing } from '../wire/transport.ts';
 import { type Refused, refusalText, watchSpecOf } from '../wire/watch-convert.ts';
 import { WatchResponses, watchIdField } from '../wire/watch-encode.ts';
+import type { Client } from './admission/client.ts';
+import { requestCostUs, watcherWeight } from './admission/costs.ts';
 import { Headers } from './header.ts';
 import type { HostTimer } from './host-clock.ts';
 import type { Member } from './member.ts';
@@ -34,6 +36,10 @@ const flushBytesMin = 16 * 1024;
 /** To encode so many events counts as another pull, and a look through many as several. */
 const [eventsPerPull, longPulls] = [16, 32];
 
+function weightOf({ key, rangeEnd }: WatchSpec): number {
+  return watcherWeight(key.length + rangeEnd.length);
+}
+
 export class WatchStream implements Sender {
   readonly #member: Member;
   /** It is one of `leasehold.v1.Watch`. */
@@ -43,6 +49,7 @@ export class WatchStream implements Sender {
   readonly #incoming: Incoming;
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
+  readonly #client: Client;
   readonly #watchers = new StreamWatchers();
   /** Watchers with events to pull, in the order of their turns. While there are any, this stream is blocked or waits for its own turn. */
   readonly #lagging = new LinkedQueue<StreamWatcher>();
@@ -72,6 +79,7 @@ export class WatchStream implements Sender {
     this.#incoming = incoming;
     this.#outgoing = outgoing;
     this.#ctx = ctx;
+    this.#client = shared.admission.clientOf(ctx);
     this.#progressTimer = member.clock.every(progressIntervalMs, () => shared.chores.add(this.#notingProgress()));
     onceOver(ctx, () => this.#close());
     // A half-close changes nothing: events go on until the caller cancels, as in etcd.
@@ -80,6 +88,7 @@ export class WatchStream implements Sender {
 
   #receive(bytes: Uint8Array): void {
     if (this.#over || this.#endIfCredentialsAreStale()) return;
+    this.#client.record(1, bytes.length, requestCostUs(bytes.length));
     const message = wire.WatchRequest.decode(bytes);
     if (message.requestUnion === 'createRequest' && message.createRequest !== null) this.#create(message.createRequest);
     else if (message.requestUnion === 'cancelRequest' && message.cancelRequest !== null) {
@@ -104,7 +113,7 @@ export class WatchStream implements Sender {
     const start = numberOf(message.startRevision);
     const spec = watchSpecOf(message);
     let entry: StreamWatcher | undefined;
-    const made = this.#refusalOf(spec, asked, start) ?? hub.watch(spec, () => this.#wake(entry));
+    const made = this.#refusalOf(spec, asked, start) ?? this.#watch(spec, () => this.#wake(entry));
     const refusal = 'type' in made ? refusalText(made) : undefined;
     if (refusal !== undefined) {
       this.#refuse(refusal);
@@ -120,7 +129,7 @@ export class WatchStream implements Sender {
     }
     // A caller who takes nothing may have lost the stream with that response.
     if (this.#over) {
-      hub.cancel(made);
+      this.#unwatch(made);
       return;
     }
     const { progressNotify, fragment } = message;
@@ -129,6 +138,18 @@ export class WatchStream implements Sender {
     if (hub.synced(made)) return;
     this.#lagging.add(entry);
     this.#shared.turns.add(this);
+  }
+
+  #watch(spec: WatchSpec, wake: () => void): Watcher | Refused {
+    if (!this.#client.acquire('watchers', weightOf(spec))) return { type: 'tooMany' };
+    const made = this.#member.hub.watch(spec, wake);
+    if ('type' in made) this.#client.release('watchers', weightOf(spec));
+    return made;
+  }
+
+  #unwatch(watcher: Watcher): void {
+    if (!watcher.cancelled) this.#client.release('watchers', weightOf(watcher.spec));
+    this.#member.hub.cancel(watcher);
   }
 
   /** Reasons of this stream to refuse a watcher, in etcd's order, checked before the hub's. */
@@ -158,7 +179,7 @@ export class WatchStream implements Sender {
   }
 
   #forget(entry: StreamWatcher): void {
-    this.#member.hub.cancel(entry.watcher);
+    this.#unwatch(entry.watcher);
     this.#watchers.live.delete(entry.id);
     this.#lagging.remove(entry);
   }

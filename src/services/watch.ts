@@ -5,6 +5,7 @@ import type { Metrics } from '../ops/metrics.ts';
 import { toRpcError } from '../wire/errors.ts';
 import type { Method } from '../wire/transport.ts';
 import { EventBytes } from '../wire/watch-encode.ts';
+import type { Admission } from './admission/admission.ts';
 import { caughtUp, heldUntil, isCatchingUp } from './after-start.ts';
 import type { Member } from './member.ts';
 import type { Served } from './needs.ts';
@@ -15,22 +16,26 @@ import { WatchTurns } from './watch-turns.ts';
 /** `progressIntervalMs`: etcd's --watch-progress-notify-interval. */
 export function watchService(
   member: Member,
+  admission: Admission,
   { access }: Pick<Metrics, 'access'>,
   onBug: (error: unknown) => void,
   progressIntervalMs = watchProgressMsDefault,
 ): Served {
-  return watchTable(member, progressIntervalMs, new EventBytes(), onBug, () => access.refused('not_permitted'));
+  return watchTable(member, admission, progressIntervalMs, new EventBytes(), onBug, () =>
+    access.refused('not_permitted'),
+  );
 }
 
 /** The service with the caller's own encoder, whose counts it can read. */
 export function watchTable(
   member: Member,
+  admission: Admission,
   progressIntervalMs: number,
   events: EventBytes,
   onBug: (error: unknown) => void,
   denied: () => void = () => undefined,
 ): Served {
-  const shared = { events, turns: new WatchTurns(), chores: new WatchChores(), denied };
+  const shared = { admission, events, turns: new WatchTurns(), chores: new WatchChores(), denied };
   const method = (withCauses: boolean): Method => ({
     kind: 'bidi',
     call: (incoming, outgoing, ctx) => {

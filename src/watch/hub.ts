@@ -6,11 +6,10 @@
  */
 import { AscendingMap } from '../base/ascending-map.ts';
 import { assert } from '../base/assert.ts';
-import { watchersMax, watchRevisionsPerPullMax, watchRunBytesMax } from '../base/limits.ts';
+import { watchRevisionsPerPullMax, watchRunBytesMax } from '../base/limits.ts';
 import { finish, Pauses, type Steps } from '../base/steps.ts';
 import type { EventView, KvEvent, LongEvents } from '../state/events.ts';
 import { LastRead, type Read } from './last-read.ts';
-import { LongKeys } from './long-keys.ts';
 import { looksPerStep, readingLong } from './long-revision.ts';
 import { Ranges } from './ranges.ts';
 import { type EventHistory, rangeOf, Watcher, type WatchSpec } from './watcher.ts';
@@ -19,9 +18,7 @@ import { type EventHistory, rangeOf, Watcher, type WatchSpec } from './watcher.t
 export type WatchRefusal =
   | { readonly type: 'compacted'; readonly compacted: number }
   /** `key` is not below `rangeEnd`: no key can match. */
-  | { readonly type: 'emptyRange' }
-  /** This member already has `watchersMax`, or no room for a long key. */
-  | { readonly type: 'tooMany' };
+  | { readonly type: 'emptyRange' };
 
 /** The result of a pull. */
 export type Pulled =
@@ -46,8 +43,6 @@ export class Hub {
   readonly #ranges = new Ranges<Watcher>();
   readonly #watchers = new AscendingMap<Watcher>();
   #numbered = 0;
-  readonly #watchersMax: number;
-  readonly #longKeys = new LongKeys();
   readonly #lastRead = new LastRead();
   /** Events delivered since this hub was created. */
   delivered = 0;
@@ -60,10 +55,9 @@ export class Hub {
   /** The newest revision while its watchers are sought. */
   #advancingTo: number | undefined;
 
-  constructor(history: EventHistory, watchersLimit = watchersMax) {
+  constructor(history: EventHistory) {
     this.#history = history;
     this.#revision = history.revision;
-    this.#watchersMax = watchersLimit;
   }
 
   /** Watchers registered. */
@@ -86,7 +80,6 @@ export class Hub {
     const start = spec.startRevision;
     const { compactRevision, revision } = this.#history;
     if (start !== 0 && start < compactRevision) return { type: 'compacted', compacted: compactRevision };
-    if (this.#watchers.size >= this.#watchersMax || !this.#longKeys.take(spec)) return { type: 'tooMany' };
     const next = start === 0 ? revision + 1 : start;
     const watcher = new Watcher(spec, range, wake, next, this.#advancingTo ?? this.#revision);
     watcher.number = ++this.#numbered;
@@ -101,7 +94,6 @@ export class Hub {
     if (!this.#watchers.delete(watcher.number)) return;
     watcher.cancelled = true;
     if (watcher.lags) this.lagging--;
-    this.#longKeys.giveBack(watcher.spec);
     this.#ranges.remove(watcher.range, watcher);
   }
 

@@ -22,12 +22,18 @@ export interface Line {
   ping(): void;
 }
 
+interface CallConnection {
+  readonly line: Line;
+  /** Adds to the request bytes that wait for admission, or subtracts. Flow control stops a client with too many. */
+  addBacklog?(bytes: number): void;
+}
+
 /** One call as a service sees it. */
 export interface CallContext {
   /** The caller's address, `host:port`; for logs only. */
   readonly peer: string;
   /** Missing where it is none of a client's own. */
-  readonly connection?: { readonly line: Line } | undefined;
+  readonly connection?: CallConnection | undefined;
   /** Request metadata by lower-case name; of a repeated one, the first value. */
   readonly metadata: { get(name: string): string | undefined };
   /**
@@ -38,8 +44,10 @@ export interface CallContext {
   /** The same without a signal, which costs as much as a short call (`wire/call-end.ts`). Missing where only `signal` tells. */
   readonly over?: boolean;
   whenOver?(listener: (why: unknown) => void): void;
-  /** Milliseconds allowed by the caller when the call arrived; undefined without a deadline. */
-  readonly timeoutMs: number | undefined;
+  /** Milliseconds allowed by the caller when the call was admitted; undefined without a deadline. */
+  timeoutMs: number | undefined;
+  /** Its place among the admitted writes. A method that turns out not to write releases it early. */
+  ticket?: { release(succeeded: boolean): void };
   /** Common name of the client's certificate, where that may stand for a user. */
   readonly certificateName?: string | undefined;
   /** Who calls, once users count: `services/callers.ts` finds out. */

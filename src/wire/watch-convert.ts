@@ -29,6 +29,7 @@ export function watchSpecOf(message: WatchCreateRequest): WatchSpec {
 /** Why there is no watcher. All but `compacted` are reported in one response that is both created and canceled. */
 export type Refused =
   | WatchRefusal
+  | { readonly type: 'tooMany' }
   | { readonly type: 'duplicateId' | 'negativeStart' }
   /** The caller may not. */
   | { readonly type: 'denied'; readonly reason: string };

@@ -3,7 +3,8 @@
  * Nothing may end the member, and the JSON scanner must agree with `JSON.parse` however the body is split.
  */
 import assert from 'node:assert/strict';
-import { BodyBudget, JsonBody } from '../../src/gateway/body.ts';
+import { SharedLimit } from '../../src/base/shared-limit.ts';
+import { JsonBody } from '../../src/gateway/body.ts';
 import { declaredMethods, httpPaths, methodTypes, reflected } from '../../src/wire/codec.ts';
 import { converse } from './client-port.ts';
 import { joinRecords, splitRecords } from './records.ts';
@@ -37,7 +38,7 @@ function checkScanner(chunks: readonly Buffer[]): void {
 }
 
 function firstValue(chunks: readonly Buffer[]): string | undefined {
-  const body = new JsonBody(new BodyBudget(2 ** 20), 2 ** 20);
+  const body = new JsonBody(new SharedLimit(2 ** 20).account(''), 2 ** 20);
   for (const [i, chunk] of chunks.entries()) {
     body.push(chunk);
     const found = body.next(i === chunks.length - 1);

@@ -5,7 +5,8 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { BodyBudget, JsonBody } from '../../src/gateway/body.ts';
+import { SharedLimit } from '../../src/base/shared-limit.ts';
+import { JsonBody } from '../../src/gateway/body.ts';
 import { consolePage } from '../../src/gateway/console-page.ts';
 import { Http2Request } from '../../src/gateway/http2-request.ts';
 import { SendBudget } from '../../src/grpc/send-budget.ts';
@@ -150,7 +151,7 @@ test.each([
 });
 
 test('an incomplete body is copied, so that tiny chunks cost no more than their bytes', () => {
-  const body = new JsonBody(new BodyBudget(100), 100);
+  const body = new JsonBody(new SharedLimit(100).account(''), 100);
   const reused = Buffer.alloc(1);
   const results = [...'{"a":1}'].map((character) => {
     body.push(reused.fill(character));

@@ -1,8 +1,9 @@
 /** The gateway's JSON: against JSON.parse, against Go's words, there and back, and in whatever pieces it comes. SEED, COUNT. */
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
+import { SharedLimit } from '../../src/base/shared-limit.ts';
 import { base64Bytes } from '../../src/gateway/base64.ts';
-import { BodyBudget, JsonBody } from '../../src/gateway/body.ts';
+import { JsonBody } from '../../src/gateway/body.ts';
 import { jsonString } from '../../src/gateway/go-quote.ts';
 import { JsonTypes } from '../../src/gateway/json-fields.ts';
 import { JsonError, messageBytes } from '../../src/gateway/json-read.ts';
@@ -57,7 +58,11 @@ describe('the scanner', () => {
 });
 
 describe('bodies', () => {
-  const valuesOf = (pieces: readonly Buffer[], budget = new BodyBudget(1e9), valueBytesMax = 1e6): unknown[] => {
+  const valuesOf = (
+    pieces: readonly Buffer[],
+    budget = new SharedLimit(1e9).account(''),
+    valueBytesMax = 1e6,
+  ): unknown[] => {
     const body = new JsonBody(budget, valueBytesMax);
     const found: unknown[] = [];
     const take = (ended: boolean): void => {
@@ -88,21 +93,21 @@ describe('bodies', () => {
         pieces.push(bytes.subarray(from, to));
         from = to;
       }
-      const budget = new BodyBudget(1e9);
+      const budget = new SharedLimit(1e9).account('');
       // A broken body ends once; how often it is asked after that does not matter.
       const distinct = (values: unknown[]): unknown[] =>
         values.filter((value, index) => index === 0 || typeof value === 'string' || value !== values[index - 1]);
       expect(distinct(valuesOf(pieces, budget)), `seed ${seed}, ${at}: ${text}`).toEqual(distinct(valuesOf([bytes])));
-      expect(budget.left).toBe(1e9);
+      expect(budget.used).toBe(0);
     }
   });
 
   test('too long, and too much with others', () => {
     const pieces = Array.from({ length: 20 }, () => Buffer.from('[[[[['));
-    expect(valuesOf(pieces, new BodyBudget(1e9), 50)[0]).toEqual({ type: 'refused', why: 'tooLong' });
-    const budget = new BodyBudget(50);
+    expect(valuesOf(pieces, new SharedLimit(1e9).account(''), 50)[0]).toEqual({ type: 'refused', why: 'tooLong' });
+    const budget = new SharedLimit(50).account('');
     expect(valuesOf(pieces, budget)[0]).toEqual({ type: 'refused', why: 'tooMany' });
-    expect(budget.left).toBe(50);
+    expect(budget.used).toBe(0);
   });
 });
 

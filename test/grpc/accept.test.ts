@@ -216,20 +216,22 @@ describe('caps', () => {
     expect(fifth.received).toMatch(/too many connections: this member takes 3 connections$/);
     expect(performance.now() - fromMs).toBeGreaterThan(900);
     expect(await fixture.metrics.registry.metrics()).toContain('\nclient_connections_refused_total 2\n');
-    expect(warnings).toEqual([{ why: 'this member takes 3 connections' }]);
+    expect(warnings).toEqual([{ limit: 'connections', client: '127.0.0.1' }]);
     three[0]?.socket.destroy();
     await until(() => fixture.listener.count === 2, 'one has left');
     await stillServes();
     for (const stranger of three) stranger.socket.destroy();
   });
 
-  test('connections per address', async () => {
-    await start({ accept: { connectionsPerAddressMax: 2 } });
-    const two = await Promise.all([1, 2].map(() => Stranger.connected(fixture.port)));
-    await until(() => fixture.listener.count === 2, 'two are in');
-    const third = await Stranger.connected(fixture.port);
-    await until(() => third.closed, 'the third is turned away');
-    for (const stranger of two) stranger.socket.destroy();
+  test('one address cannot take the last tenth of the connections', async () => {
+    await start({ accept: { connectionsMax: 10 } });
+    const nine = await Promise.all(Array.from({ length: 9 }, () => Stranger.connected(fixture.port)));
+    await until(() => fixture.listener.count === 9, 'nine are accepted');
+    const tenth = await Stranger.connected(fixture.port);
+    tenth.send('GET /health HTTP/1.1\r\nHost: x\r\n\r\n');
+    await until(() => tenth.closed, 'the tenth is refused');
+    expect(tenth.received).toContain('reserved for other addresses');
+    for (const stranger of nine) stranger.socket.destroy();
     await until(() => fixture.listener.count === 0, 'all have left');
     await stillServes();
   });
@@ -252,7 +254,7 @@ describe('caps', () => {
   });
 
   test('watchers in all, however many streams they come on', async () => {
-    await start({ member: new FakeMember({}, 3) });
+    await start({ capacities: { watchers: 3 } });
     const streams = [fixture.client().watch(), fixture.client().watch()];
     const create = { createRequest: { key: Buffer.from('k') } };
     for (const at of [0, 1, 0]) {

@@ -3,12 +3,12 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { clientSocketBytesMax } from '../../src/base/limits.ts';
+import { SharedLimit } from '../../src/base/shared-limit.ts';
 import { GrpcConnection, type GrpcHost } from '../../src/grpc/grpc-connection.ts';
 import type { AcceptedConnection } from '../../src/grpc/protocol-server.ts';
 import { writerBytes } from '../../src/h2/connection.ts';
 import { FrameWriter } from '../../src/h2/frame-writer.ts';
 import type { Stream } from '../../src/h2/stream.ts';
-import { StreamRoom } from '../../src/h2/stream-room.ts';
 import { emptySettings, headers, preface, settings, windowUpdate } from '../h2/peer.ts';
 
 const large = 2 ** 30;
@@ -50,7 +50,7 @@ test('a connection that is cut for what it keeps, while it writes, writes no mor
   } satisfies AcceptedConnection;
   const host = {
     options: { streamsPerConnectionMax: 10 },
-    room: new StreamRoom(10, large),
+    streamLimit: new SharedLimit(100),
     sendable() {},
     reading: () => true,
     called: (_: unknown, stream: Stream) => streams.push(stream),

@@ -444,8 +444,8 @@ test('a client that lets small answers pile up is refused for what they cost, no
   expect([status, body.length]).toEqual(['8', 6 * Math.floor(unreadBytes / (1 + waitingMessageBytes))]);
 });
 
-test('streams beyond what one address may have open are refused so that a client may try again', async () => {
-  const { port } = await serve({ streamsMax: 4 });
+test('streams beyond the shared limit are refused so that a client may try again', async () => {
+  const { port } = await serve({ streamsMax: 2 });
   const [one, other] = [session(port), session(port)];
   const waiting = [one, other].map((client) =>
     call(client, '/t/waits', [framed([bytes('x')])], { 'grpc-timeout': '1S' }),

@@ -3,21 +3,18 @@ import { describe, expect, test } from 'vitest';
 import {
   callsGivenUpMax,
   callsGivenUpPerSecondMax,
+  connectionBacklogBytesMax,
   connectionWindowBytes,
   continuationsMax,
   controlBytesMax,
   headerBlockBytesMax,
-  headerListBytesMax,
   idleFramesPerSecondMax,
   settingsPerSecondMax,
-  streamHeadsBytesMax,
-  streamsMax,
-  streamsPerConnectionMax,
   streamWindowBytes,
   waitingMessageBytes,
 } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { StreamRoom } from '../../src/h2/stream-room.ts';
+import { SharedLimit } from '../../src/base/shared-limit.ts';
 import { http2Frame } from '../cluster/wire.ts';
 import { collectGarbage } from '../support/collect-garbage.ts';
 import {
@@ -225,7 +222,7 @@ describe('calls', () => {
 
 describe('streams of all connections', () => {
   test('beyond their limit they are refused, and may come when one has ended, however it did', () => {
-    const room = new StreamRoom(3, 2 ** 30, 1);
+    const room = new SharedLimit(3);
     const [one, other] = [H2Peer.settled(100, room), H2Peer.settled(100, room)];
     one.send(headers(1), headers(3, true));
     other.send(headers(1), headers(3));
@@ -237,59 +234,64 @@ describe('streams of all connections', () => {
     expect([one.resets, other.resets.slice(1)]).toEqual([[[7, codes.refused]], [[7, codes.refused]]]);
     one.connection.lost();
     other.send(headers(9), reset(1), reset(5), reset(9));
-    expect([room.streams, room.headBytes]).toEqual([0, 0]);
+    expect(room.used).toBe(0);
   });
 
-  test('the limit itself, and that of their heads', () => {
-    const room = new StreamRoom(streamsMax, streamHeadsBytesMax);
-    const peers = Array.from({ length: streamsMax / streamsPerConnectionMax }, (_, at) =>
-      H2Peer.settled(streamsPerConnectionMax, room, String(at)),
-    );
-    const heads = Array.from({ length: streamsPerConnectionMax }, (_, at) => headers(2 * at + 1));
-    for (const peer of peers) peer.send(...heads);
-    expect([room.streams, peers.flatMap(({ resets }) => resets)]).toEqual([streamsMax, []]);
-    const late = H2Peer.settled(10_000, room);
-    late.send(headers(1));
-    expect(late.resets).toEqual([[1, codes.refused]]);
-    for (const peer of peers) peer.connection.lost();
-    // Short as they are sent, long as they are kept.
+  test('a connection that leaks streams is refused, and others from its address are not', () => {
+    const limit = new SharedLimit(100);
+    const [heavy, light] = [H2Peer.settled(1_000, limit), H2Peer.settled(1_000, limit)];
+    heavy.send(...Array.from({ length: 100 }, (_, at) => headers(2 * at + 1)));
+    light.send(headers(1), headers(3));
+    expect([heavy.calls.length, light.calls.length]).toEqual([80, 2]);
+  });
+
+  test('a stream counts by the decoded size of its headers', () => {
+    const limit = new SharedLimit(100);
+    const peer = H2Peer.settled(100, limit);
     const fields = Buffer.concat([Buffer.of(0x40), text('a'), text('v'.repeat(4_000)), Buffer.alloc(14, 0xbe)]);
-    const long = headers(3, false, Buffer.concat([requestBlock, fields]));
-    for (let id = 3; late.resets.length === 1 && id < 10_000; id += 2) {
-      long.writeUInt32BE(id, 5);
-      late.send(long);
-    }
-    expect([room.streams, late.resets[1]?.[1]]).toEqual([late.calls.length, codes.refused]);
-    expect(room.headBytes).toBeGreaterThan(streamHeadsBytesMax / 2 - headerListBytesMax);
+    peer.send(headers(1, false, Buffer.concat([requestBlock, fields])));
+    expect(limit.used).toBe(30);
+    peer.connection.lost();
+    expect(limit.used).toBe(0);
+  });
+});
+
+describe('the connection window', () => {
+  /** `upload` sends up to `count` frames, each on a new stream, as far as the connection window allows. Returns how many. */
+  function uploader(takes) {
+    const peer = H2Peer.settled(10_000);
+    peer.onCall = (call) => (call.takes = takes);
+    const body = Buffer.alloc(16_384);
+    let [window, id] = [connectionWindowBytes, -1];
+    const upload = (count) => {
+      for (let sent = 0; sent < count; sent++) {
+        peer.receive();
+        for (const frame of peer.heard.splice(0))
+          if (frame.type === 8 && frame.id === 0) window += frame.payload.readUInt32BE(0);
+        if (window < body.length) return sent;
+        id += 2;
+        peer.send(headers(id), data(id, body));
+        window -= body.length;
+      }
+      return count;
+    };
+    return { peer, upload };
+  }
+
+  test('paused streams stall other uploads only beyond 32 MiB, and until they are gone', () => {
+    const { peer, upload } = uploader(false);
+    expect(upload(2_048)).toBe(2_048);
+    expect(upload(1_000)).toBeLessThanOrEqual(256);
+    peer.send(...peer.calls.map(({ stream }) => reset(stream.id)));
+    expect(upload(300)).toBe(300);
   });
 
-  test('one address has half of them; others find theirs, and a head that streams share counts once', () => {
-    const room = new StreamRoom(8, 100_000);
-    const [one, again] = [H2Peer.settled(100, room, 'a'), H2Peer.settled(100, room, 'a')];
-    one.send(headers(1), headers(3));
-    // Both requests were sent in the same bytes, which bring the same head.
-    const { headBytes } = room;
-    one.send(headers(5));
-    expect(room.headBytes).toBe(headBytes);
-    again.send(headers(1), headers(3));
-    expect(again.resets).toEqual([[3, codes.refused]]);
-    const other = H2Peer.settled(100, room, 'b');
-    other.send(headers(1), headers(3), headers(5), headers(7), headers(9));
-    expect([other.resets, room.streams]).toEqual([[[9, codes.refused]], 8]);
-    one.send(reset(1), reset(3));
-    expect(room.headBytes).toBeGreaterThan(headBytes);
-    for (const peer of [one, again, other]) peer.connection.lost();
-    expect([room.streams, room.headBytes]).toEqual([0, 0]);
-  });
-
-  test('an address is forgotten with its last connection', () => {
-    const room = new StreamRoom(8, 100_000);
-    const [one, again] = [room.share('a'), room.share('a')];
-    expect(again).toBe(one);
-    one.close();
-    expect(room.addresses).toBe(1);
-    again.close();
-    expect(room.addresses).toBe(0);
+  test('is not refilled while too many bytes wait for admission', () => {
+    const { peer, upload } = uploader(true);
+    peer.connection.addBacklog(connectionBacklogBytesMax);
+    expect(upload(300)).toBe(256);
+    peer.connection.addBacklog(-1);
+    expect(upload(300)).toBe(300);
   });
 });
 
@@ -550,6 +552,7 @@ describe('windows', () => {
 
   test('more than the window of all', () => {
     const peer = H2Peer.settled();
+    peer.connection.addBacklog(connectionBacklogBytesMax);
     for (let id = 1; !peer.connection.ended; id += 2) {
       expect(id).toBeLessThan(40);
       peer.send(headers(id));

@@ -1,10 +1,11 @@
 /** The asking side of a connection in memory: sends frames of any kind, and reads what comes back. */
+
+import { SharedLimit } from '../../src/base/shared-limit.ts';
 import { Connection, type ConnectionHost, writerBytes } from '../../src/h2/connection.ts';
 import { FrameWriter } from '../../src/h2/frame-writer.ts';
 import { HpackDecoder } from '../../src/h2/hpack-decoder.ts';
 import type { RequestHead } from '../../src/h2/request-head.ts';
 import type { Stream, StreamUser } from '../../src/h2/stream.ts';
-import { StreamRoom } from '../../src/h2/stream-room.ts';
 import { http2Frame } from '../cluster/wire.ts';
 
 export const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
@@ -110,13 +111,13 @@ export class H2Peer implements ConnectionHost {
   idles = 0;
   onCall: (call: ToyCall) => void = () => {};
 
-  constructor(streamsMax = 100, room = new StreamRoom(streamsMax, 2 ** 30, 1), address = 'one') {
-    this.connection = new Connection(this, streamsMax, room.share(address));
+  constructor(streamsMax = 100, limit = new SharedLimit(2 ** 30), address = 'one') {
+    this.connection = new Connection(this, streamsMax, limit.account(address));
   }
 
   /** One that has said hello and was heard. */
-  static settled(streamsMax = 100, room?: StreamRoom, address?: string): H2Peer {
-    const peer = new H2Peer(streamsMax, room, address);
+  static settled(streamsMax = 100, limit?: SharedLimit, address?: string): H2Peer {
+    const peer = new H2Peer(streamsMax, limit, address);
     peer.send(preface, emptySettings);
     peer.heard.length = 0;
     return peer;

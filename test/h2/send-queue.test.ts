@@ -1,12 +1,12 @@
 /** Who waits for a window that its client does not open. */
 import { expect, test } from 'vitest';
+import { SharedLimit } from '../../src/base/shared-limit.ts';
 import { ControlFrames } from '../../src/h2/control-frames.ts';
 import { Floods } from '../../src/h2/floods.ts';
 import { FrameWriter } from '../../src/h2/frame-writer.ts';
 import { HeaderField } from '../../src/h2/header-field.ts';
 import { RequestHead } from '../../src/h2/request-head.ts';
 import type { Stream } from '../../src/h2/stream.ts';
-import { StreamRoom } from '../../src/h2/stream-room.ts';
 import { Streams } from '../../src/h2/streams.ts';
 import { requestFields } from './peer.ts';
 
@@ -24,7 +24,7 @@ function connection(): { readonly streams: Streams; ask(id: number, bytes: numbe
     lingering() {},
     idle() {},
   };
-  const room = new StreamRoom(100, 100_000).share('one');
+  const room = new SharedLimit(1_000).account('one');
   const streams = new Streams(host, 100, room, new ControlFrames(), new Floods());
   const out = new FrameWriter(1024 * 1024);
   return {

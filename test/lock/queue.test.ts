@@ -166,14 +166,6 @@ describe('waiting', () => {
     hub.replaceHistory(second.machine.history);
     expect(wait.look(second.machine)).toBe('gone');
   });
-
-  test('no watcher left: it says so, and keeps none', () => {
-    const few = new Hub(copy.machine.history, 1);
-    const [, second] = [join(1n), join(2n)];
-    const wait = new QueueWait(few, second.candidate, () => {});
-    expect(wait.look(copy.machine)).toBe('tooManyWatchers');
-    expect(few.count).toBe(0);
-  });
 });
 
 describe('leaving', () => {
@@ -202,7 +194,6 @@ describe('F5: leaders as an observer sees them', () => {
     const seen: string[] = [];
     for (let pulls = 0; pulls < 1_000; pulls++) {
       const pulled = leaders.pull(machine, 1);
-      if (pulled === 'tooManyWatchers') throw new Error('no watcher left');
       for (const { kv, revision } of pulled.seen) seen.push(`${text(kv.key)}=${text(kv.value)} at ${revision}`);
       if (!pulled.more) return seen;
     }

@@ -3,7 +3,6 @@
  * @module-tag slow
  */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { waitingBytesMax } from '../../src/base/limits.ts';
 import { finish } from '../../src/base/steps.ts';
 import { largeBytesMin } from '../../src/node/input-queue.ts';
 import { backlogBytesMax, lotBytes } from '../../src/server/large-writes.ts';
@@ -169,30 +168,4 @@ test('a member that stops refuses those that wait at once', async () => {
   scene.lone.node.enqueue({ type: 'stop' });
   scene.lone.turn();
   expect(await scene.after(10)).toEqual(['waits: stopped']);
-});
-
-test.each([
-  ['as it is', (txn: Txn) => txn],
-  ['with its size', (txn: Txn) => finish(encodingAhead(txn, mebibyte))],
-  ['encoded ahead', (txn: Txn) => finish(encodingAhead({ ...txn, success: [txn], failure: [] }))],
-])('V6: all bytes of a waiting txn count, also those that add nothing: %s', async (_, prepared) => {
-  const scene = new Scene();
-  const large = { type: 'deleteRange', key: Buffer.alloc(mebibyte), rangeEnd: Buffer.alloc(0), prevKv: false } as const;
-  const txn = prepared({ type: 'txn', compares: [], success: [put('a', largeBytesMin)], failure: [large] });
-  for (let n = 0; n < waitingBytesMax / mebibyte; n++) scene.ask('waits', txn);
-  scene.ask('one more', txn);
-  expect(await scene.after(0)).toEqual(['one more: overloaded']);
-});
-
-test('V6: writes beyond the bytes that may wait are refused, and there is room again when the others have gone', async () => {
-  const scene = new Scene();
-  const large = put('a', mebibyte);
-  for (let n = 0; n < waitingBytesMax / mebibyte; n++) scene.ask('waits', large);
-  scene.ask('one more', large);
-  expect(await scene.after(0)).toEqual(['one more: overloaded']);
-  expect(scene.failures).toBe(1);
-  scene.lone.imageWritten();
-  expect(await scene.after(1)).toEqual(['waits']);
-  scene.ask('later', large);
-  expect(await scene.after(0)).toEqual([]);
 });

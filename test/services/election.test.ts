@@ -13,9 +13,9 @@ let fixture: Fixture;
 let member: FakeMember;
 let client: WireClient;
 
-const begin = async (watchersMax?: number): Promise<void> => {
-  member = new FakeMember({ electionTimeoutMs: 2 }, watchersMax);
-  fixture = await Fixture.start({ member, streamBufferBytes: 4_096 });
+const begin = async (capacities = {}): Promise<void> => {
+  member = new FakeMember({ electionTimeoutMs: 2 });
+  fixture = await Fixture.start({ member, capacities, streamBufferBytes: 4_096 });
   client = fixture.client();
 };
 beforeEach(() => begin());
@@ -235,7 +235,7 @@ describe('C71: Observe', () => {
     expect(await early.raw.status).toEqual({ code: 2, text: 'etcdserver: no leader' });
     member.refuseWith = undefined;
     await fixture.stop();
-    await begin(0);
+    await begin({ watchers: 0 });
     const crowded = observe(client, 'e');
     expect(await crowded.raw.status).toEqual({ code: 2, text: 'etcdserver: too many watchers' });
   });

@@ -85,8 +85,8 @@ export class FakeMember implements Member {
     },
   };
 
-  constructor(options: Partial<MemberOptions> = {}, watchersMax?: number) {
-    this.hub = new Hub(this.state.history, watchersMax);
+  constructor(options: Partial<MemberOptions> = {}) {
+    this.hub = new Hub(this.state.history);
     this.options = {
       name: 'n1',
       minTtlSeconds: 2,

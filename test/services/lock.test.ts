@@ -35,9 +35,9 @@ let fixture: Fixture;
 let member: HeldMember;
 let client: WireClient;
 
-const begin = async (watchersMax?: number, queueCalls?: number): Promise<void> => {
-  member = new HeldMember({ electionTimeoutMs: 2 }, watchersMax);
-  fixture = await Fixture.start({ member, ...(queueCalls === undefined ? {} : { queueCalls }) });
+const begin = async (capacities = {}): Promise<void> => {
+  member = new HeldMember({ electionTimeoutMs: 2 });
+  fixture = await Fixture.start({ member, capacities });
   client = fixture.client();
 };
 
@@ -152,9 +152,20 @@ describe('C70', () => {
     expect(await lock(7)).toEqual({ code: 2, text: 'etcdserver: mvcc: database space exceeded' });
   });
 
+  test('a call waits for a lock although the limit on watchers is reached', async () => {
+    await fixture.stop();
+    await begin({ watchers: 0 });
+    for (const lease of [1, 2]) session(lease);
+    await lock(1);
+    const second = lock(2);
+    await waiting(1);
+    await unlock('m/1');
+    expect(await second).toMatchObject({ key: 'm/2' });
+  });
+
   test('more calls than the limit are refused, and change nothing', async () => {
     await fixture.stop();
-    await begin(undefined, 2);
+    await begin({ lock_waiters: 2 });
     for (const lease of [1, 2, 3, 4]) session(lease);
     await lock(1);
     const two = [lock(2), lock(3)];
@@ -267,16 +278,6 @@ describe('C58: a call that ends without its turn leaves no key', () => {
     expect(await lock(0, 60)).toMatchObject(late);
     await until(() => !member.state.leases().includes(1000n), 'the lease is gone');
     expect(keys()).toEqual(['m/1']);
-  });
-
-  test('no watcher is left for it', async () => {
-    await fixture.stop();
-    await begin(1);
-    for (const lease of [1, 2]) session(lease);
-    await lock(1);
-    expect(await lock(2)).toEqual({ code: 2, text: 'etcdserver: too many watchers' });
-    await until(() => keys().length === 1, 'its key is gone');
-    expect(member.hub.count).toBe(0);
   });
 
   test('nobody knows whether its key was made: what was made is deleted, and an older key is not', async () => {

@@ -45,10 +45,3 @@ test('many renewals come in several batches, which a turn need not take together
   for (let id = 0; id < 600; id++) ask(id);
   expect(taken().map(([, ids]) => (ids as number[]).length)).toEqual([256, 256, 88]);
 });
-
-test('queries have one number until a turn takes them, whatever their batches', () => {
-  const { ask, taken } = asking();
-  const numbers = new Set(Array.from({ length: 600 }, (_, id) => ask(id, id < 500 ? undefined : 50)));
-  taken();
-  expect([numbers.size, numbers.has(ask(1))]).toEqual([1, false]);
-});

@@ -1,6 +1,8 @@
 /** Watch streams without a socket: what is shared between watchers, what a slow reader costs, and whose turn it is (W6, W12). */
 import { afterEach, expect, test } from 'vitest';
 import { watchPullBytesMax, watchPullsPerTurnMax } from '../../src/base/limits.ts';
+import { Metrics } from '../../src/ops/metrics.ts';
+import { Admission } from '../../src/services/admission/admission.ts';
 import { watchTable } from '../../src/services/watch.ts';
 import { watchChoresPerTurnMax } from '../../src/services/watch-chores.ts';
 import { looksPerStep } from '../../src/watch/long-revision.ts';
@@ -93,7 +95,13 @@ class Server {
   readonly table: ReturnType<typeof watchTable>;
 
   constructor(progressIntervalMs = 600_000) {
-    this.table = watchTable(this.member, progressIntervalMs, this.events, (bug) => expect.unreachable(String(bug)));
+    this.table = watchTable(
+      this.member,
+      new Admission(this.member, new Metrics().clients),
+      progressIntervalMs,
+      this.events,
+      (bug) => expect.unreachable(String(bug)),
+    );
   }
 
   put(key: string, value = 'v'): void {

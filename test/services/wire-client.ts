@@ -4,6 +4,7 @@ import { asBuffer } from '../../src/base/bytes.ts';
 import { type ClientPortOptions, clientPort } from '../../src/gateway/client-port.ts';
 import type { ClientListener } from '../../src/grpc/accept.ts';
 import { Metrics } from '../../src/ops/metrics.ts';
+import { Admission, type Capacities } from '../../src/services/admission/admission.ts';
 import { batchWire, type KeepAliveRequest, type KeepAliveResponse } from '../../src/services/keep-alive-batches.ts';
 import type { Sparse, WireType } from '../../src/wire/codec.ts';
 import { type Message, type WatchRequest, type WatchResponse, wire } from '../../src/wire/messages.ts';
@@ -48,10 +49,15 @@ export class Fixture {
     this.bugs = bugs;
   }
 
-  static async start({ member = new FakeMember(), ...options }: FixtureOptions = {}): Promise<Fixture> {
+  static async start({
+    member = new FakeMember(),
+    capacities,
+    ...options
+  }: FixtureOptions & { capacities?: Capacities } = {}): Promise<Fixture> {
     const metrics = new Metrics();
     const bugs: unknown[] = [];
-    const listener = clientPort({ ...options, member, metrics, onBug: (error) => bugs.push(error) });
+    const admission = new Admission(member, metrics.clients, capacities);
+    const listener = clientPort({ ...options, admission, member, metrics, onBug: (error) => bugs.push(error) });
     const { port } = await listener.listen('127.0.0.1', 0);
     return new Fixture(member, metrics, listener, port, bugs);
   }

@@ -64,7 +64,6 @@ export class TurnWait {
     const place = this.#wait.look(this.#node.machine);
     this.#sleeps = place === 'waits';
     if (place === 'gone') this.#end({ type: 'gone' });
-    else if (place === 'tooManyWatchers') this.#end({ type: 'unavailable' });
     else if (place === 'first' && askedAt === undefined) this.#confirm();
     else if (place === 'first')
       this.#end({ type: 'first', foundAt: this.#node.machine.revision, askedAt: askedAt as number });

@@ -4,7 +4,6 @@ import { Prng } from '../../src/base/prng.ts';
 import { finish, type Steps } from '../../src/base/steps.ts';
 import { type EventView, type LongEvents, viewsOf } from '../../src/state/events.ts';
 import { eventsPerPullMax, Hub, type Pulled, type WatchRefusal } from '../../src/watch/hub.ts';
-import { longKeyBytesMin, longKeysBytesMax } from '../../src/watch/long-keys.ts';
 import { Watcher, type WatchSpec } from '../../src/watch/watcher.ts';
 import { spec, ToyHistory } from './toy-history.ts';
 
@@ -166,32 +165,17 @@ test('W9: a start below the compact revision is refused, an overtaken reader is 
   expect(drain(hub, idle.watcher)).toEqual(['10 put z new']);
 });
 
-test('an empty range and the limit of watchers are refused; cancel is idempotent and gives room', () => {
-  const hub = new Hub(new ToyHistory(), 2);
+test('an empty range is refused; cancel is idempotent', () => {
+  const hub = new Hub(new ToyHistory());
   expect(hub.watch(spec('b', 'a'), () => {})).toEqual({ type: 'emptyRange' });
   expect(hub.watch(spec('b', 'b'), () => {})).toEqual({ type: 'emptyRange' });
   const first = opened(hub.watch(spec('a'), () => {}));
   opened(hub.watch(spec('a', '\0'), () => {}));
-  expect(hub.watch(spec('a'), () => {})).toEqual({ type: 'tooMany' });
   hub.cancel(first);
   hub.cancel(first);
   expect(hub.count).toBe(1);
   opened(hub.watch(spec('a'), () => {}));
   expect(() => hub.pull(first, 1)).toThrow('W10');
-});
-
-test('V6: watchers with long keys are limited by their bytes, and shut out none with a short key', () => {
-  const hub = new Hub(new ToyHistory());
-  const count = 256;
-  const half = longKeysBytesMax / count / 2;
-  const long = spec('a'.repeat(half), 'b'.repeat(half));
-  const watchers = Array.from({ length: count }, () => opened(hub.watch(long, () => {})));
-  expect(hub.watch(spec('a'.repeat(longKeyBytesMin)), () => {})).toEqual({ type: 'tooMany' });
-  hub.cancel(opened(hub.watch(spec('a'.repeat(longKeyBytesMin - 1)), () => {})));
-  expect(hub.watch(long, () => {})).toEqual({ type: 'tooMany' });
-  for (let twice = 0; twice < 2; twice++) hub.cancel(watchers[0] as Watcher);
-  opened(hub.watch(long, () => {}));
-  expect(hub.watch(long, () => {})).toEqual({ type: 'tooMany' });
 });
 
 test('W7–W9, W12: watchers that read alike share what was read; others, or after a compaction or a snapshot, do not', () => {

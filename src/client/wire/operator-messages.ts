@@ -25,6 +25,7 @@ interface Kinds {
   MemberLook: Fields<Table['MemberLook']> | null | undefined;
   MemberReport: Fields<Table['MemberReport']> | null | undefined;
   Totals: Fields<Table['Totals']> | null | undefined;
+  ClientLoad: Fields<Table['ClientLoad']> | null | undefined;
   RoundTrip: Fields<Table['RoundTrip']> | null | undefined;
   LogLine: Fields<Table['LogLine']> | null | undefined;
   SoonLease: Fields<Table['SoonLease']> | null | undefined;

@@ -8,6 +8,8 @@ const reportOfState =
   'release=1:string leader=2:uint64 term=3:uint64 commitIndex=4:uint64 appliedIndex=5:uint64 sizeBytes=6:int64 errors=7:*string';
 const reportOfTotals =
   'renewals=8:int64 expiries=9:int64 expiryLagMs=10:int64 roundTrips=11:*RoundTrip lines=12:*LogLine';
+const clientUsage =
+  'queued=6:int64 streams=7:int64 watchers=8:int64 lockWaiters=9:int64 refused=10:int64 delayMs=11:int64';
 const reportOfTimes = 'upMs=13:int64 soonest=14:*int64 history=15:*Totals frozenLeftMs=16:int64';
 
 const watchOfEtcd =
@@ -80,8 +82,9 @@ export const operatorSchema = {
   LookRequest: 'history=1:bool',
   LookResponse: 'header=1:ResponseHeader members=2:*MemberLook',
   MemberLook: 'id=1:uint64 name=2:string clientUrls=3:*string isLearner=4:bool report=5:MemberReport',
-  MemberReport: `${reportOfState} ${reportOfTotals} ${reportOfTimes} tokenActivity=17:bytes`,
+  MemberReport: `${reportOfState} ${reportOfTotals} ${reportOfTimes} tokenActivity=17:bytes heaviestClients=30:*ClientLoad`,
   Totals: 'upMs=1:int64 renewals=2:int64 expiries=3:int64 expiryLagMs=4:int64',
+  ClientLoad: `user=1:string address=2:string connections=3:int64 requestsPerSecond=4:int64 bytesPerSecond=5:int64 ${clientUsage}`,
   RoundTrip: 'member=1:uint64 microseconds=2:int64',
   LogLine: 'timeMs=1:int64 level=2:string text=3:string fields=4:string',
   FreezeRequest: 'forMs=1:int64 why=2:string',

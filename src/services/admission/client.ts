@@ -1,0 +1,67 @@
+/** What one connection uses of a member. A connection that carries the requests of several users counts as one client for each. */
+import type { Account, SharedLimit } from '../../base/shared-limit.ts';
+import { Flow } from './fair-queue.ts';
+
+export type Resource = 'request_bytes' | 'watchers' | 'lock_waiters';
+
+/** Since the last sample. */
+interface Activity {
+  requests: number;
+  bytes: number;
+  costUs: number;
+  refused: number;
+}
+
+export class Client {
+  /** Empty without authentication. */
+  readonly user: string;
+  /** `host:port`. */
+  readonly address: string;
+  readonly writes: Flow;
+  readonly renewals: Flow;
+  readonly accounts: Readonly<Record<Resource, Account>>;
+  streams = 0;
+  activity: Activity = { requests: 0, bytes: 0, costUs: 0, refused: 0 };
+
+  /** Clients of one `owner` get one share of each queue together. */
+  constructor(user: string, address: string, limits: Readonly<Record<Resource, SharedLimit>>, owner?: object) {
+    this.user = user;
+    this.address = address;
+    this.writes = new Flow(owner);
+    this.renewals = new Flow(owner);
+    const group = user === '' ? address.replace(/:[^:]*$/, '') : `user ${user}`;
+    this.accounts = {
+      request_bytes: limits.request_bytes.account(group),
+      watchers: limits.watchers.account(group),
+      lock_waiters: limits.lock_waiters.account(group),
+    };
+  }
+
+  get isIdle(): boolean {
+    if (this.streams > 0 || !this.writes.isIdle || !this.renewals.isIdle) return false;
+    return Object.values(this.accounts).every(({ used }) => used === 0);
+  }
+
+  /** Returns false if the amount is refused. */
+  acquire(resource: Resource, amount: number): boolean {
+    const isAdmitted = this.accounts[resource].acquire(amount);
+    if (!isAdmitted) this.activity.refused++;
+    return isAdmitted;
+  }
+
+  release(resource: Resource, amount: number): void {
+    this.accounts[resource].release(amount);
+  }
+
+  record(requests: number, bytes: number, costUs: number): void {
+    this.activity.requests += requests;
+    this.activity.bytes += bytes;
+    this.activity.costUs += costUs;
+  }
+
+  resetActivity(): void {
+    this.activity = { requests: 0, bytes: 0, costUs: 0, refused: 0 };
+    this.writes.longestWaitMs = 0;
+    this.renewals.longestWaitMs = 0;
+  }
+}

@@ -1,0 +1,39 @@
+/** Estimates of what requests cost in CPU time and in shared limits. Only their proportions matter, as the window adapts to real time. */
+
+const requestUs = 20;
+const bytesPerUs = 100;
+/** A transaction is not decoded before it is admitted, so its first bytes are assumed to be small operations. */
+const operationBytesMax = 4_096;
+const operationBytesPerUs = 10;
+
+export const renewalCostUs = 5;
+
+export function transferCostUs(bytes: number): number {
+  return Math.floor(bytes / bytesPerUs);
+}
+
+export function requestCostUs(bytes: number): number {
+  return requestUs + transferCostUs(bytes);
+}
+
+export function txnCostUs(bytes: number): number {
+  return requestCostUs(bytes) + Math.floor(Math.min(bytes, operationBytesMax) / operationBytesPerUs);
+}
+
+/** Joining or leaving the queue of a lock: a transaction with a range, and two watchers. */
+export function lockCostUs(bytes: number): number {
+  return 4 * requestUs + transferCostUs(bytes);
+}
+
+/** The overhead also limits the number of small requests. */
+export function requestWeight(bytes: number): number {
+  return bytes + 4_096;
+}
+
+export function watcherWeight(keyBytes: number): number {
+  return 1 + Math.floor(keyBytes / 1_024);
+}
+
+export function lockWaiterWeight(requestBytes: number): number {
+  return 1 + Math.floor(requestBytes / 16_384);
+}

@@ -1,0 +1,55 @@
+/** Ranks users, or connections without a user, by the largest share that they have of any resource. */
+import { lockWaitersMax, streamsMax, watchersMax } from '../../base/limits.ts';
+import type { ClientLoad } from '../../ops/client-metrics.ts';
+import type { Client } from './client.ts';
+
+const reportedMax = 5;
+
+type Sum = (read: (client: Client) => number) => number;
+
+/** Each group is the connections of one user, or one connection. `intervalMs` is the time that their activity covers. */
+export function heaviestClients(groups: readonly (readonly Client[])[], intervalMs: number): readonly ClientLoad[] {
+  return groups
+    .map((clients) => ({ clients, share: shareOf(clients, intervalMs) }))
+    .filter(({ share }) => share > 0)
+    .sort((a, b) => b.share - a.share)
+    .slice(0, reportedMax)
+    .map(({ clients }) => loadOf(clients, intervalMs));
+}
+
+function sumOver(clients: readonly Client[]): Sum {
+  return (read) => clients.reduce((total, client) => total + read(client), 0);
+}
+
+function shareOf(clients: readonly Client[], intervalMs: number): number {
+  const sum = sumOver(clients);
+  return Math.max(
+    sum(({ activity }) => activity.costUs) / (1_000 * intervalMs),
+    sum(({ streams, writes }) => streams + writes.waitingCount) / streamsMax,
+    sum(({ accounts }) => accounts.watchers.used) / watchersMax,
+    sum(({ accounts }) => accounts.lock_waiters.used) / lockWaitersMax,
+  );
+}
+
+function loadOf(clients: readonly Client[], intervalMs: number): ClientLoad {
+  const sum = sumOver(clients);
+  const perSecond: Sum = (read) => Math.round((1_000 * sum(read)) / intervalMs);
+  const { user, address } = clients.reduce((a, b) => (shareOf([b], intervalMs) > shareOf([a], intervalMs) ? b : a));
+  const delayMs = clients.reduce(
+    (ms, { writes, renewals }) => Math.max(ms, writes.longestWaitMs, renewals.longestWaitMs),
+    0,
+  );
+  return {
+    user,
+    address,
+    connections: clients.length,
+    requestsPerSecond: perSecond(({ activity }) => activity.requests),
+    bytesPerSecond: perSecond(({ activity }) => activity.bytes),
+    queued: sum(({ writes, renewals }) => writes.waitingCount + renewals.waitingCount),
+    streams: sum(({ streams }) => streams),
+    watchers: sum(({ accounts }) => accounts.watchers.used),
+    lockWaiters: sum(({ accounts }) => accounts.lock_waiters.used),
+    refused: sum(({ activity }) => activity.refused),
+    delayMs: Math.round(delayMs),
+  };
+}
