@@ -9,6 +9,7 @@ import { lagBuckets, powersOfTwo, shareBuckets } from './buckets.ts';
 import { ClientMetrics } from './client-metrics.ts';
 import { DiskMetrics } from './disk-metrics.ts';
 import { EtcdCounters } from './etcd-counters.ts';
+import { HealthMetrics } from './health-metrics.ts';
 import { metricsText } from './metrics-text.ts';
 import { openFilesMax } from './open-files.ts';
 import { PeerMetrics } from './peer-metrics.ts';
@@ -76,6 +77,7 @@ export class Metrics {
   readonly etcd = new EtcdCounters(this.registry);
   readonly disk = new DiskMetrics(this.registry);
   readonly peers = new PeerMetrics(this.registry);
+  readonly health = new HealthMetrics(this.registry);
   readonly clients = new ClientMetrics(this.registry);
   readonly access = new AccessMetrics(this.registry);
   /** Oldest first. */

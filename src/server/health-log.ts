@@ -1,7 +1,7 @@
 /** Logs the disk and link problems of this member and its peers when they begin, every minute while they last, and when they end. */
 import type { Problem, ProblemKind } from '../node/health/health.ts';
 import type { Log } from '../ops/log.ts';
-import type { MemberId } from '../store/entry.ts';
+import type { Member } from '../services/member.ts';
 
 /** A problem is logged once it has lasted this long, and has ended once it has been absent for `clearMs`. */
 const confirmMs = 1_000;
@@ -28,17 +28,19 @@ interface Tracked {
 
 export class HealthLog {
   readonly #log: Log;
-  readonly #nameOf: (member: MemberId) => string;
+  readonly #member: Pick<Member, 'problems' | 'members' | 'isPublished'>;
   readonly #tracked = new Map<string, Tracked>();
 
-  constructor(log: Log, nameOf: (member: MemberId) => string) {
+  constructor(log: Log, member: Pick<Member, 'problems' | 'members' | 'isPublished'>) {
     this.#log = log;
-    this.#nameOf = nameOf;
+    this.#member = member;
   }
 
-  /** Call several times a second with the current problems. */
-  update(problems: readonly Problem[], nowMs: number): void {
-    for (const problem of problems) this.#observe(problem, nowMs);
+  /** Call several times a second. */
+  update(nowMs: number): void {
+    // While the cluster starts, `LeaderWait` names the missing members.
+    if (!this.#member.isPublished) return;
+    for (const problem of this.#member.problems()) this.#observe(problem, nowMs);
     for (const [key, { problem, seenMs, isLogged }] of this.#tracked) {
       if (nowMs - seenMs < clearMs) continue;
       this.#tracked.delete(key);
@@ -58,6 +60,6 @@ export class HealthLog {
   }
 
   #fields({ member, kind }: Problem): Record<string, string | bigint> {
-    return { problem: kind, name: this.#nameOf(member), member };
+    return { problem: kind, name: this.#member.members().find(({ id }) => id === member)?.name ?? '', member };
   }
 }

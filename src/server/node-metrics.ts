@@ -1,5 +1,6 @@
 /** Collects the node's figures for /metrics. */
 import type { Node } from '../node/node.ts';
+import type { HealthFigures } from '../ops/health-metrics.ts';
 import type { NodeFigures } from '../ops/metrics.ts';
 import { type MemberId, NO_MEMBER } from '../store/entry.ts';
 import type { PaceFigures } from './pace.ts';
@@ -64,6 +65,16 @@ export class NodeMetrics {
       lateHeartbeats: this.#pace.lateHeartbeats,
       needsSnapshot: status.raft.needsSnapshot,
       ...this.#space(),
+    };
+  }
+
+  readHealth(): HealthFigures {
+    const { raft, health } = this.#node;
+    return {
+      members: [...raft.configuration.voters, ...raft.configuration.learners],
+      problems: health.problems(),
+      slowLeaderTransfers: health.slowLeader.transfers,
+      pendingMs: health.pendingMs,
     };
   }
 

@@ -3,6 +3,7 @@ import { compactionMutants } from './compaction-mutants.ts';
 import { compareMutants } from './compare-mutants.ts';
 import { etcdMutants } from './etcd-mutants.ts';
 import { expiryMutants } from './expiry-mutants.ts';
+import { healthMutants } from './health-mutants.ts';
 import { holderMutants } from './holder-mutants.ts';
 import { leaseStateMutants } from './lease-state-mutants.ts';
 import { lockMutants } from './lock-mutants.ts';
@@ -38,6 +39,7 @@ export const mutants: readonly Mutant[] = [
   ...holderMutants,
   ...compareMutants,
   ...userMutants,
+  ...healthMutants,
 ];
 
 /** Ids of the fastest, as measured by `npm run mutants`. */

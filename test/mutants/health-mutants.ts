@@ -20,15 +20,15 @@ export const healthMutants: readonly Mutant[] = [
     'sim:degraded',
     'node/health/peer-health.ts',
     'this.report = report;',
-    'this.report = report; this.#intervalsWithoutTimelyEcho = 0;',
+    'this.report = report; this.#intervalsWithoutUsableEcho = 0;',
   ),
   mutant(
     'P3',
     'a follower that reaches a majority but not the leader keeps its clients',
     'sim:degraded',
     'node/health/health.ts',
-    'if (leader === id) return false;',
-    'return false;',
+    'if (!hasQuorum(configuration, isReachable)) return true;',
+    'return !hasQuorum(configuration, isReachable);',
   ),
   mutant(
     'P4',

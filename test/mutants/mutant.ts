@@ -21,7 +21,7 @@ export interface Mutant {
   /**
    * `M22`, `O5`; a second form of the same bug has a letter behind it. O: etcd's own; C: cases of the lease model; T: time left of
    * leases; Y: locks; Z: compaction and txns in txns; Q: comparison of states; H: the client library; U: users, and strangers between members; X: rare;
-   * M: all others.
+   * P: partial failures; M: all others.
    */
   readonly id: string;
   /** What the change does, in one line. */

@@ -4,6 +4,7 @@ import { saysNewer, saysRemoved } from '../peer/stranger-scripts.ts';
 import { shorterAppend } from '../raft/shorter-append.ts';
 import { countAgain, getsAnotherPassword, losesItsRange } from '../services/user-scripts.ts';
 import { leaderDies, linkFlaps } from '../sim/failover-scripts.ts';
+import { leaderStaysIfAllAreSlow, slowLeaderHandsOver, slownessFollowsTheLeader } from '../sim/health-scripts.ts';
 import { modelCases, runModelCase } from '../sim/lease-model-cases.ts';
 import { emptyLearner, emptyVoter, hastyRemoval, wordOfOne } from '../sim/member-scripts.ts';
 import {
@@ -46,6 +47,9 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'longer-old-log': longerOldLog,
   'overtaken-by-a-snapshot': overtakenBySnapshot,
   'leader-dies': leaderDies,
+  'slow-leader': slowLeaderHandsOver,
+  'all-slow': leaderStaysIfAllAreSlow,
+  'slowness-follows-the-leader': slownessFollowsTheLeader,
   'link-flaps': linkFlaps,
   'asked-in-two-boots': askedInTwoBoots,
   'stream-fails-for-good': streamFailsForGood,

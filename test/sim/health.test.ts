@@ -49,6 +49,13 @@ test('if all links are slow, the leader stays and every member serves', () => {
   for (const member of world.members) expect(ask(world, member, renewal(1n)).outcome).toBe('ok');
 });
 
+test('a distant follower keeps serving', () => {
+  const { world, leader, followers } = writingWorld(10);
+  for (const { index } of [leader, followers[1]]) inject(world, 'slowLink', followers[0], { to: index, delayMs: 800 });
+  expect(world.runUntil(() => followers[0].node.health.isCutOff, 10_000)).toBe(false);
+  expect(ask(world, followers[0], renewal(1n)).outcome).toBe('ok');
+});
+
 test('a follower whose messages are lost names the links, fails requests early, and serves again after the fault', () => {
   const { world, leader, followers } = writingWorld(8);
   const [mute, healthy] = followers;

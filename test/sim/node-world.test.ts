@@ -42,12 +42,17 @@ test(`${count} seeds of ${profile} from 0x${first.toString(16)}`, { tags: ['slow
   }
 });
 
-test.each(Object.keys(profiles))('profile %s runs', { tags: ['slow'], timeout: 10 * 60_000 }, (name) => {
-  const report = runSchedule(drawSchedule(5n, name));
-  expect(report.callCount).toBeGreaterThan(1_000);
-  expect(report.faultCount > 0).toBe(name !== 'quiet');
-  expect(report.denied > 0).toBe(name === 'users');
-});
+// `health.test.ts` runs the profile `degraded`.
+test.each(Object.keys(profiles).filter((name) => name !== 'degraded'))(
+  'profile %s runs',
+  { tags: ['slow'], timeout: 10 * 60_000 },
+  (name) => {
+    const report = runSchedule(drawSchedule(5n, name));
+    expect(report.callCount).toBeGreaterThan(1_000);
+    expect(report.faultCount > 0).toBe(name !== 'quiet');
+    expect(report.denied > 0).toBe(name === 'users');
+  },
+);
 
 test.each(['usual', 'leases'])('a short run of profile %s violates no invariant', (name) => {
   expect(runSchedule({ ...drawSchedule(9n, name), faultsMs: 15_000 }).faultCount).toBeGreaterThan(0);

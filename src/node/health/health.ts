@@ -42,21 +42,18 @@ export class Health {
   readonly #ports: Ports;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  readonly #ticksPerInterval: number;
   readonly #diskSlowness: Slowness;
   /** The peers that exchange reports. Members of releases before 0.3.0 do not, and are assumed to be reachable. */
   readonly #peers = new Map<MemberId, PeerHealth>();
-  #ticks = 0;
+  #intervalEndMs = 0;
   #latency: Latency = { diskMs: 0, linkMs: 0 };
   #cutOffSinceMs: number | undefined;
 
   constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock) {
-    const ticksPerTimeout = options.electionTicks * options.ticksPerRaftTick;
     this.#raft = raft;
     this.#ports = ports;
     this.#clock = clock;
-    this.#timeoutMs = ticksPerTimeout * options.tickMs;
-    this.#ticksPerInterval = Math.ceil(ticksPerTimeout / reportsPerTimeout);
+    this.#timeoutMs = options.electionTicks * options.ticksPerRaftTick * options.tickMs;
     this.#diskSlowness = new Slowness(this.#timeoutMs);
     this.#leaderMonitor = new LeaderMonitor(raft);
     this.slowLeader = new SlowLeader(raft, ports, this.#timeoutMs);
@@ -74,7 +71,11 @@ export class Health {
 
   /** Call on every tick. `isApplying`: a long command is being applied, which a new leader would have to finish before it serves. */
   tick(isApplying: boolean): void {
-    if (++this.#ticks % this.#ticksPerInterval !== 0) return;
+    const { hostMs } = this.#clock;
+    if (hostMs < this.#intervalEndMs) return;
+    // Ticks are not counted, because a busy host delivers fewer. A pause of any length ends only one interval.
+    const intervalMs = this.#timeoutMs / reportsPerTimeout;
+    this.#intervalEndMs = Math.max(this.#intervalEndMs, hostMs - intervalMs / 4) + intervalMs;
     this.#followConfiguration();
     for (const peer of this.#peers.values()) peer.endInterval();
     this.#latency = { diskMs: Math.round(this.disk.sample(this.#clock.nowMs)), linkMs: this.#majorityRoundTripMs() };
@@ -164,9 +165,10 @@ export class Health {
   #lacksLinks(): boolean {
     const { id, leader, configuration } = this.#raft;
     const isReachable = (member: MemberId): boolean => this.#peers.get(member)?.isReachable ?? true;
-    if (this.#peers.size === 0 || (leader !== NO_MEMBER && leader !== id && isReachable(leader))) return false;
+    if (this.#peers.size === 0) return false;
+    if (leader === id) return !hasQuorum(configuration, (voter) => this.#peers.get(voter)?.isTimely ?? true);
+    if (leader !== NO_MEMBER && isReachable(leader)) return false;
     if (!hasQuorum(configuration, isReachable)) return true;
-    if (leader === id) return false;
     return [...this.#peers.values()].some(
       (peer) => peer.isResponsive && !isReachable(peer.report?.leader ?? NO_MEMBER),
     );

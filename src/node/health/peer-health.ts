@@ -22,6 +22,9 @@ export class PeerHealth {
   #receivedMs = 0;
   #intervalsWithoutReport = 0;
   #intervalsWithoutEcho = 0;
+  /** An echo is usable within an election timeout, which suffices to forward a renewal. */
+  #intervalsWithoutUsableEcho = 0;
+  /** It is timely within a third of that, which a leader needs: one renewal can take five of its round trips. */
   #intervalsWithoutTimelyEcho = 0;
   #lastRoundTripMs = 0;
   #longestRoundTripMs = 0;
@@ -52,8 +55,13 @@ export class PeerHealth {
     return this.#intervalsWithoutEcho < reportsPerTimeout;
   }
 
-  /** Whether a timely echo arrived within about an election timeout. */
+  /** Whether a usable echo arrived within about an election timeout. */
   get isReachable(): boolean {
+    return this.#intervalsWithoutUsableEcho < reportsPerTimeout;
+  }
+
+  /** The same for a timely echo. */
+  get isTimely(): boolean {
     return this.#intervalsWithoutTimelyEcho < reportsPerTimeout;
   }
 
@@ -73,9 +81,10 @@ export class PeerHealth {
       this.#intervalsWithoutEcho = 0;
       this.#lastRoundTripMs = Math.max(0, hostMs - report.echoMs - report.echoDelayMs);
       this.#longestRoundTripMs = Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs);
-      // A renewal can take five round trips. A slow link still counts if neither end has much faster ones, as there is no alternative.
-      const timelyMs = Math.max(this.#timeoutMs / 2, muchSlower * Math.min(ownLinkMs, report.linkMs));
-      if (this.#lastRoundTripMs < timelyMs) this.#intervalsWithoutTimelyEcho = 0;
+      // A slow link still counts if neither end has much faster ones, because there is no alternative.
+      const usualMs = muchSlower * Math.min(ownLinkMs, report.linkMs);
+      if (this.#lastRoundTripMs < Math.max(usualMs, this.#timeoutMs)) this.#intervalsWithoutUsableEcho = 0;
+      if (this.#lastRoundTripMs < Math.max(usualMs, this.#timeoutMs / 3)) this.#intervalsWithoutTimelyEcho = 0;
     }
     this.report = report;
     this.#receivedMs = hostMs;
@@ -91,6 +100,7 @@ export class PeerHealth {
   endInterval(): void {
     this.#intervalsWithoutReport++;
     this.#intervalsWithoutEcho++;
+    this.#intervalsWithoutUsableEcho++;
     this.#intervalsWithoutTimelyEcho++;
     const overdueMs = ((this.#intervalsWithoutEcho - normalSilence) * this.#timeoutMs) / reportsPerTimeout;
     this.roundTripMs = Math.min(this.#timeoutMs, Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs, overdueMs));

@@ -1,6 +1,7 @@
 /**
  * Distinguishes sustained latency from a spike with a cumulative sum (CUSUM): each sample adds the amount by which it exceeds a threshold,
- * and each sample below the threshold subtracts. The higher the latency, the sooner the sum reaches its limit. With the default election
+ * and each sample below the threshold subtracts twice the difference.
+ * The higher the latency, the sooner the sum reaches its limit. With the default election
  * timeout, 900 ms is detected in about one second and 200 ms in six, while a single delay of 900 ms is ignored.
  */
 
@@ -17,7 +18,8 @@ export class Slowness {
   /** Adds the sample of one report interval. */
   add(latencyMs: number, thresholdMs = slowThresholdMs(this.#timeoutMs)): void {
     const limitMs = 3 * this.#timeoutMs;
-    const changeMs = latencyMs > thresholdMs ? Math.min(latencyMs, this.#timeoutMs) - thresholdMs : -2 * thresholdMs;
+    const excessMs = Math.min(latencyMs, this.#timeoutMs) - thresholdMs;
+    const changeMs = excessMs > 0 ? excessMs : 2 * excessMs;
     this.#sumMs = Math.max(0, Math.min(limitMs, this.#sumMs + changeMs));
     if (this.#sumMs === limitMs) this.isSlow = true;
     else if (this.#sumMs === 0) this.isSlow = false;
