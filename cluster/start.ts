@@ -45,12 +45,12 @@ const graceMs = 6_000;
 const serveTimeoutMs = 60_000;
 const logTailLines = 10;
 
-const helpFor = (command: string): string => `${command}: a cluster on this machine
-  --members N      1, 3 or 5 members (3, or as many as the data are of)
-  --base-port P    client ports P, P+10, P+20 …, each with its peer port one above
-                   (without it: 2379, 22379, 32379 … and 2380, 22380, 32380 …, or those the data were made with)
-  --data-dir D     where data and logs are kept (./data); a second start finds them again, on other ports too
-  --tls            clients need a certificate; made once, in certs below the data directory
+const helpFor = (command: string): string => `${command}: run a local cluster
+  --members N      Number of members: 1, 3 or 5 (default: 3, or as in the existing data)
+  --base-port P    Use the client ports P, P+10, P+20 …; each peer port is one higher
+                   (default: 2379, 22379, 32379 …, or the ports of the existing data)
+  --data-dir D     Folder for data and logs, reused by later starts (default: ./data)
+  --tls            Require client certificates, which are created in D/certs
 `;
 
 /** Runs until stopped; returns the exit code. */
@@ -124,7 +124,10 @@ async function run(places: readonly Place[], { dataDir, tls }: Wishes, world: St
   }
   if (served?.type === 'serving') {
     const seconds = (performance.now() - began) / 1_000;
-    announce({ places, leader: served.leader.name, seconds, client }, world);
+    announce(
+      { places, pids: cluster.members.map(({ pid }) => pid), leader: served.leader.name, seconds, client },
+      world,
+    );
   }
   const gone = cluster.watch((member, how) => mourn(member, how, cluster, world));
   const first = await Promise.race([stopped.then(() => 'stopped'), gone.then(() => 'gone')]);
@@ -183,13 +186,14 @@ function readFlags(argv: readonly string[], command: string): Wishes | string {
 
 interface Announced {
   readonly places: readonly Place[];
+  readonly pids: readonly number[];
   readonly leader: string;
   readonly seconds: number;
   /** With TLS. */
   readonly client: ClientCertificate | undefined;
 }
 
-function announce({ places, leader, seconds, client }: Announced, world: StartWorld): void {
+function announce({ places, pids, leader, seconds, client }: Announced, world: StartWorld): void {
   const { bold, dim, green } = world.paint;
   const scheme = client === undefined ? 'http' : 'https';
   const targets = places.map((place) => (client === undefined ? '' : 'https://') + clientTarget(place));
@@ -202,9 +206,11 @@ function announce({ places, leader, seconds, client }: Announced, world: StartWo
       `${places.length === 1 ? 'one member serves' : `${places.length} members serve`} after ${seconds.toFixed(1)} s`,
     ),
   );
-  for (const place of places) {
+  for (const [i, place] of places.entries()) {
     const role = place.name === leader ? bold('leader  ') : 'follower';
-    world.say(`  ${place.name}  ${scheme}://${clientTarget(place)}  ${role}  ${dim(`log ${shown(place.logFile)}`)}`);
+    world.say(
+      `  ${place.name}  ${scheme}://${clientTarget(place)}  ${role}  ${dim(`pid ${pids[i]}  log ${shown(place.logFile)}`)}`,
+    );
   }
   const [first = ''] = places.map((place) => `${scheme}://${clientTarget(place)}`);
   world.say(`in a browser: ${first}/console`);

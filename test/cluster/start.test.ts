@@ -158,6 +158,7 @@ describe('start', () => {
       );
       const pids = ['n1', 'n2', 'n3'].map(pidOf);
       expect(pids.map(isAlive)).toEqual([true, true, true]);
+      expect(text.match(/(?<= pid )\d+/g)).toEqual(pids.map(String));
       started.interrupt();
       expect(await started.ended).toBe(0);
       expect(pids.map(isAlive)).toEqual([false, false, false]);
