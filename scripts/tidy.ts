@@ -1,6 +1,6 @@
 /**
  * Checks rules that the compiler does not know: allowed imports, the purity line, import cycles, file headers, invariants with their tests,
- * and a page with every method. Prints `file:line reason` for each violation, and exits with 1 if there is any. Never writes.
+ * and cited pages. Prints `file:line reason` for each violation, and exits with 1 if there is any. Never writes.
  */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,7 +10,6 @@ import { checkInvariants } from './tidy/invariants.ts';
 import { checkCluster, checkCycles, checkExamples, checkLayers } from './tidy/layers.ts';
 import { checkPurity } from './tidy/purity.ts';
 import { type Problem, readSources } from './tidy/source.ts';
-import { checkWirePage } from './tidy/wire.ts';
 
 /** All violations in the tree at `root`, sorted by place. */
 export function tidy(root: string): readonly Problem[] {
@@ -23,7 +22,6 @@ export function tidy(root: string): readonly Problem[] {
     ...checkPurity(sources),
     ...checkHouse(sources),
     ...checkInvariants(root, sources),
-    ...checkWirePage(root),
     ...checkCitations(root, sources),
   ];
   return problems.sort((a, b) => (a.file === b.file ? a.line - b.line : a.file < b.file ? -1 : 1));

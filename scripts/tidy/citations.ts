@@ -33,5 +33,5 @@ function pagesAt(root: string, path: string): readonly string[] {
   if (path.endsWith('.md')) return [path];
   return readdirSync(join(root, path), { recursive: true })
     .map((name) => `${path}/${String(name).replaceAll(sep, '/')}`)
-    .filter((name) => name.endsWith('.md') && !name.startsWith('docs/api'));
+    .filter((name) => name.endsWith('.md'));
 }

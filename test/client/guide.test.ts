@@ -1,10 +1,9 @@
 /**
- * The pages for users against the library: every example of `docs/develop/client.md`, `docs/develop/locks.md` and `README.md` compiles as a file of its
- * own, and those of the guide are run on a test cluster, where they print what the page says (`// prints …`). Those
- * marked `no-run` need what a test has not: certificates, a service.
+ * Every TypeScript example in docs/develop compiles, runs on a test cluster, and prints what its `// prints` comments say. Examples marked
+ * `no-run` need certificates or another service, and are only compiled.
  * @module-tag slow
  */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
@@ -33,7 +32,7 @@ function examplesOf(path: string): readonly Example[] {
   return found;
 }
 
-const examples = ['docs/develop/client.md', 'docs/develop/locks.md'].flatMap(examplesOf);
+const examples = readdirSync(`${root}docs/develop`).flatMap((name) => examplesOf(`docs/develop/${name}`));
 
 /** What examples find around them. */
 const around = `import type { Client as AnyClient } from 'leasehold/client';
@@ -66,7 +65,7 @@ const misspelled: Credentials = { username: 'u', password: 'p' };
 test('every example compiles, and so do programs for earlier releases', () => {
   const { config } = ts.readConfigFile(`${root}tsconfig.json`, ts.sys.readFile);
   const { options } = ts.parseJsonConfigFileContent({ ...config, include: [], files: ['a.ts'] }, ts.sys, root);
-  const all = [...examples, ...examplesOf('README.md'), { code: releasedPrograms }];
+  const all = [...examples, { code: releasedPrograms }];
   const sources = new Map(all.map(({ code }, i) => [`${root}example-${i}.ts`, `${code}\nexport {};\n`]));
   sources.set(`${root}around.ts`, around);
   const strict = { ...options, incremental: false, noUnusedLocals: false };

@@ -36,10 +36,10 @@ afterAll(async () => {
 });
 
 /** The block that begins so, with the ports of this test's cluster. */
-function block(start: string): string {
-  const blocks = [...readFileSync(join(root, 'README.md'), 'utf8').matchAll(/^```\w*\n([\s\S]*?)^```$/gm)];
+function block(start: string, page = 'README.md'): string {
+  const blocks = [...readFileSync(join(root, page), 'utf8').matchAll(/^```\w*\n([\s\S]*?)^```$/gm)];
   const found = blocks.map(([, text]) => text ?? '').find((text) => text.startsWith(start));
-  if (found === undefined) throw new Error(`README.md has no block that begins with ${start}`);
+  if (found === undefined) throw new Error(`${page} has no block that begins with ${start}`);
   return ['127.0.0.1:2379', '127.0.0.1:22379', '127.0.0.1:32379'].reduce(
     (text, usual, i) => text.replaceAll(usual, cluster.endpoints[i] ?? ''),
     found,
@@ -129,26 +129,13 @@ async function expectWhole(project: string): Promise<void> {
     ['CHANGELOG.md', 'LICENSE', 'README.md', 'cluster', 'dist', 'docs', 'examples', 'package.json', 'proto'].sort(),
   );
   const files = readdirSync(folder, { recursive: true }).map(String);
-  expect(files.filter((file) => /\.map$|\.stamp$|docs\/api/.test(file))).toEqual([]);
+  expect(files.filter((file) => /\.map$|\.stamp$/.test(file))).toEqual([]);
 }
 
 describe.skipIf(gitMissing !== undefined)('the first screen', () => {
-  test.each(['etcdctl', 'leasectl'])('the lines for etcdctl, with %s', { timeout }, async (tool) => {
-    const alias = /`(alias etcdctl=[^`]*)`/.exec(readFileSync(join(root, 'README.md'), 'utf8'))?.[1] ?? 'no alias';
-    const installed = spawnSync('etcdctl', ['version']).status === 0;
-    const first = tool === 'etcdctl' && installed ? '' : `${alias}\n`;
-    const { output } = await paste(`${first}${block('export ETCDCTL_API')}`, clone, /keepalived with TTL/);
-    expect(output).toMatch(
-      /^OK\nlease ([0-9a-f]{16}) granted with TTL\(60s\), remaining\((?:5\d|60)s\), attached keys\(\[worker\/7\]\)\nlease \1 keepalived with TTL\(60\)\n/,
-    );
-  });
-
-  test('the lines for curl', { timeout }, async () => {
-    const there = `curl -sd '{"key":"d29ya2VyLzc=","value":"YWxpdmU="}' ${cluster.endpoints[0]}/v3/kv/put`;
-    const { code, output } = await paste(`${there}\n${block('curl')}`, clone);
-    expect(code, output).toBe(0);
-    expect(output).toMatch(/"ID":"\d+","TTL":"60"/);
-    expect(output).toContain('"key":"d29ya2VyLzc=","create_revision"');
+  test('the commands for leasectl', { timeout }, async () => {
+    const commands = `export LEASECTL_ENDPOINTS=${cluster.endpoints[0]}\n${block('node dist/bin/leasectl.js')}`;
+    expect(await paste(commands, clone)).toEqual({ code: 0, output: 'OK\nworker/7\nalive\n' });
   });
 
   test('the program', { timeout }, async () => {
@@ -158,7 +145,7 @@ describe.skipIf(gitMissing !== undefined)('the first screen', () => {
     rmSync(file);
     expect(code, output).toBe(0);
     const says = [...block('node hello.mjs').matchAll(/# (.*)/g)].map(([, line]) => line).join('\n');
-    expect(output.trimEnd().replace(/token \d+/, 'token 7')).toBe(says);
+    expect(output.trimEnd().replace(/token \d+/, 'token 3')).toBe(says);
   });
 
   test('npm pack: both programs, the library and its types; nothing is left over in the clone', {
@@ -189,7 +176,7 @@ describe.skipIf(gitMissing !== undefined)('the first screen', () => {
 
   // A minute of work for npm: it installs what we need to compile, and compiles.
   test('npm install from git: the same', { timeout }, async (context) => {
-    const { code, output } = await paste(block('CLONE='), clone);
+    const { code, output } = await paste(block('CLONE=', 'docs/develop/client.md'), clone);
     if (code !== 0 && /E(?:NOTFOUND|AI_AGAIN|CONNREFUSED|TIMEDOUT)/.test(output)) context.skip('no registry answers');
     expect(code, output).toBe(0);
     expect(output.trimEnd().endsWith(versions), output).toBe(true);

@@ -258,22 +258,3 @@ test('a page that is named is in the project, or somebody else’s by name', () 
     'src/base/a.ts:1 names plan.md, which is not in the project',
   ]);
 });
-
-describe('the page of the wire', () => {
-  const proto = `package a.b;\n\nservice S {\n  rpc M(stream Q) returns (P) {\n    option (x) = { y: 1 };\n  }\n  rpc N(Q) returns (P);\n}\n`;
-  const line = (name: string): string => `${name}   -\n`;
-
-  it('has one line for each method, and no other', () => {
-    const files = { 'proto/a/b.proto': proto };
-    expect(complaints(files)).toEqual(['docs/reference/etcd-differences.md:1 is missing']);
-    expect(complaints({ ...files, 'docs/reference/etcd-differences.md': line('a.b.S/M') + line('a.b.S/N') })).toEqual(
-      [],
-    );
-    const page = line('a.b.S/M') + line('a.b.S/M') + line('a.b.S/O');
-    expect([...complaints({ ...files, 'docs/reference/etcd-differences.md': page })].sort()).toEqual([
-      'docs/reference/etcd-differences.md:1 a.b.S/N has no line',
-      'docs/reference/etcd-differences.md:2 a.b.S/M listed twice',
-      'docs/reference/etcd-differences.md:3 a.b.S/O is not declared in proto/',
-    ]);
-  });
-});

@@ -1,19 +1,17 @@
 /**
- * docs/reference/etcd-differences.md names every method, and the path where HTTP reaches it, and which pages there are.
+ * Every declared method is implemented, and the HTTP endpoints listed in docs/reference/api.md exist.
  * @module-tag slow
  */
 import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { declaredMethods, httpPaths } from '../../src/wire/codec.ts';
-import { codes, errorTable } from '../../src/wire/errors.ts';
+import { declaredMethods } from '../../src/wire/codec.ts';
+import { codes } from '../../src/wire/errors.ts';
 import { int64Of } from '../../src/wire/int64.ts';
 import { wire } from '../../src/wire/messages.ts';
 import { otherMember } from './fake-member.ts';
 import { Fixture, type Status } from './wire-client.ts';
 
-const text = readFileSync(new URL('../../docs/reference/etcd-differences.md', import.meta.url), 'utf8');
-/** Methods, each with its path or a hyphen. */
-const lines = [...text.matchAll(/^([\w.]+\/\w+) +([/-]\S*)/gm)].map(([, name, path]) => [`/${name}`, path] as const);
+const text = readFileSync(new URL('../../docs/reference/api.md', import.meta.url), 'utf8');
 
 let fixture: Fixture;
 beforeEach(async () => {
@@ -42,25 +40,14 @@ async function ends(name: string, kind: string): Promise<Status> {
   return stream.status.finally(() => clearTimeout(left));
 }
 
-test('every method is described as it behaves', async () => {
-  const declared = declaredMethods();
-  expect(lines.map(([name]) => name).sort()).toEqual([...declared.keys()].sort());
-  for (const [name, path] of lines) {
-    const [first = '-', ...others] = httpPaths(name);
-    expect(path, name).toBe(first);
-    expect(others, name).toEqual(others.length === 0 ? [] : [first.replace('/v3/', '/v3/kv/')]);
-    const end = await ends(name, declared.get(name) ?? '');
+test('every declared method is implemented', async () => {
+  for (const [name, kind] of declaredMethods()) {
+    const end = await ends(name, kind);
     expect(end.code, `${name}: ${end.text}`).not.toBe(codes.Unimplemented);
   }
 });
 
-test('whatever the error table has for "not supported" stands on the page', () => {
-  for (const [name, [code, words]] of errorTable()) {
-    if (code === 'Unimplemented') expect([name, text.includes(words)]).toEqual([name, true]);
-  }
-});
-
-test('the pages are there, and what is refused is not', async () => {
+test('the listed HTTP endpoints have the documented status', async () => {
   const statuses = new Map<string, number>();
   for (const [, first = '', here] of text.matchAll(/^\| (`\/[^|]*) \| ([^|]*) \|$/gm)) {
     for (const [, path = ''] of first.matchAll(/`([^`]+)`/g)) {

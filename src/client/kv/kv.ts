@@ -18,7 +18,7 @@ export interface CompactOptions extends CallSettings {
 
 export interface PutSettings extends CallSettings {
   /**
-   * The key is gone after this time, unless somebody puts it again. Nobody renews it: see `claim` and `register` for that. From 100 ms with
+   * The key expires after this time, unless it is put again. It is not renewed; use `claim` or `register` for that. From 100 ms with
    * leasehold, whole seconds from 2 s with etcd.
    */
   readonly ttl?: Duration | undefined;

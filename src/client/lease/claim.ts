@@ -7,7 +7,7 @@ import { headerOf } from '../wire/codec.ts';
 import { Lease, type LeaseOptions, type LeaseParts } from './lease.ts';
 import type { LeasedTxns } from './leased-txn.ts';
 
-/** As for `client.lease`, but that the id is chosen, and the TTL always `exact`. */
+/** The options of `client.lease`, except that the ID is always random and the TTL always `exact`. */
 export type ClaimOptions = Omit<LeaseOptions, 'id' | 'exact'>;
 
 /** Compare.EQUAL and Compare.CREATE on the wire. */

@@ -40,8 +40,8 @@ export class LeaseClient {
   }
 
   /**
-   * Puts a key unless there is one, and keeps it for as long as this process lives, or until you close the lease. Undefined: somebody has
-   * the key. Never retried if it may have been applied. If others delete or overwrite the key, the lease is lost as `revoked`.
+   * Creates a key under a new lease, which is kept alive until you close it or the process ends. Returns undefined if the key already
+   * exists. Never retried if it may have been applied. If others delete or overwrite the key, the lease is lost as `revoked`.
    * @example
    * await using job = await client.claim('job/7', 'host-3', { ttl: '10s' });
    * if (job !== undefined) await work({ signal: job.signal });

@@ -124,7 +124,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
     return this.held() ? undefined : this.#end?.reason;
   }
 
-  /** What this process knows of the lease: when it was renewed last, and whether the process stood still. Members know the rest. */
+  /** Reports when the lease was last renewed, and whether this process was paused. `leasectl why` gives the members' view. */
   explain(): LeaseStory {
     this.held();
     return storyOf(this.#name, this.#end, this.#seen ?? this.#look());

@@ -19,7 +19,7 @@ import type { ListResponse, LeaseInfo as WireLease } from '../wire/messages.ts';
 
 /** `timeout` applies to each page. */
 export interface ScanLeasesOptions extends CallSettings {
-  /** Only leases with a key that begins so. */
+  /** Only leases that have a key with this prefix. */
   readonly prefix?: KeyLike | undefined;
   /** Only leases with less time left. */
   readonly leftBelow?: Duration | undefined;
@@ -37,7 +37,7 @@ export interface LeaseInfo {
   /** Milliseconds left, unless it is renewed. */
   readonly remaining: number;
   readonly keyCount: number;
-  /** Some of its keys, ascending, without the client's namespace; with a prefix, of those that begin so. */
+  /** Some of its keys that match the prefix, sorted, without the client's namespace. */
   readonly keys: readonly Uint8Array[];
   /** It ends with its last key: `put` with `ttl`, `claim` or `tryLock` made it. Never on etcd. */
   readonly withItsKeys: boolean;

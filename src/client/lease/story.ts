@@ -1,4 +1,4 @@
-/** What a client can tell of its own lease: when it was renewed, and whether this process stood still. */
+/** What a client can tell of its own lease: when it was renewed, and whether this process was paused. */
 import type { LeaseError } from '../errors.ts';
 import type { LeaseEnd, LostReason } from './kept.ts';
 
@@ -8,7 +8,7 @@ export interface LeaseStory {
   readonly lost: LostReason | undefined;
   /** Since the last successful renewal was sent. */
   readonly renewedAgo: number;
-  /** How long this process stood still since then, or was too busy to renew; 0 if it was not. */
+  /** How long this process was paused since then, or was too busy to renew; 0 if it was not. */
   readonly stoodStill: number;
   /** Why renewals failed, if they did. */
   readonly cause: LeaseError | undefined;

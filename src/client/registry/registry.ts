@@ -34,7 +34,7 @@ export interface FollowOptions {
   /** Called with the error of each failed attempt to start; retries follow automatically. */
   readonly troubled?: ((error: LeaseError) => void) | undefined;
   /**
-   * Called for each instance that is gone. `left`: it was taken back; `lost`: its process stopped renewing, by a crash or a cut network;
+   * Called for each instance that is gone. `left`: it deregistered; `lost`: its lease expired, after a crash or a partition;
    * undefined: the cluster does not say.
    */
   readonly gone?: ((instance: Instance, how: 'left' | 'lost' | undefined) => void) | undefined;

@@ -5,7 +5,7 @@
 import { decode } from '../wire/codec.ts';
 import type { WatchResponse, Event as WireEvent } from '../wire/messages.ts';
 
-/** `deleted`: by a request; `expired`: nobody renewed its lease; `revoked`: its lease was given back. */
+/** `deleted`: by a request; `expired`: its lease expired; `revoked`: its lease was revoked. */
 export type DeletionCause = 'deleted' | 'expired' | 'revoked';
 
 /** By their numbers on the wire. */

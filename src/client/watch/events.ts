@@ -48,9 +48,9 @@ export class DeleteEvent<T = Uint8Array> {
   /** The deleted key and value, if requested with `prevKv` and not compacted. */
   readonly prev: KeyValue<T> | undefined;
   readonly revision: bigint;
-  /** Why it was deleted. Undefined if the cluster does not say, as etcd never does: this is no sign of a crash. */
+  /** Why it was deleted. Undefined if the cluster does not report causes, as with etcd; that does not indicate a crash. */
   readonly cause: DeletionCause | undefined;
-  /** The lease with which the key ended, if it was that. */
+  /** The lease whose end deleted the key, if any. */
   readonly endedLease: bigint | undefined;
 
   constructor(

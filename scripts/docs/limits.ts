@@ -1,0 +1,65 @@
+/** The limits that clients can reach, with their values from the code. */
+import * as limits from '../../src/base/limits.ts';
+import { flagOf } from '../../src/ops/config-flags.ts';
+import { type ErrorName, errorText } from '../../src/wire/errors.ts';
+import { code, type Sections, table } from './markdown.ts';
+
+const count = (value: number): string => value.toLocaleString('en-US');
+const error = (name: ErrorName): string => code(errorText(name));
+
+function size(bytes: number): string {
+  const power = Math.floor(Math.log2(bytes) / 10);
+  return `${count(bytes / 1024 ** power)} ${['bytes', 'KiB', 'MiB', 'GiB'][power]}`;
+}
+
+export function limitSections(): Sections {
+  const rows = [
+    [
+      'Data size, with history (`--quota-backend-bytes`)',
+      size(Number(flagOf('quota-backend-bytes')?.fallback)),
+      error('noSpace'),
+    ],
+    [
+      'Request size (`--max-request-bytes`)',
+      `${size(limits.requestBytesMax)}, at most ${size(limits.requestBytesLargest)}`,
+      error('requestTooLarge'),
+    ],
+    ['Response to a read', size(limits.readBytesMax), error('answerTooLarge')],
+    ['Response to a write', size(limits.answerBytesMax), error('answerTooLarge')],
+    ['Operations in a transaction (`--max-txn-ops`)', count(limits.txnOpsMax), error('tooManyOps')],
+    ['Nesting of transactions', count(limits.txnDepthMax), error('tooManyOps')],
+    ['Leases', count(limits.leasesMax), error('noSpace')],
+    ['TTL', `${count(limits.leaseTtlSecondsMax)} s`, error('leaseTtlTooLarge')],
+    ['Leases in a batched keep-alive', count(limits.leasesPerKeepAliveMax), error('tooManyKeepAlives')],
+    ['Watchers', count(limits.watchersMax), error('tooManyWatchers')],
+    ['Watchers per stream', count(limits.watchersPerStreamMax), error('tooManyWatchers')],
+    [
+      'Pending requests',
+      `${count(limits.waitingRequestsMax)} or ${size(limits.waitingBytesMax)}`,
+      error('tooManyRequests'),
+    ],
+    ['Concurrent backups', count(limits.snapshotStreamsMax), error('tooManyRequests')],
+    ['Client connections', count(limits.connectionsMax), 'A connection is closed'],
+    ['HTTP/2 streams', count(limits.streamsMax), 'A stream is rejected'],
+    [
+      'Streams per connection (`--max-concurrent-streams`)',
+      count(limits.streamsPerConnectionMax),
+      'A stream is rejected',
+    ],
+    [
+      'Stream resets per connection',
+      `${count(limits.callsGivenUpMax)}, plus ${count(limits.callsGivenUpPerSecondMax)} per second`,
+      'GOAWAY',
+    ],
+    ['gRPC request headers', size(limits.headerListBytesMax), '`ResourceExhausted`'],
+    [
+      'Unread responses per connection',
+      size(limits.unreadBytesPerConnectionMax),
+      `${error('tooManyRequests')}, from three quarters of it`,
+    ],
+    ['Unread responses in total', size(limits.unreadBytesMax), 'The connection with the most is closed'],
+    ['Time without reading a response', `${limits.answerStallMsMax / 1000} s`, error('answerNotTaken')],
+    ['Incomplete JSON request bodies', size(limits.jsonBodiesBytesMax), 'HTTP status 429'],
+  ];
+  return { limits: table(['Limit', 'Value', 'When exceeded'], rows) };
+}

@@ -1,0 +1,47 @@
+/**
+ * The committed reference matches the code, and its API examples return what the page shows.
+ * @module-tag slow
+ */
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { ProcessCluster } from '../../cluster/cluster.ts';
+import { clientApiFolder, generateClientApi, generatePages } from '../../scripts/docs/reference.ts';
+
+const remedy = 'is out of date; run `npm run docs`';
+
+test('the generated sections are up to date', { timeout: 180_000 }, async () => {
+  for (const [path, text] of await generatePages())
+    expect.soft(readFileSync(path, 'utf8'), `${path} ${remedy}`).toBe(text);
+});
+
+test('the client API pages are up to date', { timeout: 180_000 }, () => {
+  const fresh = mkdtempSync(join(tmpdir(), 'leasehold-api-'));
+  onTestFinished(() => rmSync(fresh, { recursive: true }));
+  generateClientApi(fresh);
+  expect(readdirSync(clientApiFolder)).toEqual(readdirSync(fresh));
+  for (const name of readdirSync(fresh))
+    expect(readFileSync(join(clientApiFolder, name), 'utf8'), `${name} ${remedy}`).toBe(
+      readFileSync(join(fresh, name), 'utf8'),
+    );
+});
+
+test('every leasehold.v1 method has an example, and all examples work', { timeout: 180_000 }, async () => {
+  const page = readFileSync(new URL('../../docs/reference/api.md', import.meta.url), 'utf8');
+  const examples = [...page.matchAll(/^curl [\d.:]+(\S+) -d '([^']*)' +# (.*)$/gm)];
+  expect(examples.map(([, path]) => path)).toEqual(expect.arrayContaining(page.match(/(?<=`)\/v1\/[\w/]+/g)));
+
+  const cluster = await ProcessCluster.start({ members: 1, proxied: false });
+  onTestFinished(() => cluster.stop());
+  await cluster.ready(60_000);
+  for (const [, path, body, expected] of examples) {
+    const response = await fetch(`http://${cluster.endpoints[0]}${path}`, { method: 'POST', body });
+    let text = '';
+    for await (const chunk of response.body) {
+      text += Buffer.from(chunk);
+      if (text.includes(expected)) break;
+    }
+    expect(text, path).toContain(expected);
+  }
+});
