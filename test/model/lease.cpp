@@ -49,7 +49,7 @@ static const Option options[] = {
     {"clears", &clears, "entries of this kind"},
     {"empties", &empties, "empty entries besides each leader's first"},
     {"revokes", &revokes, "entries of this kind, by a user"},
-    {"puts", &endingPuts, "entries that take the lease's last key, and so end it: no leader sees that coming"},
+    {"puts", &endingPuts, "entries that take the lease's last key, and so end it"},
     {"grants", &grants, "entries of this kind: the id again, after a revoke or a put"},
     {"notes", &notes, "1: a recorded time runs on every member's clock; 0: from the promotion on"},
     {"handOvers", &handOvers, "members that know from a leader what is left, at once; it tells them any number of times"},
@@ -67,11 +67,11 @@ static const Option options[] = {
 // ── Guards: `without=name` removes one ──────────────────────────────────────────────────────────────────────────────────────────
 
 enum Guard {
-  ROUND, FRESH_ROUND, OWN_ENTRY, READ_INDEX,
+  ROUND, FRESH_ROUND, OWN_ENTRY, READ_INDEX, GONE_INDEX, CLEAR_COMMITTED, CLEAR_STAMP,
   PENDING_EXPIRE, PENDING_CHECKPOINT, PENDING_REVOKE, RECORD, LOOK_AGAIN, LEADERSHIP, ONE_STEP, LATER_DEADLINE,
   DUTY_BEGINS, DUTY_ENDS, STAMP, DECISION, MARGIN,
   NOTE_ENDS, NOTE_BEGINS, NOTE_APPLIED,
-  PAUSE, PAUSE_APPLIED, LAST_ENTRY, LAST_TERM, TOLD_STAMP, LEFT_RAISED,
+  PAUSE, PAUSE_COMMITTED, LAST_ENTRY, LAST_TERM, TOLD_STAMP, LEFT_RAISED,
   ONE_CHANGE, OWN_FIRST, LEARNER_ROUNDS, LEARNER_COPIES, NEWEST_VOTERS, VOTERS_AT_END, DIRECTORY,
   GUARDS
 };
@@ -84,9 +84,12 @@ static const GuardText guardTexts[GUARDS] = {
     {"freshRound", "... that began after it arrived"},
     {"ownEntry", "... and for the leader's first entry to be applied"},
     {"readIndex", "... and for a put that was committed when it arrived to be applied"},
+    {"goneIndex", "the response TTL 0 waits for a grant that was committed when the renewal arrived"},
+    {"clearCommitted", "a clear voids a checkpoint once it is committed, not when it is appended"},
+    {"clearStamp", "... and only a checkpoint of its own stamp"},
     {"pendingExpire", "no renewal while an expire is decided"},
     {"pendingCheckpoint", "no renewal while a checkpoint is decided"},
-    {"pendingRevoke", "no renewal while a revoke is proposed"},
+    {"pendingRevoke", "a renewal waits for a revoke that was proposed before it arrived"},
     {"record", "no renewal while something is recorded"},
     {"lookAgain", "a clear only removes the record: the renewal is looked at anew"},
     {"leadership", "a renewal ends with the leadership it came to"},
@@ -101,7 +104,7 @@ static const GuardText guardTexts[GUARDS] = {
     {"noteBegins", "a note counts from its own checkpoint, not from the entry applied before it"},
     {"noteApplied", "a note counts from the apply, not from the arrival in the log"},
     {"pause", "no renewal after a hand-over"},
-    {"pauseApplied", "... until a later entry is applied, not only appended"},
+    {"pauseCommitted", "... until a later entry is committed, not only appended"},
     {"lastEntry", "a hand-over counts only if the log before the new term ends with its entry"},
     {"lastTerm", "... of the same term, not only the same index"},
     {"toldStamp", "a hand-over counts only for the stamp it names"},
@@ -155,6 +158,8 @@ struct Renewal {
   Set answered : 4, firstVoters : 4;
   /** It waits until so many entries are applied; 0 once they are. */
   u8 readIndex;
+  /** The same for the response TTL 0; and whether the lease existed when the renewal arrived. */
+  u8 goneIndex, existed;
 };
 constexpr int DONE = 15;
 
@@ -408,8 +413,10 @@ static void applyTo(State& s, Member& m, int length) {
       if (r.here && r.term == m.term) r.own = 1;
   }
   if (!kept(NOTE_BEGINS)) m.sinceApply = 0;
-  for (Renewal& r : m.renewals)
+  for (Renewal& r : m.renewals) {
     if (m.applied >= r.readIndex) r.readIndex = 0;
+    if (m.applied >= r.goneIndex) r.goneIndex = 0;
+  }
   if (m.applied >= m.pausedTo) m.pausedTo = m.followed = 0;
 }
 
@@ -427,17 +434,23 @@ static void lead(State& s, int n, int term) {
 
 // ── The ack rule ────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-/** Nothing is recorded, nothing is decided, and no hand-over is out. */
+/** A clear of the lease is committed and not yet applied. Every later leader applies it before it sets a deadline. */
+static bool hasCommittedClear(const Member& m, const Lease& lease) {
+  for (int i = m.applied; i < (kept(CLEAR_COMMITTED) ? m.committed : m.length); i++)
+    if (m.log[i].kind == CLEAR && (m.log[i].stamp == lease.stamp || !kept(CLEAR_STAMP))) return true;
+  return false;
+}
+
+/** No checkpoint is in force, no expire is decided, and no hand-over is out. Other entries may be unapplied. */
 static bool mayAcknowledge(const Member& m, const Renewal& r, const Lease& lease) {
-  int reached = kept(PAUSE_APPLIED) ? m.applied : m.length;
+  int reached = kept(PAUSE_COMMITTED) ? m.committed : m.length;
   if (reached < m.pausedTo || m.applied < r.readIndex) return false;
-  bool permitted = !kept(LOOK_AGAIN) && r.cleared == DONE;
+  bool permitted = hasCommittedClear(m, lease) || (!kept(LOOK_AGAIN) && r.cleared == DONE);
   if (kept(RECORD) && lease.remaining && !permitted) return false;
   auto decided = [&](Entry e) {
     // What was decided about a life ends with it.
-    if (e.kind != REVOKE && lease.life > 0 && e.stamp != lease.stamp) return false;
-    return (e.kind == EXPIRE && kept(PENDING_EXPIRE)) || (e.kind == REVOKE && kept(PENDING_REVOKE)) ||
-           (e.kind == CHECKPOINT && kept(PENDING_CHECKPOINT) && !permitted);
+    if (lease.life > 0 && e.stamp != lease.stamp) return false;
+    return (e.kind == EXPIRE && kept(PENDING_EXPIRE)) || (e.kind == CHECKPOINT && kept(PENDING_CHECKPOINT) && !permitted);
   };
   for (int i = m.applied; i < m.length; i++)
     if (decided(m.log[i])) return false;
@@ -720,10 +733,14 @@ static void forEachStep(const State& s, Visit visit) {
     if (underWay < renewalMax)
       step(change([&](State& t, Member& u) {
              Renewal* free = std::find_if(u.renewals, u.renewals + renewalSpace, [](const Renewal& r) { return !r.here; });
-             *free = Renewal{1, u.term, u8(!kept(FRESH_ROUND) && u.earlierRound), u8(ownApplied(u)), u8(ttl), u8(grantedSteps()), 0, 0, 0, 0, 0, 0, 0, 0};
-             // A member waits for all that is committed. To wait only for puts allows more, in fewer states.
-             for (int i = u.applied; i < u.committed && kept(READ_INDEX); i++)
-               if (u.log[i].kind == PUT) free->readIndex = i + 1;
+             *free = Renewal{1, u.term, u8(!kept(FRESH_ROUND) && u.earlierRound), u8(ownApplied(u)), u8(ttl), u8(grantedSteps()), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0};
+             // It waits only for entries that end or grant this lease.
+             for (int i = u.applied; i < u.length; i++) {
+               if (u.log[i].kind == REVOKE && kept(PENDING_REVOKE)) free->readIndex = i + 1;
+               if (u.log[i].kind == PUT && i < u.committed && kept(READ_INDEX)) free->readIndex = i + 1;
+               if (u.log[i].kind == GRANT && i < u.committed && kept(GONE_INDEX)) free->goneIndex = i + 1;
+             }
+             free->existed = t.chosen.lives;
              if (!kept(VOTERS_AT_END)) free->firstVoters = voting;
              if (kept(ROUND) && !free->confirmed) completeRound(t, u, *free);
              free->oldestLife = t.chosen.lives ? t.chosen.life : t.chosen.lifes;
@@ -762,6 +779,12 @@ static void forEachStep(const State& s, Visit visit) {
       Lease lease = leaseAt(m, m.applied);
       bool confirmed = r.confirmed || !kept(ROUND);
       bool own = r.own || !kept(OWN_ENTRY);
+      if (!lease.lives && confirmed && own && leads && !r.goneIndex)
+        step(change([](State& t, Member&, Renewal& q) {
+               if (q.existed && t.chosen.lives && t.chosen.life == q.oldestLife) violate(L2, "TTL 0 for a lease that existed throughout");
+               q = Renewal{};
+             }),
+             say("responds with TTL 0"));
       if (!lease.lives || !confirmed || !own) continue;
       if (leads ? !mayAcknowledge(m, r, lease) : kept(LEADERSHIP)) continue;
       if (lateAnswers || !kept(ONE_STEP))
