@@ -1,6 +1,6 @@
 /**
  * Applies committed entries, a bounded number of steps a turn: a command may change a million keys, and heartbeats must go on meanwhile.
- * Until the last entry is whole, the node only talks to other members, and everything that looks at the state waits.
+ * Until the last entry is whole, the node only talks to other members and renews leases (L19); other requests wait.
  */
 import { applyStepsPerTurnMax, changesPerColdStep, changesPerStep, type Steps } from '../base/steps.ts';
 import type { Machine } from '../state/machine.ts';

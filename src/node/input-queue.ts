@@ -1,6 +1,7 @@
 /**
  * The inputs waiting for a turn, in order. A turn takes a limited number; later ones wait for the next turn. While a long command is under
- * way, only inputs that do not concern the state are taken.
+ * way, only inputs that do not concern the state are taken. Lease queries and their responses have a queue of their own, of which every
+ * turn takes a share (L19).
  */
 import { inputsPerTurnMax } from '../base/limits.ts';
 import type { Input } from './input.ts';
@@ -17,6 +18,7 @@ export const largeBytesMin = 16 * 1024;
 export class InputQueue {
   readonly #perTurnMax: number;
   #inputs: Input[] = [];
+  readonly #leaseInputs: Input[] = [];
   /** So many of the first are known to concern the state: a long command takes thousands of turns. */
   #passed = 0;
   /** So many of the first have waited for a long command. */
@@ -28,12 +30,12 @@ export class InputQueue {
   }
 
   get length(): number {
-    return this.#inputs.length;
+    return this.#inputs.length + this.#leaseInputs.length;
   }
 
   /** The same without a first input that is a sync of the log. */
   get lengthBehindSync(): number {
-    return this.#inputs.length - (this.#inputs[0]?.type === 'persisted' ? 1 : 0);
+    return this.length - (this.#inputs[0]?.type === 'persisted' ? 1 : 0);
   }
 
   /** About how many bytes the large writes of this member's clients add. */
@@ -42,11 +44,11 @@ export class InputQueue {
   }
 
   get hasMoreThanTicks(): boolean {
-    return this.#inputs.some(({ type }) => type !== 'tick');
+    return this.#leaseInputs.length > 0 || this.#inputs.some(({ type }) => type !== 'tick');
   }
 
   push(input: Input): void {
-    this.#inputs.push(input);
+    (isLeaseInput(input) ? this.#leaseInputs : this.#inputs).push(input);
     this.#largeBytes += largeBytesOf(input);
   }
 
@@ -63,7 +65,15 @@ export class InputQueue {
   /** Takes the turn's inputs: at least one, up to the limit of work; each query in a batch counts. */
   take(): readonly Input[] {
     // To take them all may last seconds, in which heartbeats must go on.
-    return this.isHeldUp ? [...this.takeStateless(), ...this.#takeFirst()] : this.#takeFirst();
+    return this.isHeldUp ? [...this.takeStateless(), ...this.#takeFirst()] : this.#withLeaseInputs(this.#takeFirst());
+  }
+
+  /** Adds the turn's share of lease inputs. */
+  #withLeaseInputs(others: readonly Input[]): readonly Input[] {
+    const inputs = this.#leaseInputs;
+    let end = 0;
+    for (let left = this.#perTurnMax; end < inputs.length && left > 0; end++) left -= workOf(inputs[end] as Input);
+    return end === 0 ? others : inputs.splice(0, end).concat(others);
   }
 
   #takeFirst(): readonly Input[] {
@@ -71,7 +81,7 @@ export class InputQueue {
     let end = 0;
     for (let left = this.#perTurnMax; end < inputs.length && left > 0; end++) {
       const input = inputs[end] as Input;
-      left -= workOf(input) * (end < this.#waited && input.type !== 'leaseQueries' ? waitedWeight : 1);
+      left -= workOf(input) * (end < this.#waited ? waitedWeight : 1);
       this.#largeBytes -= largeBytesOf(input);
     }
     this.#passed = Math.max(0, this.#passed - end);
@@ -80,12 +90,12 @@ export class InputQueue {
     return end === inputs.length ? inputs : inputs.slice(0, end);
   }
 
-  /** Takes all inputs that do not concern the state. */
+  /** Takes all inputs that do not concern the state, and a share of the lease inputs. */
   takeStateless(): readonly Input[] {
     const taken: Input[] = [];
     for (const input of this.#inputs.splice(this.#passed)) (isStateless(input) ? taken : this.#inputs).push(input);
     this.#passed = this.#inputs.length;
-    return taken;
+    return this.#withLeaseInputs(taken);
   }
 }
 
@@ -99,7 +109,7 @@ function largeBytesOf(input: Input): number {
   return bytes < largeBytesMin ? 0 : bytes;
 }
 
-/** Bytes do not count: they would wait here, ahead of renewals and of every limit. Large writes wait outside (`largeBytes`). */
+/** Bytes do not count: they would wait here, ahead of every limit. Large writes wait outside (`largeBytes`). */
 function workOf(input: Input): number {
   if (input.type === 'leaseQueries') return input.count;
   if (input.type === 'barrier') return commandWork;
@@ -110,6 +120,11 @@ function workOf(input: Input): number {
   return command.type === 'txn'
     ? commandWork + operationWork * (command.success.length + command.failure.length)
     : commandWork;
+}
+
+function isLeaseInput(input: Input): boolean {
+  const { type } = input.type === 'message' ? input.message : input;
+  return type === 'leaseQueries' || type === 'question' || type === 'forwardQueries' || type === 'forwardReplies';
 }
 
 /** Whether the input concerns only the log, other members, or what this member wrote. */

@@ -44,7 +44,7 @@ export class LeaderDuties {
   #inbox: ReceivedQuery[] = [];
   readonly #clock: LeaseClock;
   readonly #notes: Notes;
-  /** Last log index when we handed over to a successor: no renewal is answered until a later entry is applied. */
+  /** Last log index when we handed over to a successor: no renewal is answered until a later entry is committed. */
   #toldAt: Index | undefined;
   /** Value of `raft.returned` at the last repeat of records for returned followers, and the earliest time of the next repeat. */
   #returned = 0;
@@ -114,11 +114,11 @@ export class LeaderDuties {
 
   /** Work is left over from this turn: the next one should follow at once. */
   get pressed(): boolean {
-    return (
-      this.#slicesLeft ||
-      this.primary.pressed ||
-      (this.primary.hasAnswers && this.#machine.appliedIndex > (this.#toldAt ?? 0))
-    );
+    return this.#slicesLeft || this.primary.pressed || (this.primary.hasAnswers && !this.#isPaused);
+  }
+
+  get #isPaused(): boolean {
+    return this.#toldAt !== undefined && this.#raft.commit <= this.#toldAt;
   }
 
   /** Ends a turn: the next one comes with the tick, or earlier if a lease or a sweep falls due. */
@@ -250,9 +250,9 @@ export class LeaderDuties {
     else if (command.type !== 'raise' && command.type !== 'frozen') this.primary.undecided(command);
   }
 
-  /** A client's command was added to our log. */
+  /** A command was added to the last entry of our log. */
   proposed(command: Command): void {
-    if (command.type === 'revoke') this.primary.revokeProposed(command.id, this.leading);
+    this.primary.proposed(command, this.#raft.lastIndex, this.leading);
   }
 
   /** A command was applied, with or without effect. `late`: with effect, in an entry that took several turns. */
@@ -286,7 +286,8 @@ export class LeaderDuties {
   /** All replies possible now, in order. */
   takeAnswers(): ReturnType<Primary<QueryKey>['takeAnswers']> {
     if (this.primary.term === undefined || this.primary.term !== this.leading) return [];
-    if (this.#toldAt !== undefined && this.#machine.appliedIndex <= this.#toldAt) return [];
+    if (this.#isPaused) return [];
+    this.primary.committed(this.#raft.commit);
     return this.primary.takeAnswers(this.#clock.leaseMs);
   }
 }

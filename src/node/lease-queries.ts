@@ -162,11 +162,9 @@ export class LeaseQueries {
     this.#held = this.#held.filter((query) => !query.over);
   }
 
+  /** Extends the timeouts. Lost queries are still resent on time. */
   postpone(ms: number): void {
-    for (const query of this.#open.values()) {
-      query.deadlineMs += ms;
-      query.sinceMs += ms;
-    }
+    for (const query of this.#open.values()) query.deadlineMs += ms;
   }
 
   end(why: Refusing): void {

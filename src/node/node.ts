@@ -135,7 +135,10 @@ export class Node {
     this.#arrivals.goOn(nowMs);
     for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#take(input, nowMs);
     this.#followLeadership(nowMs);
-    if (!busy) this.#submit(nowMs);
+    this.#duties.promoteSlice();
+    this.#clients.askRound(this.raft, this.#duties, nowMs);
+    if (busy) this.#submission.submitForRenewals(this.#clients.leaseQueries, this.#duties, nowMs);
+    else this.#submit(nowMs);
     const ready = this.#pacing.takeReady(nowMs, !busy);
     if (ready !== undefined) {
       if (ready.write !== undefined) this.health.disk.writeStarted(nowMs);
@@ -144,14 +147,13 @@ export class Node {
       for (const member of ready.snapshotsWanted) this.#imageWriter.lend(member, this.agreement.mayLend(nowMs));
     }
     this.#applier.run(this.#ports);
+    this.#answerLeaseQueries(nowMs);
     if (this.#applier.busy) this.#wake();
     else this.#finish(busy || (ready !== undefined && ready.committed.length > 0), nowMs);
   }
 
   /** Proposes what clients want, or sends it to the leader. */
   #submit(nowMs: number): void {
-    this.#duties.promoteSlice();
-    this.#clients.askRound(this.raft, this.#duties, this.#clock.nowMs);
     const { leading } = this.#duties;
     if (leading === undefined) this.#submission.forward(this.#clients.proposals, this.#clients.leaseQueries, nowMs);
     else this.#submission.propose(leading, this.#forwards, this.#clients.proposals, this.#duties, nowMs);
@@ -162,8 +164,10 @@ export class Node {
 
   /** Every entry begun is applied: answers, writes the image, and plans the next turn. `applied`: there was one. */
   #finish(applied: boolean, nowMs: number): void {
-    this.#answer(nowMs);
+    this.#clients.applied(this.#machine, this.#imageWriter.imageIndex);
+    this.#submission.answered(this.#forwards, this.#clients.proposals, nowMs);
     if (!this.#installer.installing) this.#imageWriter.flush(this.#machine, nowMs, this.#clients.space.diskLow);
+    if (this.#imageWriter.writing) this.health.backend.writeStarted(nowMs);
     const hasInput = this.queue.length > 0 || this.#arrivals.entryCheck.waits;
     if (hasInput || this.#duties.pressed || this.#installer.loading || (applied && this.#mayGoOn())) this.#wake();
     else this.#duties.sleep(this.#ports);
@@ -218,6 +222,7 @@ export class Node {
         this.health.disk.writeFinished(nowMs);
         break;
       case 'imageWritten':
+        this.health.backend.writeFinished(nowMs);
         this.#imageWriter.imageWritten(input.appliedIndex, this.#clients.space.diskLow);
         break;
       case 'snapshotSent':
@@ -262,7 +267,6 @@ export class Node {
     if (longMs > 0) {
       this.#clients.postpone(longMs);
       this.queue.heldUp();
-      return;
     }
     this.#clients.expire(nowMs, this.raft.leader !== NO_MEMBER, this.#duties.leading === undefined, this.#machine);
   }
@@ -274,11 +278,9 @@ export class Node {
     if (this.#clients.follow(this.raft, nowMs)) this.#forwards.clear();
   }
 
-  /** Sends all replies possible in this step, with role and term read in the same step. */
-  #answer(nowMs: number): void {
+  /** Sends all replies possible in this step, with role and term read in the same step. An entry may be applied in part (L19). */
+  #answerLeaseQueries(nowMs: number): void {
     this.#answers.unavailable(this.#duties.follow(), this.raft.term, nowMs);
-    this.#clients.applied(this.#machine, this.#imageWriter.imageIndex);
-    this.#submission.answered(this.#forwards, this.#clients.proposals, nowMs);
     this.#duties.applied(this.#machine.appliedIndex);
     this.#answers.send(this.#duties.takeAnswers(), this.raft.term);
   }

@@ -59,10 +59,18 @@ export class Submission {
       forwards.proposed(this.#proposeAll(forwards.queued(), duties));
       proposals.aim(this.#proposeAll(proposals.held(), duties), leading);
     }
+    this.#proposeDecided(duties.decide(this.#ports.peers), duties);
+  }
+
+  /** Sends only what renewals need while an entry is applied in part: a leader's clears, or a follower's queries (L19). */
+  submitForRenewals(queries: LeaseQueries, duties: LeaderDuties, nowMs: number): void {
+    if (duties.leading === undefined) this.#forwardQueries(queries, nowMs);
+    else this.#proposeDecided(duties.primary.decideClears(), duties);
+  }
+
+  #proposeDecided(commands: readonly Command[], duties: LeaderDuties): void {
     const origin = { member: this.#member, boot: this.#boot, seq: 0 };
-    const decided = duties
-      .decide(this.#ports.peers)
-      .map((command) => ({ command, encoded: encodeCommand({ origin, command }) }));
+    const decided = commands.map((command) => ({ command, encoded: encodeCommand({ origin, command }) }));
     const proposed = this.#proposeAll(decided, duties, dutyEntryBytesMax);
     for (const { command } of decided.slice(proposed)) duties.undecided(command);
   }
@@ -91,9 +99,15 @@ export class Submission {
       proposals.aim(batch.length, envelope.term);
       this.changes.forwarded(batch[0] as Waiter, to, proposals);
     }
-    if (questions.heldCount === 0) return;
-    const aimed = questions.aim(envelope.term, nowMs);
-    if (aimed.length > 0) this.#ports.peers.send(to, { type: 'forwardQueries', ...envelope, questions: aimed });
+    this.#forwardQueries(questions, nowMs);
+  }
+
+  #forwardQueries(queries: LeaseQueries, nowMs: number): void {
+    const { leader: to, term } = this.#raft;
+    if (to === NO_MEMBER || queries.heldCount === 0) return;
+    const questions = queries.aim(term, nowMs);
+    if (questions.length === 0) return;
+    this.#ports.peers.send(to, { type: 'forwardQueries', from: this.#member, to, term, boot: this.#boot, questions });
   }
 
   /** Proposes a turn's share of the commands, in entries of at most `bytesMax`. Returns how many, from the front, are dealt with. */

@@ -1,9 +1,9 @@
 /**
- * Batches clears: entries that remove a recorded remaining time, so that a renewal may be acknowledged. The ack rule in `primary.ts`
- * requests them. An applied clear does not permit the renewal: it only removes the obstacle, and sets a new stamp. Keeps L6, L8.
+ * Batches clears: commands that remove a checkpoint, so that a renewal may be acknowledged. A clear counts once it is committed, because
+ * every later leader applies it before it sets a deadline. The renewal is then examined again (`primary.ts`). Keeps L6, L8, L19.
  */
 import type { Clear } from '../state/command.ts';
-import type { Term } from '../store/entry.ts';
+import type { Index, Term } from '../store/entry.ts';
 import type { Decisions } from './decisions.ts';
 import type { LeaseTable } from './lease-table.ts';
 import type { DutyLimits } from './limits.ts';
@@ -15,6 +15,9 @@ export class Clears {
   /** Slots that need a clear not yet decided. */
   readonly #wanted = new Set<number>();
   #inFlight = 0;
+  /** Commands in the log that are not yet applied, oldest first; the first `#committed` are known to be committed. */
+  readonly #proposed: { readonly command: Clear; readonly index: Index }[] = [];
+  #committed = 0;
 
   constructor(table: LeaseTable, decisions: Decisions) {
     this.#table = table;
@@ -36,8 +39,32 @@ export class Clears {
     this.#wanted.delete(slot);
   }
 
-  /** A command was applied or could not be proposed. */
-  commandDone(): void {
+  /** A command was appended in the entry at `index`. */
+  proposed(command: Clear, index: Index): void {
+    this.#proposed.push({ command, index });
+  }
+
+  /** All entries up to `index` are committed: calls `freed` with the slot of each lease whose checkpoint is now void. */
+  committed(index: Index, freed: (slot: number) => void): void {
+    for (; ; this.#committed++) {
+      const next = this.#proposed[this.#committed];
+      if (next === undefined || next.index > index) return;
+      for (const { id, stamp } of next.command.leases) {
+        const slot = this.#table.slotOf(id);
+        if (slot >= 0 && this.#decisions.commitClear(slot, stamp)) freed(slot);
+      }
+    }
+  }
+
+  /** The oldest command was applied. */
+  commandSettled(): void {
+    this.#inFlight--;
+    this.#proposed.shift();
+    if (this.#committed > 0) this.#committed--;
+  }
+
+  /** A command could not be proposed. */
+  commandUndecided(): void {
     this.#inFlight--;
   }
 
@@ -46,9 +73,9 @@ export class Clears {
     const commands: Clear[] = [];
     let leases: Clear['leases'][number][] = [];
     for (const slot of this.#wanted) {
-      if (leases.length === 0 && this.#inFlight >= limits.clearCommandsInFlightMax) break;
+      if (leases.length === 0 && this.#inFlight - this.#committed >= limits.clearCommandsInFlightMax) break;
       this.#wanted.delete(slot);
-      if (this.#decisions.has(slot) || !isAside(slot)) continue;
+      if (!this.#decisions.mayClear(slot) || !isAside(slot)) continue;
       const stamp = this.#table.stampAt(slot);
       this.#decisions.make(slot, 'clear', stamp);
       leases.push({ id: this.#table.idAt(slot), stamp });

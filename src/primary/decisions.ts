@@ -1,7 +1,6 @@
 /**
- * Tracks the leases about which this leader has decided something that is not yet applied: condition 3 of the ack rule (lease-protocol.md).
- * A decision counts from the moment it is made, before it is proposed, and for the life (stamp) it was made for. Each lease has at most
- * one, so never two checkpoints pending (L7) and never an expire beside a clear.
+ * Tracks the leases about which this leader has decided something that is not yet applied. A decision counts from the moment it is made,
+ * before it is proposed, and only for the stamp it was made for. A lease has at most one (L7), except that a clear may follow a checkpoint.
  */
 import { assert } from '../base/assert.ts';
 import { Float64Column, Uint8Column } from '../base/columns.ts';
@@ -12,9 +11,11 @@ import type { Term } from '../store/entry.ts';
 export type Decision = 'expire' | 'checkpoint' | 'clear';
 
 const NONE = 0;
-const CODES = { expire: 1, checkpoint: 2, clear: 3 } as const;
+const CODES = { expire: 1, checkpoint: 2, clear: 4 } as const;
+/** Set together with the bit of a clear. */
+const COMMITTED = 8;
 
-/** The decision about each slot, and the stamp it was made for. */
+/** The decisions about each slot, as bits, and the stamp they were made for. */
 export class Decisions {
   readonly #codes = new Uint8Column();
   readonly #stamps = new Float64Column();
@@ -24,18 +25,40 @@ export class Decisions {
     return this.#codes.get(slot) !== NONE;
   }
 
-  /** Notes a decision about a lease that has none. */
+  /** Whether a clear may be decided: nothing is pending, or only a checkpoint. */
+  mayClear(slot: number): boolean {
+    return (this.#codes.get(slot) & ~CODES.checkpoint) === NONE;
+  }
+
+  /** Whether the last decision about the lease is a clear that is committed. */
+  hasCommittedClear(slot: number): boolean {
+    return (this.#codes.get(slot) & COMMITTED) !== 0;
+  }
+
+  /** Notes a decision about a lease. */
   make(slot: number, decision: Decision, stamp: number): void {
-    assert(!this.has(slot), 'L7: two decisions about one lease at once');
-    this.#codes.set(slot, CODES[decision]);
+    assert(decision === 'clear' ? this.mayClear(slot) : !this.has(slot), 'L7: two decisions about one lease at once');
+    this.#codes.set(slot, this.#codes.get(slot) | CODES[decision]);
     this.#stamps.set(slot, stamp);
   }
 
-  /** Removes a decision that was applied, dropped or never proposed. Returns false if it concerned another life of the slot. */
-  lift(slot: number, decision: Decision, stamp: number): boolean {
-    if (this.#codes.get(slot) !== CODES[decision] || this.#stamps.get(slot) !== stamp) return false;
-    this.#codes.set(slot, NONE);
+  /** Marks a clear as committed. Returns false if it concerned another stamp. */
+  commitClear(slot: number, stamp: number): boolean {
+    if (!this.#isPending(slot, 'clear', stamp)) return false;
+    this.#codes.set(slot, this.#codes.get(slot) | COMMITTED);
     return true;
+  }
+
+  /** Removes a decision that was applied, dropped or never proposed. Returns false if it concerned another stamp. */
+  lift(slot: number, decision: Decision, stamp: number): boolean {
+    if (!this.#isPending(slot, decision, stamp)) return false;
+    const bits = decision === 'clear' ? CODES.clear | COMMITTED : CODES[decision];
+    this.#codes.set(slot, this.#codes.get(slot) & ~bits);
+    return true;
+  }
+
+  #isPending(slot: number, decision: Decision, stamp: number): boolean {
+    return (this.#codes.get(slot) & CODES[decision]) !== 0 && this.#stamps.get(slot) === stamp;
   }
 
   /** The lease ended, which voids the decision about it. Returns true if that was an expire. */
@@ -52,41 +75,44 @@ export class Decisions {
  * Needed for L2 only (`revokes` in `test/model`); expiry ignores them.
  */
 export class Revokes {
-  readonly #counts = new Map<LeaseId, number>();
+  /** For each revoke, oldest first: the ticket of the last query that arrived before it. */
+  readonly #tickets = new Map<LeaseId, number[]>();
   #term: Term | undefined;
 
   /** Leases with revokes in flight. */
   get count(): number {
-    return this.#counts.size;
+    return this.#tickets.size;
   }
 
-  has(id: LeaseId): boolean {
-    return this.#counts.size > 0 && this.#counts.has(id);
+  /** Whether one was proposed before the query with this ticket arrived. Later ones do not count: denied revokes could follow endlessly. */
+  precedes(id: LeaseId, ticket: number): boolean {
+    return this.#tickets.size > 0 && (this.#tickets.get(id)?.[0] ?? ticket) < ticket;
   }
 
-  /** Counts a proposed revoke, and forgets those of earlier terms. */
-  proposed(id: LeaseId, term: Term): void {
+  /** Adds a proposed revoke, and forgets those of earlier terms. */
+  proposed(id: LeaseId, term: Term, lastTicket: number): void {
     this.begin(term);
-    this.#counts.set(id, (this.#counts.get(id) ?? 0) + 1);
+    const tickets = this.#tickets.get(id);
+    if (tickets === undefined) this.#tickets.set(id, [lastTicket]);
+    else tickets.push(lastTicket);
   }
 
   /** Forgets revokes of other terms: they are applied before this term's first entry, or never. */
   begin(term: Term): void {
     if (this.#term === term) return;
-    this.#counts.clear();
+    this.#tickets.clear();
     this.#term = term;
   }
 
   /** A revoke was applied. Revokes of earlier terms are not counted, and change nothing. */
   settled(id: LeaseId): void {
-    const count = this.#counts.get(id);
-    if (count === undefined) return;
-    if (count === 1) this.#counts.delete(id);
-    else this.#counts.set(id, count - 1);
+    const tickets = this.#tickets.get(id);
+    tickets?.shift();
+    if (tickets?.length === 0) this.#tickets.delete(id);
   }
 
   clear(): void {
-    this.#counts.clear();
+    this.#tickets.clear();
     this.#term = undefined;
   }
 }

@@ -3,7 +3,7 @@
  * lessor time; the node supplies role, term, rounds and applied entries, and proposes the decisions made here. Owns the ack rule, in
  * `#look`: the step that finds all its conditions true sets the deadline. All state here is volatile: demotion discards it.
  * Keeps L1 (with `deadlines.ts`), L2, L3, L11, L13 (decides only while on duty, in its own term), L14 (a waiting question delays no
- * other). Only reads replicated state.
+ * other), L19. Only reads replicated state.
  */
 import { assert } from '../base/assert.ts';
 import type { Command, LeaseId } from '../state/command.ts';
@@ -13,7 +13,8 @@ import { Revokes } from './decisions.ts';
 import type { LeaseTable } from './lease-table.ts';
 import { type DutyLimits, dutyLimits } from './limits.ts';
 import type { PrimaryOptions } from './options.ts';
-import { type LeaseQuery, QueryQueue } from './query-queue.ts';
+import { PendingWrites } from './pending-writes.ts';
+import { isCaughtUp, type LeaseQuery, QueryQueue } from './query-queue.ts';
 import { type PrimaryCommand, Reign } from './reign.ts';
 import type { PrimaryStats } from './stats.ts';
 import { type LeaseLeft, type LogEnd, TimeLeft } from './time-left.ts';
@@ -31,12 +32,16 @@ export interface AddressedReply<Key> {
   readonly answer: LeaseReply;
 }
 
+/** Keys of a lease among which the primary looks for one that no pending entry writes. */
+const keysExaminedMax = 8;
+
 /** One per node. `Key` identifies the caller and is opaque here. */
 export class Primary<Key> {
   readonly #options: PrimaryOptions;
   readonly #table: LeaseTable;
   readonly #queries = new QueryQueue<Key>();
   readonly #revokes = new Revokes();
+  #writes = new PendingWrites();
   readonly timeLeft: TimeLeft;
   #reign: Reign | undefined;
   #applied: Index = 0;
@@ -84,6 +89,7 @@ export class Primary<Key> {
     this.#queries.forEach(({ key }) => void askers.push({ key }));
     this.#queries.clear();
     this.#revokes.clear();
+    this.#writes = new PendingWrites();
     this.#lapsedMs = [];
     this.#reign = undefined;
     return askers;
@@ -130,9 +136,21 @@ export class Primary<Key> {
     reign.settled(command, this.#free);
   }
 
+  /** This leader appended a command in the entry at `index`, perhaps before its promotion. */
+  proposed(command: Command, index: Index, term: Term | undefined): void {
+    if (command.type === 'revoke') this.revokeProposed(command.id, term);
+    else if (command.type === 'clear') this.#reign?.clears.proposed(command, index);
+    else this.#writes.proposed(command, index);
+  }
+
+  /** All entries up to `index` are committed. */
+  committed(index: Index): void {
+    this.#reign?.clears.committed(index, this.#free);
+  }
+
   /** This leader proposed a client's revoke in `term`. Before promotion, call it with the term. */
   revokeProposed(id: LeaseId, term: Term | undefined = this.term): void {
-    if (term !== undefined) this.#revokes.proposed(id, term);
+    if (term !== undefined) this.#revokes.proposed(id, term, this.#queries.lastTicket);
   }
 
   /** A client's revoke was applied, while on duty. */
@@ -143,16 +161,17 @@ export class Primary<Key> {
     if (slot >= 0) this.#queries.release(slot);
   }
 
-  /** The end of a turn's applies: the table reflects everything up to `index`. */
+  /** The end of a turn's applies: the table reflects everything up to `index`, and perhaps part of the next entry. */
   applied(index: Index, nowMs: number): void {
     this.#applied = index;
+    this.#writes.applied(index);
     this.#nowMs = nowMs;
     for (const deadlineMs of this.#lapsedMs) this.#options.observeLag?.(Math.max(0, nowMs - deadlineMs));
     if (this.#lapsedMs.length > 0) this.#lapsedMs = [];
   }
 
   /**
-   * The remaining time of every lease, for the next leader. After sending it, a member answers no renewal until it applies a further entry.
+   * The remaining time of every lease, for the next leader. After sending it, a member answers no renewal until it commits a further entry.
    */
   handOver(nowMs: number): Iterable<LeaseLeft> {
     return this.#reign?.left(nowMs) ?? [];
@@ -198,20 +217,23 @@ export class Primary<Key> {
   }
 
   /**
-   * The ack rule (lease-protocol.md). Conditions 1 and 2 hold for every question that arrives here: a round begun after its arrival was
-   * answered, and everything committed at that round's start is applied, the own term's first entry included. Undefined if the question
-   * must wait; it then starts here again from the beginning.
+   * The rule for responses (docs/internals/lease-protocol.md). For every query that arrives here, a quorum has confirmed a round begun
+   * after its arrival, and the first entry of this term is applied. Undefined if the query must wait; it then starts here again.
    */
   #look(reign: Reign, question: LeaseQuery<Key>, nowMs: number): LeaseReply | undefined {
     const { id, kind, receiptMs } = question;
     const slot = this.#table.slotOf(id);
+    if (!isCaughtUp(question, this.#applied) && this.#needsReadIndex(question, slot)) {
+      this.#queries.defer(question);
+      return undefined;
+    }
     if (slot < 0) return gone;
     reign.reach(slot, nowMs);
     const grantedMs = this.#table.grantedMsAt(slot);
     if (kind === 'timeToLive' && !this.#queries.isAside(slot)) {
       return { type: 'alive', grantedMs, remainingMs: timeToLiveMs(reign.expiry.deadlineMsOf(slot), nowMs) };
     }
-    if (this.#queries.isAside(slot) || !this.#mayRenew(reign, slot, id)) {
+    if (this.#queries.isAside(slot) || !this.#mayRenew(reign, slot, question)) {
       this.#queries.stepAside(slot, question);
       return undefined;
     }
@@ -221,10 +243,19 @@ export class Primary<Key> {
     return this.#renewedAnswer;
   }
 
-  /** Condition 3: no pending command could end or shorten the lease, and no remaining time is recorded. */
-  #mayRenew(reign: Reign, slot: number, id: LeaseId): boolean {
-    if (reign.decisions.has(slot) || this.#revokes.has(id)) return false;
-    if (this.#table.remainingMsAt(slot) === 0) return true;
+  /** Whether the response may depend on unapplied entries other than those that `#mayRenew` waits for. */
+  #needsReadIndex({ kind, id }: LeaseQuery<Key>, slot: number): boolean {
+    if (kind === 'timeToLive' || slot < 0 || this.#queries.hasDeferredRenewal(id)) return true;
+    if (!this.#table.endsWithKeysAt(slot)) return false;
+    return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
+  }
+
+  /** No pending command ends or shortens the lease, and no checkpoint is in force. Requests a clear if that would help. */
+  #mayRenew(reign: Reign, slot: number, { id, ticket }: LeaseQuery<Key>): boolean {
+    if (this.#revokes.precedes(id, ticket)) return false;
+    if (reign.decisions.hasCommittedClear(slot)) return true;
+    if (!reign.decisions.mayClear(slot)) return false;
+    if (!reign.decisions.has(slot) && this.#table.remainingMsAt(slot) === 0) return true;
     reign.clears.want(slot);
     return false;
   }
@@ -255,7 +286,13 @@ export class Primary<Key> {
    */
   decide(dueMs: number, limits: DutyLimits = dutyLimits): PrimaryCommand[] {
     this.#dueMs = dueMs;
-    return this.#onDuty().decide(dueMs, limits, (slot) => this.#queries.isAside(slot));
+    return this.#onDuty().decide(dueMs, limits, this.#isAside);
+  }
+
+  /** Like `decide`, but only clears, for which renewals wait. May be called while an entry is applied in part. */
+  decideClears(): PrimaryCommand[] {
+    const reign = this.#reign;
+    return reign?.clears.decide(reign.term, dutyLimits, this.#isAside) ?? [];
   }
 
   /** A command of the last `decide` was not proposed: frees its leases for a later decision. */
@@ -280,7 +317,9 @@ export class Primary<Key> {
     };
   }
 
-  /** No decision about the lease in this slot is pending: its waiting questions are examined again. */
+  readonly #isAside = (slot: number): boolean => this.#queries.isAside(slot);
+
+  /** A decision about the lease in this slot no longer blocks its queries: they are examined again. */
   readonly #free = (slot: number): void => this.#queries.release(slot);
 
   #onDuty(): Reign {

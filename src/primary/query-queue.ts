@@ -1,7 +1,7 @@
 /**
- * Queues lease queries at the primary: those that wait for a round or for applies, and those set aside because a decision about their lease
- * is pending. `primary.ts` has the ack rule.
- * Keeps: replies of one round leave in arrival order; a waiting question delays no other lease's; per lease, order is kept.
+ * Queues lease queries at the primary. All wait for a quorum round. After it, some are *deferred* until the round's read index is applied,
+ * and some are *set aside* while a decision about their lease is pending; `primary.ts` decides which.
+ * A waiting query delays no other lease's (L14), and the renewals of one lease keep their order.
  */
 import { assert } from '../base/assert.ts';
 import { inputsPerTurnMax } from '../base/limits.ts';
@@ -14,100 +14,129 @@ export interface LeaseQuery<Key> {
   readonly key: Key;
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
-  /** A quorum round requested after the question arrived. Never lower than that of an earlier question. */
+  /** A quorum round requested after the query arrived. Never lower than that of an earlier query. */
   readonly ticket: number;
   /** Lessor time of the turn that received it. */
   readonly receiptMs: number;
+  /** The commit index at the start of its round. The queue sets it when the round is confirmed. */
+  readIndex?: Index;
 }
 
-/** The questions of one member while it leads. */
+/** Whether everything that was committed at the start of the query's round is applied. */
+export function isCaughtUp({ readIndex }: LeaseQuery<unknown>, applied: Index): boolean {
+  return readIndex !== undefined && readIndex <= applied;
+}
+
+/** The queries of one member while it leads. */
 export class QueryQueue<Key> {
   /** In arrival order; those before `#start` are answered or set aside. */
   #line: LeaseQuery<Key>[] = [];
   #start = 0;
-  /** An answered round covers the questions in `#line` before this index. */
+  /** An answered round covers the queries in `#line` before this index. */
   #covered = 0;
-  /** For each answered round: the end of the questions it covers, and the entry to apply before they are answered. */
-  #rounds: { readonly end: number; readonly index: Index }[] = [];
-  /** Questions set aside, in order, by slot of their lease. */
+  #deferred: LeaseQuery<Key>[] = [];
+  /** The last renewal of each lease in `#deferred`. */
+  readonly #deferredRenewals = new Map<LeaseId, LeaseQuery<Key>>();
+  #lastTicket = 0;
+  /** Queries set aside, in order, by slot of their lease. */
   readonly #aside = new Map<number, LeaseQuery<Key>[]>();
-  /** Questions set aside earlier and ready for another look. */
+  /** Queries set aside earlier and ready for another look. */
   #released: LeaseQuery<Key>[] = [];
 
-  /** Questions that wait for a round or for applies. */
+  /** Queries that wait for a round or for applies. */
   get waiting(): number {
-    return this.#line.length - this.#start;
+    return this.#line.length - this.#start + this.#deferred.length;
   }
 
-  /** Leases with questions set aside. */
+  /** The ticket of the newest query. */
+  get lastTicket(): number {
+    return this.#lastTicket;
+  }
+
+  /** Leases with queries set aside. */
   get leasesAside(): number {
     return this.#aside.size;
   }
 
-  ask(question: LeaseQuery<Key>): void {
-    const last = this.#line.at(-1);
-    assert(last === undefined || last.ticket <= question.ticket, 'rounds are asked for in order of arrival');
-    this.#line.push(question);
+  ask(query: LeaseQuery<Key>): void {
+    assert(this.#lastTicket <= query.ticket, 'rounds are asked for in order of arrival');
+    this.#lastTicket = query.ticket;
+    this.#line.push(query);
   }
 
   /** Every ticket up to `upTo` is answered; all entries up to `index` were committed when that round began. */
   roundAnswered(upTo: number, index: Index): void {
-    let end = this.#covered;
-    while (end < this.#line.length && (this.#line[end] as LeaseQuery<Key>).ticket <= upTo) end++;
-    if (end === this.#covered) return;
-    this.#covered = end;
-    this.#rounds.push({ end, index });
+    for (; this.#covered < this.#line.length; this.#covered++) {
+      const query = this.#line[this.#covered] as LeaseQuery<Key>;
+      if (query.ticket > upTo) return;
+      query.readIndex = index;
+    }
   }
 
-  /** Takes the questions to examine now: the released ones, then, in arrival order, those covered by rounds and applies, a turn's share. */
+  /** Takes the queries to examine now: the released ones, then a turn's share of the deferred and the newly confirmed ones. */
   takeReady(applied: Index): LeaseQuery<Key>[] {
-    let end = this.#start;
-    let rounds = 0;
-    for (const round of this.#rounds) {
-      if (round.index > applied) break;
-      end = Math.min(round.end, this.#start + inputsPerTurnMax);
-      if (end < round.end) break;
-      rounds++;
-    }
     const released = this.#released;
-    if (released.length === 0 && end === this.#start && rounds === 0) return [];
+    if (released.length === 0 && !this.hasReady(applied)) return [];
     this.#released = [];
-    const ready = released.concat(this.#line.slice(this.#start, end));
-    this.#rounds.splice(0, rounds);
+    const deferred = this.#takeDeferred(applied);
+    const end = Math.min(this.#covered, this.#start + inputsPerTurnMax - deferred.length);
+    const ready = released.concat(deferred, this.#line.slice(this.#start, end));
     this.#start = end;
     this.#compact();
     return ready;
   }
 
-  /** Whether `takeReady` has left some for the next turn. */
-  hasReady(applied: Index): boolean {
-    const [round] = this.#rounds;
-    return round !== undefined && round.index <= applied;
+  #takeDeferred(applied: Index): LeaseQuery<Key>[] {
+    let count = 0;
+    for (const query of this.#deferred) {
+      if (count === inputsPerTurnMax || !isCaughtUp(query, applied)) break;
+      if (this.#deferredRenewals.get(query.id) === query) this.#deferredRenewals.delete(query.id);
+      count++;
+    }
+    return this.#deferred.splice(0, count);
   }
 
-  /** Whether questions about the lease in this slot are set aside: later ones must queue behind them. */
+  /** Whether `takeReady` has left some for the next turn. */
+  hasReady(applied: Index): boolean {
+    const first = this.#deferred[0];
+    return this.#start < this.#covered || (first !== undefined && isCaughtUp(first, applied));
+  }
+
+  /** Holds a query until its read index is applied. */
+  defer(query: LeaseQuery<Key>): void {
+    this.#deferred.push(query);
+    if (query.kind === 'keepAlive') this.#deferredRenewals.set(query.id, query);
+  }
+
+  /** Whether a renewal of the lease is deferred: later ones must queue behind it. */
+  hasDeferredRenewal(id: LeaseId): boolean {
+    return this.#deferredRenewals.size > 0 && this.#deferredRenewals.has(id);
+  }
+
+  /** Whether queries about the lease in this slot are set aside: later ones must queue behind them. */
   isAside(slot: number): boolean {
     return this.#aside.size > 0 && this.#aside.has(slot);
   }
 
-  stepAside(slot: number, question: LeaseQuery<Key>): void {
+  stepAside(slot: number, query: LeaseQuery<Key>): void {
     const queue = this.#aside.get(slot);
-    if (queue === undefined) this.#aside.set(slot, [question]);
-    else queue.push(question);
+    if (queue === undefined) this.#aside.set(slot, [query]);
+    else queue.push(query);
   }
 
-  /** Releases the questions about a slot for another look. */
+  /** Releases the queries about a slot for another look. */
   release(slot: number): void {
     const queue = this.#aside.get(slot);
     if (queue === undefined) return;
     this.#aside.delete(slot);
-    for (const question of queue) this.#released.push(question);
+    for (const query of queue) this.#released.push(query);
   }
 
-  /** Calls `visit` with every question that waits. */
-  forEach(visit: (question: LeaseQuery<Key>) => void): void {
-    for (const question of this.#released) visit(question);
+  /** Calls `visit` with every query that waits. */
+  forEach(visit: (query: LeaseQuery<Key>) => void): void {
+    for (const query of this.#released) visit(query);
     for (const queue of this.#aside.values()) queue.forEach(visit);
+    for (const query of this.#deferred) visit(query);
     for (let at = this.#start; at < this.#line.length; at++) visit(this.#line[at] as LeaseQuery<Key>);
   }
 
@@ -116,7 +145,8 @@ export class QueryQueue<Key> {
     this.#line = [];
     this.#start = 0;
     this.#covered = 0;
-    this.#rounds = [];
+    this.#deferred = [];
+    this.#deferredRenewals.clear();
     this.#aside.clear();
     this.#released = [];
   }
@@ -128,6 +158,5 @@ export class QueryQueue<Key> {
     this.#line = this.#line.slice(gone);
     this.#start = 0;
     this.#covered -= gone;
-    this.#rounds = this.#rounds.map(({ end, index }) => ({ end: end - gone, index }));
   }
 }

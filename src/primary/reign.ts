@@ -112,17 +112,17 @@ export class Reign {
     return [...clears, ...checkpoints, ...this.expiry.decide(this.term, dueMs, held)];
   }
 
-  /** A command was applied: calls `freed` with the slots of leases that still exist and have no decision pending. */
+  /** A command was applied: calls `freed` with the slots of its leases that still exist. */
   settled(command: PrimaryCommand, freed: (slot: number) => void): void {
     if (command.type === 'expire') this.expiry.commandSettled();
-    if (command.type === 'clear') this.clears.commandDone();
+    if (command.type === 'clear') this.clears.commandSettled();
     this.#lift(command, freed);
   }
 
   /** A command was not proposed: like `settled`, and its leases are decided again later. */
   undecided(command: PrimaryCommand, nowMs: number, freed: (slot: number) => void): void {
     if (command.type === 'expire') this.expiry.commandUndecided();
-    if (command.type === 'clear') this.clears.commandDone();
+    if (command.type === 'clear') this.clears.commandUndecided();
     if (command.type === 'checkpoint') {
       for (const { id } of command.leases) this.checkpoints.undecided(this.#table.slotOf(id), nowMs);
     }

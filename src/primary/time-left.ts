@@ -5,7 +5,7 @@
  * - *Notes*: when this member applied the recorded time of a lease. A renewal first clears that record in the log, so the time since the
  *   note counts under any leader, and without one.
  * - *A hand-over*: a leader that gives way sends its successor the remaining time of every lease. It is valid only for the next leader,
- *   whose log ends where the sender's did: after sending it, the sender answers no renewal before it has logged a further entry.
+ *   whose log ends where the sender's did: after sending it, the sender answers no renewal before it has committed a further entry.
  *
  * Keeps L1, L7; `test/model` checks both rules in every order of events.
  */

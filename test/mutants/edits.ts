@@ -54,16 +54,11 @@ export const promotedLate = [
   ),
 ];
 
-/** Of what is decided about a lease only its end keeps a renewal waiting: a checkpoint or a clear under way does not. */
+/** A pending checkpoint does not make a renewal wait. */
 export const onlyEndsCount = [
   edit(
-    'src/primary/decisions.ts',
-    '  /** Notes a decision about',
-    '  /** True while its end is decided. */\n  ends(slot: number): boolean {\n    return this.#codes.get(slot) === CODES.expire;\n  }\n\n  /** Notes a decision about',
-  ),
-  edit(
     primary,
-    'if (reign.decisions.has(slot) || this.#revokes.has(id)) return false;',
-    'if (reign.decisions.ends(slot) || this.#revokes.has(id)) return false;',
+    '!reign.decisions.has(slot) && this.#table.remainingMsAt(slot) === 0',
+    'this.#table.remainingMsAt(slot) === 0',
   ),
 ];

@@ -156,8 +156,8 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         duty,
-        '    if (this.primary.term === undefined || this.primary.term !== this.leading) return [];\n    if (this.#toldAt',
-        '    if (this.#late.length > 0) return this.#late.splice(0);\n    if (this.primary.term === undefined || this.primary.term !== this.leading) return [];\n    if (this.#toldAt',
+        '    if (this.primary.term === undefined || this.primary.term !== this.leading) return [];\n    if (this.#isPaused',
+        '    if (this.#late.length > 0) return this.#late.splice(0);\n    if (this.primary.term === undefined || this.primary.term !== this.leading) return [];\n    if (this.#isPaused',
       ),
       edit(
         primary,
@@ -174,8 +174,8 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         'src/primary/query-queue.ts',
-        '  /** Calls `visit` with every question that waits. */\n',
-        "  aside(): LeaseQuery<Key>[] {\n    return [...this.#aside.values()].flat().filter(({ kind }) => kind === 'keepAlive');\n  }\n\n  /** Calls `visit` with every question that waits. */\n",
+        '  /** Calls `visit` with every query that waits. */\n',
+        "  aside(): LeaseQuery<Key>[] {\n    return [...this.#aside.values()].flat().filter(({ kind }) => kind === 'keepAlive');\n  }\n\n  /** Calls `visit` with every query that waits. */\n",
       ),
     ],
     caughtBy: ['L1', 'L6', 'L2'],

@@ -3,19 +3,12 @@ import { edit, type Mutant } from './mutant.ts';
 
 const primary = 'src/primary/primary.ts';
 const duty = 'src/node/leader-duties.ts';
-const mayRenew = 'if (reign.decisions.has(slot) || this.#revokes.has(id)) return false;';
 
 export const modelMutants: readonly Mutant[] = [
   {
     id: 'C2',
     what: 'an answered round covers questions that came after it began',
-    edits: [
-      edit(
-        'src/primary/query-queue.ts',
-        'while (end < this.#line.length && (this.#line[end] as LeaseQuery<Key>).ticket <= upTo) end++;',
-        'while (end < this.#line.length && upTo > 0) end++;',
-      ),
-    ],
+    edits: [edit('src/primary/query-queue.ts', 'if (query.ticket > upTo) return;', 'if (upTo === 0) return;')],
     caughtBy: ['L1', 'R12', 'L2'],
     hunts: ['scenario:model-2', 'sim:leases', 'sim:usual'],
   },
@@ -30,8 +23,8 @@ export const modelMutants: readonly Mutant[] = [
       ),
       edit(
         primary,
-        mayRenew,
-        'if ((reign.decisions.has(slot) && !reign.decisions.expires(slot)) || this.#revokes.has(id)) return false;',
+        'if (!reign.decisions.mayClear(slot)) return false;',
+        'if (!reign.decisions.mayClear(slot)) return reign.decisions.expires(slot);',
       ),
     ],
     caughtBy: ['L1', 'L2'],
@@ -53,7 +46,7 @@ export const modelMutants: readonly Mutant[] = [
   {
     id: 'C17',
     what: "a keep-alive is answered while a client's revoke of its lease is in flight",
-    edits: [edit(primary, mayRenew, 'if (reign.decisions.has(slot)) return false;')],
+    edits: [edit(primary, 'if (this.#revokes.precedes(id, ticket)) return false;', '')],
     caughtBy: ['L2'],
     hunts: ['scenario:model-17', 'sim:leases', 'sim:usual'],
   },

@@ -26,8 +26,8 @@ const clearIsPermission = [
   ),
   edit(
     primary,
-    '  #mayRenew(reign: Reign, slot: number, id: LeaseId): boolean {\n',
-    '  #mayRenew(reign: Reign, slot: number, id: LeaseId): boolean {\n    if (this.#permitted.delete(slot)) return true;\n',
+    '  #mayRenew(reign: Reign, slot: number, { id, ticket }: LeaseQuery<Key>): boolean {\n',
+    '  #mayRenew(reign: Reign, slot: number, { id, ticket }: LeaseQuery<Key>): boolean {\n    if (this.#permitted.delete(slot)) return true;\n',
   ),
 ];
 
@@ -55,14 +55,7 @@ export const renewalMutants: readonly Mutant[] = [
   {
     id: 'M35',
     what: 'a keep-alive is answered while a checkpoint of its lease is in flight',
-    edits: [
-      ...onlyEndsCount,
-      edit(
-        primary,
-        '    if (this.#table.remainingMsAt(slot) === 0) return true;\n',
-        '    if (this.#table.remainingMsAt(slot) === 0) return true;\n    if (reign.decisions.has(slot)) return false;\n',
-      ),
-    ],
+    edits: onlyEndsCount,
     caughtBy: ['L6', 'L1'],
     hunts: ['scenario:checkpoint-in-flight', 'scenario:model-4', 'primary', 'sim:leases', 'sim:usual'],
   },
@@ -80,8 +73,8 @@ export const renewalMutants: readonly Mutant[] = [
       ...noMax,
       edit(
         renewals,
-        'const ready = released.concat(this.#line.slice(this.#start, end));',
-        'const ready = released.concat(this.#line.slice(this.#start, end)).reverse();',
+        'const ready = released.concat(deferred, this.#line.slice(this.#start, end));',
+        'const ready = released.concat(deferred, this.#line.slice(this.#start, end)).reverse();',
       ),
     ],
     caughtBy: ['L1', 'L3', 'L11'],
@@ -135,8 +128,8 @@ export const renewalMutants: readonly Mutant[] = [
       edit(primary, '  #nowMs = 0;\n', '  #nowMs = 0;\n  waiting: Set<LeaseId> = new Set();\n'),
       edit(
         primary,
-        'if (reign.decisions.has(slot) || this.#revokes.has(id)) return false;',
-        'if ((reign.decisions.has(slot) && !this.waiting.has(id)) || this.#revokes.has(id)) return false;',
+        'if (!reign.decisions.mayClear(slot)) return false;',
+        'if (!reign.decisions.mayClear(slot)) return this.waiting.has(id);',
       ),
     ],
     caughtBy: ['L1', 'L2', 'L11'],
@@ -145,9 +138,7 @@ export const renewalMutants: readonly Mutant[] = [
   {
     id: 'M47',
     what: '"gone" is answered before what was committed at the start of the round is applied',
-    edits: [
-      edit(renewals, '      if (round.index > applied) break;\n', '      if (round.index > applied + 1e9) break;\n'),
-    ],
+    edits: [edit(primary, ' || slot < 0 || ', ' || ')],
     caughtBy: ['L2-mirror'],
     hunts: ['scenario:model-18', 'primary', 'sim:usual'],
   },

@@ -111,7 +111,6 @@ test('(iii) a checkpoint in flight, then recorded: a clear is committed, and onl
   expect(kinds(bench.log)).toEqual(['checkpoint']);
   bench.ask('a', 7n).round();
   expect(bench.said()).toEqual([]);
-  expect(bench.decide()).toEqual([]);
   bench.commit();
   expect(bench.table.remainingMsAt(bench.table.slotOf(7n))).toBeGreaterThan(0);
   expect(bench.said()).toEqual([]);
@@ -127,10 +126,7 @@ test('(iii) is read again after the clear: what was decided meanwhile makes it w
   expect(bench.said()).toEqual([]);
   expect(kinds(bench.decide())).toEqual(['clear']);
   bench.commit();
-  // The clear is applied; before the answer this leader proposes a revoke, and then it decides an expire.
-  bench.primary.revokeProposed(7n);
-  expect(bench.said()).toEqual([]);
-  bench.primary.revokeSettled(7n);
+  // The clear is applied; before the response, the leader decides an expire.
   bench.nowMs += 60_200;
   expect(expired(bench.decide())).toEqual([7n]);
   expect(bench.said()).toEqual([]);
@@ -198,7 +194,7 @@ test('answers of a round leave in arrival order; one that waits delays no other 
 
 test('a round covers only what was asked before it, each with its own index', () => {
   const bench = new Bench().lead().grant(1n, 10_000);
-  bench.ask('a', 1n).ask('b', 1n).ask('c', 1n);
+  bench.ask('a', 1n, 'timeToLive').ask('b', 1n, 'timeToLive').ask('c', 1n);
   bench.round(1).round(2, bench.index + 1);
   expect(bench.said()).toEqual(['a=10000']);
   bench.apply();

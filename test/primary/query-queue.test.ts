@@ -2,13 +2,18 @@ import { expect, test } from 'vitest';
 import { inputsPerTurnMax } from '../../src/base/limits.ts';
 import { QueryQueue } from '../../src/primary/query-queue.ts';
 
-test('a round of very many questions is answered over several turns, in order, and the next one waits for its entry', () => {
+test('confirmed and deferred queries are taken in order, a bounded number per turn', () => {
   const queue = new QueryQueue<number>();
   const count = 2 * inputsPerTurnMax + 7;
   for (let key = 0; key <= count; key++)
     queue.ask({ key, kind: 'keepAlive', id: 1n, ticket: key < count ? 1 : 2, receiptMs: 0 });
   queue.roundAnswered(1, 5);
   queue.roundAnswered(2, 6);
+  for (const length of [inputsPerTurnMax, inputsPerTurnMax, 8]) {
+    const confirmed = queue.takeReady(4);
+    expect(confirmed.length).toBe(length);
+    for (const query of confirmed) queue.defer(query);
+  }
   expect([queue.hasReady(4), queue.takeReady(4)]).toEqual([false, []]);
   const turns = [5, 5, 5, 6].map((applied) => ({ taken: queue.takeReady(applied), more: queue.hasReady(applied) }));
   expect(turns.map(({ taken }) => taken.length)).toEqual([inputsPerTurnMax, inputsPerTurnMax, 7, 1]);

@@ -52,6 +52,12 @@ export class ToyTable implements LeaseTable {
   keyCountAt(slot: number): number {
     return this.#at(slot).keys;
   }
+  endsWithKeysAt(): boolean {
+    return false;
+  }
+  newestKeysOf(): [] {
+    return [];
+  }
   lifeAt(slot: number): number {
     return this.#at(slot).life;
   }

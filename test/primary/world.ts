@@ -198,6 +198,7 @@ export class World {
   }
   #propose(leader: Member, command: Command): void {
     leader.log.push({ term: leader.term, command, sentMs: this.#nowMs });
+    leader.primary.proposed(command, leader.log.length, leader.term);
   }
   #append(leader: Member, follower: Member, heard: boolean, length = this.#prng.between(0, leader.log.length)): void {
     this.#meet(leader, follower);
@@ -307,7 +308,6 @@ export class World {
   #revoke(leader: Member): void {
     const id = this.#id();
     this.#propose(leader, { type: 'revoke', id });
-    leader.primary.revokeProposed(id, leader.term);
   }
   #ask(leader: Member): void {
     const id = this.#id();
@@ -332,7 +332,8 @@ export class World {
     if (round !== undefined && round.term === leader.term) leader.primary.roundAnswered(round.upTo, round.index);
   }
   #answer(leader: Member): void {
-    if (!leader.onDuty || leader.applied <= leader.toldAt) return;
+    if (!leader.onDuty || leader.commit <= leader.toldAt) return;
+    leader.primary.committed(leader.commit);
     for (const { key, answer } of leader.primary.takeAnswers(leader.clock.leaseMs)) {
       this.#answered++;
       const living = this.#truth.slotOf(key.id);

@@ -20,6 +20,8 @@ interface ToyRaft {
   leader: bigint;
   busy: boolean;
   readonly returned: number;
+  readonly commit: number;
+  readonly lastIndex: number;
   awaits(): void;
   propose(kind: 'commands', payload: Uint8Array): { type: 'accepted' | 'busy' | 'notLeader' };
 }
@@ -41,7 +43,14 @@ export class ModelMember {
 
   constructor(id: bigint) {
     this.id = id;
+    const member = this;
     this.raft = {
+      get commit() {
+        return member.commit;
+      },
+      get lastIndex() {
+        return member.log.length;
+      },
       role: 'follower',
       term: 0,
       leader: 0n,

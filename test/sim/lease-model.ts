@@ -169,7 +169,7 @@ export class LeaseModel {
     const proposals = new Proposals(leader.id, ++this.#seq, 1_000);
     proposals.submit(command, 1_000, () => undefined, leader.clock.nowMs);
     leader.outbox.propose(leader.raft.term, new Forwards(), proposals, silent(leader), leader.clock.nowMs);
-    if (command.type === 'revoke') leader.duty.proposed(command);
+    leader.duty.proposed(command);
   }
 
   /** The leader decides what is due, and proposes it. */

@@ -213,7 +213,7 @@ export class Checks implements Observer {
     const events = this.lives.applied(place);
     this.#known.recorded(entry.index, events.checkpointed);
     this.#reigns.applied(entry.index, entry.term);
-    this.leases.applied(events, nowMs);
+    this.leases.applied(events, entry.index, nowMs);
     this.#notes.applied(entry.index, events.ended);
     this.#duty.applied(place, events);
     const wasFrozen = this.#freeze.isFrozen;
@@ -261,7 +261,7 @@ export class Checks implements Observer {
 
   answered(record: CallRecord): void {
     this.#calls.answered(record, this.#context.members[record.member] as Watched);
-    const life = this.leases.answered(record);
+    const life = this.leases.answered(record, this.raft.committed);
     if (record.call.type === 'keepAlive') this.#duty.keepAliveEnded(record.number, record.call.id, life);
   }
 

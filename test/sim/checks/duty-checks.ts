@@ -45,7 +45,7 @@ interface Care {
   /** The latest renewal that was certainly handled: not before this moment. */
   renewed: Moment | undefined;
   /** The last decision about it that was applied. */
-  decided: { readonly term: Term; readonly index: Index; readonly atMs: number } | undefined;
+  decided: { readonly type: string; readonly term: Term; readonly index: Index; readonly atMs: number } | undefined;
 }
 
 export class DutyChecks {
@@ -133,7 +133,7 @@ export class DutyChecks {
       if (outcome.result.type !== 'done' || outcome.result.touched !== command.leases.length) continue;
       for (const { id } of command.leases) {
         const life = this.#lives.alive.get(id) ?? gone.find((each) => each.id === id);
-        if (life !== undefined) this.#decidedOnce(life, place, proposed);
+        if (life !== undefined) this.#decidedOnce(life, command.type, place, proposed);
       }
     }
     if (atMs - this.#sweptMs < 500) return;
@@ -193,13 +193,14 @@ export class DutyChecks {
     return start.nowMs <= reign.began.nowMs + 3 * tickMs ? graceMs : 0;
   }
 
-  /** L7: what was decided about a lease must be applied before anything else is. */
-  #decidedOnce(life: Life, { entry, atMs }: Place, proposed: Proposed): void {
+  /** L7: what was decided about a lease must be applied before anything else is, except that a clear may follow a checkpoint. */
+  #decidedOnce(life: Life, type: string, { entry, atMs }: Place, proposed: Proposed): void {
     const care = this.#careOf(life);
     const { decided } = care;
-    if (decided?.term === entry.term && proposed.atMs < decided.atMs)
+    const mayOverlap = decided?.type === 'checkpoint' && type === 'clear';
+    if (!mayOverlap && decided?.term === entry.term && proposed.atMs < decided.atMs)
       fail('L7', `two decisions about lease ${life.id} at once, at ${decided.index} and ${entry.index}`);
-    care.decided = { term: entry.term, index: entry.index, atMs };
+    care.decided = { type, term: entry.term, index: entry.index, atMs };
   }
 
   // ── L4 and L7 ────────────────────────────────────────────────────────────────────────────────────────────────────────
