@@ -1,4 +1,6 @@
 /** All mutants in the order of the table, and the five that `npm test` plants because they are caught soonest. */
+
+import { backlogMutants } from './backlog-mutants.ts';
 import { compactionMutants } from './compaction-mutants.ts';
 import { compareMutants } from './compare-mutants.ts';
 import { etcdMutants } from './etcd-mutants.ts';
@@ -26,6 +28,7 @@ export const mutants: readonly Mutant[] = [
   ...storageMutants,
   ...logMutants,
   ...renewalMutants,
+  ...backlogMutants,
   ...expiryMutants,
   ...leaseStateMutants,
   ...timeLeftMutants,

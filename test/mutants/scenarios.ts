@@ -14,6 +14,7 @@ import {
   streamFailsForGood,
   sweepOfALostTerm,
 } from '../sim/rare-scripts.ts';
+import { followerAppliesFirst, renewedBehindCheckpoint, renewedDuringLongCommand } from '../sim/renewal-scripts.ts';
 import {
   askedInTwoBoots,
   checkpointInFlight,
@@ -42,6 +43,9 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'stalled-leader': stalledLeader,
   'leaders-come-and-go': leadersComeAndGo,
   'renewed-in-the-last-second': renewedInTheLastSecond,
+  'renewed-during-long-command': renewedDuringLongCommand,
+  'renewed-behind-checkpoint': renewedBehindCheckpoint,
+  'follower-applies-first': followerAppliesFirst,
   'checkpoint-in-flight': checkpointInFlight,
   'handed-over-and-cut': handedOverAndCut,
   'longer-old-log': longerOldLog,

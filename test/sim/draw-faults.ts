@@ -146,6 +146,8 @@ function drawParams(prng: Prng, kind: FaultKind, members: number): Record<string
     case 'imageOld':
     case 'dirOld':
       return { ageMs: prng.pick([500, 3_000, 10_000]) };
+    case 'slowApply':
+      return { stepMs: prng.pick([10, 50, 500]) };
     case 'freeze':
       return { ms: prng.pick([0, 500, 3_000, 15_000]) };
     default:

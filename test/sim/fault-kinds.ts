@@ -82,6 +82,8 @@ export const faultKinds = [
   'authChange', // users are made and count from then on, or what they may changes
   // Leases, by an operator at the target.
   'freeze', // none runs out for params.ms; 0: they run out again
+  // Long commands.
+  'slowApply', // the target applies one step every params.stepMs
 ] as const;
 
 export type FaultKind = (typeof faultKinds)[number];

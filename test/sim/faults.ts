@@ -76,6 +76,7 @@ export class Faults {
     for (const member of world.members) {
       member.diskStalledUntilMs = 0;
       member.diskSlowMs = 0;
+      member.applyStepMs = 0;
       member.traps.forget();
       if (member.isOld) member.runRelease(false, 100);
       if (core.includes(member)) {

@@ -76,6 +76,9 @@ export class SimMember implements Watched {
   diskStalledUntilMs = 0;
   /** Syncs take up to this much longer. */
   diskSlowMs = 0;
+  /** The time between two steps of the applier; 0: no delay. */
+  applyStepMs = 0;
+  #steppedMs = 0;
   diskSlowMinMs = 0;
   #arrived: (PeerMessage | Extract<Input, { type: 'linkLost' }>)[] = [];
   readonly #standstill: Standstill;
@@ -182,8 +185,8 @@ export class SimMember implements Watched {
         // Half of the runs find flips by themselves, the others by comparing.
         ...(world.schedule.seed % 2n === 0n ? { recount: { everyMs: 2_000, versionsMax: 10 } } : {}),
         // Half of the runs apply every command in the smallest steps, and read so too.
-        ...((world.schedule.seed >> 1n) % 2n === 0n
-          ? { steps: { size: 1 + stepping.below(3), perTurn: () => 1 + stepping.below(4) } }
+        ...((world.schedule.seed >> 1n) % 2n === 0n || world.schedule.faults.some(({ kind }) => kind === 'slowApply')
+          ? { steps: { size: 1 + stepping.below(3), perTurn: () => this.#stepsOfTurn(stepping) } }
           : {}),
         // In half of the runs spare followers wait, as they do under more load than is simulated.
         spareBurst: (world.schedule.seed >> 2n) % 2n === 1n ? 0 : undefined,
@@ -196,6 +199,13 @@ export class SimMember implements Watched {
     world.observer.booted(this);
     world.observer.restored(this);
     this.#scheduleTick(boot);
+  }
+
+  #stepsOfTurn(stepping: Prng): number {
+    if (this.applyStepMs === 0) return 1 + stepping.below(4);
+    if (this.nowMs < this.#steppedMs + this.applyStepMs) return 0;
+    this.#steppedMs = this.nowMs;
+    return 1;
   }
 
   /** The process and its host go down: what is not synced may be lost. */
@@ -326,7 +336,7 @@ export class SimMember implements Watched {
 
   /** The node's wake port. */
   wake(boot: number): void {
-    this.later(boot, this.prng.unit() * 0.1, () => {
+    this.later(boot, this.prng.unit() * (this.applyStepMs === 0 ? 0.1 : 10), () => {
       if (this.paused) this.#turnDue = true;
       else this.#takeTurn();
     });

@@ -83,6 +83,16 @@ export const profiles: Readonly<Record<string, Profile>> = {
   leases,
   /** As these, with an operator who freezes them. */
   frozen: { ...leases, faultsMs: 60_000, faults: [...leaseFaults, 'freeze'], kindChance: 1, leasedEveryMs: 300 },
+  /** Members apply slowly, so renewals overtake committed entries. */
+  backlog: {
+    ...leases,
+    faultsMs: 60_000,
+    faults: ['slowApply', 'slowApply', 'slowApply', 'peersCut', 'transfer', 'crash', 'diskStall', 'slow'],
+    kindChance: 1,
+    faultEveryMs: [900, 1_500],
+    ttls: 'mixed',
+    leasedEveryMs: 300,
+  },
   partitions: { ...usual, members: [3, 5], faults: network, kindChance: 0.6, faultEveryMs: [700, 1_200] },
   disks: {
     ...usual,
