@@ -11,8 +11,9 @@ import type { Entry, HardState, LogBase } from '../store/entry.ts';
 import { decodeMembership, listNumberOf, type Membership } from '../store/membership.ts';
 import { removeOtherGenerations } from './data-dir.ts';
 import { DataDirError, fileSystemError, isFileSystemAnswer, rejoinRemedy } from './data-dir-error.ts';
-import { type DataPaths, generationPaths, memberPaths } from './data-paths.ts';
-import { isThere, noSeam, type StepSeam } from './durable.ts';
+import { type DataPaths, generationPaths, type MemberPaths, memberPaths } from './data-paths.ts';
+import { DiskRepair } from './disk-repair.ts';
+import { isThere, noSeam, readIfThere, type StepSeam } from './durable.ts';
 import { fsLogDisk } from './fs-log-disk.ts';
 import { type Identity, identityText, nextBoot, readIdentity, writeIdentity } from './identity.ts';
 import { chooseImage, placeImage } from './image-choice.ts';
@@ -24,11 +25,13 @@ import { refuseUnknownFormats } from './known-formats.ts';
 import { KnownMarks } from './known-marks.ts';
 import { lastRanHere, noteRunsHere } from './lock-holder.ts';
 import type { LogDisk } from './log-disk.ts';
+import { LogSuffix } from './log-suffix.ts';
 import { MemberDisks } from './member-disks.ts';
 import { refreshMembers } from './members-file.ts';
 import { Ownership } from './ownership.ts';
+import { replaceFile } from './replace-file.ts';
 import { residentOf } from './resident.ts';
-import { isMarkedDamaged, remedyOfMark } from './version-files/damage.ts';
+import type { SmallFile } from './scrub/small-files.ts';
 
 export interface BootOptions {
   /** The members as the flags name them; used only if image, log and MEMBERS do not have them. */
@@ -63,6 +66,9 @@ export interface Booted {
   readonly knownBoots: KnownBoots;
   readonly marks: KnownMarks;
   readonly disks: MemberDisks;
+  readonly repair: DiskRepair;
+  /** This start found the image unusable. */
+  readonly foundDamage: boolean;
 }
 
 /** The large parts. Only the node may keep them: it lets old entries go, and the state when a snapshot replaces it. */
@@ -102,8 +108,6 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
   await refuseUnknownFormats(generation);
 
   // 2. The image, if it is intact. Its applied index proves how far the log reached.
-  // Asked first, as a reading that finds damage leaves the mark itself. That reading also judges a disk that fails here.
-  const wasMarked = await isMarkedDamaged(generation.image).catch(() => false);
   const threads = new ImageThreads(options.threadsFor);
   const found = await readImage(generation.image, before, options.weigh, threads);
   if (found.type === 'good') opened.push(found.image);
@@ -132,7 +136,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
     throw new DataDirError(
       'damaged',
       generation.image,
-      `${lost}; nothing was changed: undo what happened to it, or restore a backup${wasMarked ? remedyOfMark(generation.image, why) : ''}`,
+      `${lost}; nothing was changed: undo what happened to it, or restore a backup`,
     );
   }
   await KnownMarks.open(files.marks, before.memberId);
@@ -170,19 +174,25 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
     }
   }
   const imageFormat = 'format' in choice ? choice.format : IMAGE_FORMAT;
-  const disks = new MemberDisks({
-    paths,
-    identity,
-    ownership,
-    wal: log.wal,
-    image,
-    imageFormat,
-    aside,
-    logs,
-    notice,
-    seam,
-  });
-  return { identity, ...log.loaded, machine, membership, needsSnapshot, knownBoots, marks, disks };
+  const current = { wal: log.wal, suffix: new LogSuffix(log.loaded, machine.appliedIndex), image, imageFormat };
+  const disks = new MemberDisks({ paths, identity, ownership, membership, aside, logs, notice, seam }, current);
+  const repair = new DiskRepair(disks, paths, await smallFilesOf(files, { disks, knownBoots, marks }));
+  const foundDamage = found.type === 'lost';
+  return { identity, ...log.loaded, machine, membership, needsSnapshot, knownBoots, marks, disks, repair, foundDamage };
+}
+
+async function smallFilesOf(
+  files: MemberPaths,
+  { disks, knownBoots, marks }: Pick<Booted, 'disks' | 'knownBoots' | 'marks'>,
+): Promise<SmallFile[]> {
+  const forced = (await readIfThere(files.forced))?.toString();
+  return [
+    { path: files.identity, title: 'identity', rewrite: () => disks.rewriteIdentity() },
+    { path: files.peers, title: 'peers', rewrite: () => knownBoots.rewrite() },
+    { path: files.marks, title: 'marks', rewrite: () => marks.rewrite() },
+    { path: files.members, title: 'members', rewrite: () => disks.rewriteMembers() },
+    ...(forced === undefined ? [] : [{ path: files.forced, rewrite: () => replaceFile(files.forced, forced) }]),
+  ];
 }
 
 /** An earlier process that still lives may have installed a snapshot or raised the format since this one read IDENTITY. */

@@ -7,6 +7,7 @@ import { assert } from '../base/assert.ts';
 import { unpacked } from '../state/version-pack.ts';
 import type { Image, ImageBatch, ImagePiece, ImageRecord } from '../store/image.ts';
 import type { DiskDone } from '../store/wal.ts';
+import type { ReadFile } from './durable.ts';
 import { type ImageSnapshot, LevelImage } from './level-image.ts';
 import { withVersions } from './version-files/read.ts';
 import { RetiredFiles } from './version-files/retired.ts';
@@ -53,6 +54,22 @@ export class DiskImage implements Image {
     return this.level.isOpen;
   }
 
+  get hasReaders(): boolean {
+    return this.#retired.isHeld;
+  }
+
+  /** Makes all later writes and merges fail. */
+  refuseWrites(cause: Error): void {
+    this.#failure ??= cause;
+  }
+
+  /** Runs `work` while no write or merge is in progress. */
+  betweenWrites<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#changed.then(work);
+    this.#changed = result.catch(() => undefined);
+    return result;
+  }
+
   write(batch: ImageBatch, done: DiskDone): void {
     assert(!this.#isWriting, 'image: at most one write outstanding');
     this.#isWriting = true;
@@ -81,12 +98,12 @@ export class DiskImage implements Image {
     for await (const chunk of this.pieces()) yield unpacked(chunk);
   }
 
-  /** As `LevelImage.snapshot`, including the versions in files. */
-  snapshot(): ImageSnapshot<ImagePiece> {
+  /** As `LevelImage.snapshot`, including the versions in files. `read` replaces the usual way of reading those files. */
+  snapshot(read?: ReadFile): ImageSnapshot<ImagePiece> {
     const snapshot = this.level.snapshot();
     const hold = this.#retired.hold(this.#files?.lastNumber);
     return {
-      chunks: () => withVersions(this.directory, snapshot.chunks()),
+      chunks: () => withVersions(this.directory, snapshot.chunks(), read),
       close: () => snapshot.close().finally(() => this.#retired.release(hold)),
     };
   }
@@ -127,7 +144,7 @@ export class DiskImage implements Image {
 
   #change<T>(work: (files: VersionFiles) => Promise<T>): Promise<T> {
     if (this.#isClosing) return Promise.reject(new Error(`${this.directory}: the image is closed`));
-    const change = this.#changed.then(async () => {
+    return this.betweenWrites(async () => {
       if (this.#failure !== undefined) throw this.#failure;
       try {
         this.#files ??= await VersionFiles.open(this.level, this.#retired, this.#fileBytes);
@@ -137,7 +154,5 @@ export class DiskImage implements Image {
         throw error;
       }
     });
-    this.#changed = change.catch(() => undefined);
-    return change;
   }
 }

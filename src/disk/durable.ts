@@ -12,6 +12,9 @@ export type StepSeam = (step: string) => void;
 /** Rejects if what comes next is no longer this process's to do, as another one has the directory. */
 export type Guard = () => Promise<void>;
 
+/** Reads a whole file. */
+export type ReadFile = (path: string) => Promise<Buffer>;
+
 /** Does nothing; for production. */
 export const noSeam: StepSeam = () => undefined;
 
@@ -47,9 +50,9 @@ export async function removeTree(path: string): Promise<void> {
 }
 
 /** The bytes of a file, or undefined if it is missing. Other errors are thrown unchanged. */
-export async function readIfThere(path: string): Promise<Buffer | undefined> {
+export async function readIfThere(path: string, read: ReadFile = readFile): Promise<Buffer | undefined> {
   try {
-    return await readFile(path);
+    return await read(path);
   } catch (error) {
     if (isNotThere(error)) return undefined;
     throw error;

@@ -22,6 +22,9 @@ import { freshTail, WalTail } from '../store/wal-tail.ts';
 import { lacksDescriptor } from './descriptors.ts';
 import { makeLogDirectory } from './fs-wal-directory.ts';
 import { openSegments } from './fs-wal-open.ts';
+import type { WalOwner } from './log-disk.ts';
+import type { ScrubReader } from './scrub/reader.ts';
+import { type ExpectedSegment, findSegmentDamage } from './scrub/segment.ts';
 import { isNoSpace, realWalCalls, SegmentFiles, type WalCalls } from './segment-files.ts';
 
 /** Delay before a spare is retried, for lack of space or of a descriptor. */
@@ -78,6 +81,9 @@ export class FsWal implements Wal {
   readonly #onSpaceLow: () => void;
   #fd: number;
   #spare: Spare | undefined;
+  #owner: WalOwner | undefined;
+  /** The end of the last synced write. `#tail` is ahead of it during a write. */
+  #synced: { readonly segment: number; readonly position: number };
   #outstanding = false;
   #failed: Error | undefined;
   /** Serialized work on files other than the current segment; never rejects. */
@@ -91,6 +97,7 @@ export class FsWal implements Wal {
   private constructor(files: SegmentFiles, tail: WalTail, fd: number, spare: Spare | undefined, options: FsWalOptions) {
     this.#files = files;
     this.#tail = tail;
+    this.#synced = { segment: tail.segment, position: tail.position };
     this.#fd = fd;
     this.#spare = spare;
     this.#onSpaceLow = options.onSpaceLow ?? (() => undefined);
@@ -164,9 +171,29 @@ export class FsWal implements Wal {
     this.#tail.dropUpTo(index);
   }
 
-  /** As `ClosableWal.guardBy`. */
-  guardBy(check: () => Promise<void>): void {
-    this.#files.guard = check;
+  setOwner(owner: WalOwner): void {
+    this.#owner = owner;
+    this.#files.guard = owner.guard;
+  }
+
+  /** As `ClosableWal.scrub`. */
+  async scrub(reader: ScrubReader): Promise<void> {
+    const verify = async (number: number, sizeBytes: number, end: ExpectedSegment['end'], isInUse: () => boolean) => {
+      const path = this.#files.path(number);
+      const what = await findSegmentDamage(
+        { path, header: this.#tail.headOf(number, sizeBytes), sizeBytes, end },
+        reader,
+      );
+      if (what !== undefined && isInUse()) this.#owner?.damaged(`${path}: ${what}`);
+    };
+    const spare = this.#spare;
+    if (spare !== undefined) await verify(spare.segment, spare.sizeBytes, 'spare', () => this.#spare === spare);
+    for (const note of [...this.#tail.segments]) {
+      const { segment, position } = this.#synced;
+      if (note.number > segment) break;
+      const end = note.number === segment ? position : 'sealed';
+      await verify(note.number, note.sizeBytes, end, () => this.#tail.segments.includes(note));
+    }
   }
 
   /** Waits for pending work, then closes all files. The log on disk is complete at any time; this only tidies up. */
@@ -190,6 +217,7 @@ export class FsWal implements Wal {
   #carryOut(steps: readonly WalStep[], at: number, done: DiskDone): void {
     const step = steps[at];
     if (step === undefined) {
+      this.#synced = { segment: this.#tail.segment, position: this.#tail.position };
       this.#deleteDropped();
       this.#finish(done, undefined);
       return;
@@ -230,7 +258,7 @@ export class FsWal implements Wal {
       if (old !== undefined) await this.#files.close(old.fd);
       for (let triesLeft = DESCRIPTOR_TRIES_MAX; this.#spare === undefined; triesLeft--) {
         await this.#make(creation).catch((error: Error) => {
-          if (!lacksDescriptor(error) || triesLeft <= 1) throw error;
+          if (!(lacksDescriptor(error) && triesLeft > 1) && !this.#ownerRetries(error)) throw error;
           return sleep(DESCRIPTOR_RETRY_MS);
         });
       }
@@ -260,13 +288,13 @@ export class FsWal implements Wal {
     for (const segment of this.#tail.takeDroppable()) this.#later(() => this.#files.remove(segment));
   }
 
-  /** Queues background work. Lack of space or descriptors is retried; any other error fails the next write. */
+  /** Queues background work. Lack of space or descriptors is retried; other errors fail the next write, unless the owner retries. */
   #later(work: () => Promise<void>): void {
     this.#background = this.#background.then(work).catch((error: Error) => {
       if (isNoSpace(error)) {
         this.#spaceLow = true;
         this.#onSpaceLow();
-      } else if (!lacksDescriptor(error)) {
+      } else if (!lacksDescriptor(error) && !this.#ownerRetries(error)) {
         this.#failed ??= error;
         return;
       }
@@ -274,6 +302,10 @@ export class FsWal implements Wal {
       clearTimeout(this.#retry);
       this.#retry = setTimeout(() => this.#makeSpare(), SPARE_RETRY_MS).unref();
     });
+  }
+
+  #ownerRetries(error: Error): boolean {
+    return !this.#closed && this.#owner?.retries(error) === true;
   }
 
   #fail(done: DiskDone, error: Error): void {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { unknownFormatText } from '../base/data-format.ts';
 import type { WalIdentity } from '../store/wal-format.ts';
 import { DataDirError } from './data-dir-error.ts';
-import { readIfThere } from './durable.ts';
+import { type ReadFile, readIfThere } from './durable.ts';
 import { replaceFile } from './replace-file.ts';
 import { idText, openSealed, seal } from './sealed-text.ts';
 
@@ -18,8 +18,8 @@ export async function writeOwner(image: string, identity: WalIdentity): Promise<
 }
 
 /** Why the image does not belong to `identity`; undefined if it does. */
-export async function whyNotOurs(image: string, identity: WalIdentity): Promise<string | undefined> {
-  const owner = await readIfThere(ownerPath(image));
+export async function whyNotOurs(image: string, identity: WalIdentity, read?: ReadFile): Promise<string | undefined> {
+  const owner = await readIfThere(ownerPath(image), read);
   if (owner === undefined) return 'its file OWNER is missing';
   if (owner.toString('latin1') === ownerText(identity)) return undefined;
   const opened = openSealed('image-owner', OWNER_FORMAT, owner);

@@ -89,6 +89,15 @@ export class KnownBoots {
     return written;
   }
 
+  /** Replaces a damaged file. A failure leaves it no worse, and so does not end the process. */
+  rewrite(): Promise<void> {
+    const written = this.#writing.then(() =>
+      replaceFile(this.#path, knownBootsText(this.#boots), { guard: this.guard }),
+    );
+    this.#writing = written.catch(() => undefined);
+    return written;
+  }
+
   async #write(): Promise<void> {
     const noted = this.#noted;
     let renamed = false;

@@ -57,6 +57,13 @@ export class KnownMarks {
     return learned;
   }
 
+  /** Replaces a damaged file. */
+  rewrite(): Promise<void> {
+    const written = this.#writing.then(() => this.#write(this.#known));
+    this.#writing = written.catch(() => undefined);
+    return written;
+  }
+
   async #write(known: MarkBook): Promise<void> {
     const lines = [...known].map(([member, mark]): SealedLine => ['mark', `${idText(member)} ${mark}`]);
     try {

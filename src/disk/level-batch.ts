@@ -51,26 +51,29 @@ export class SharedMoment {
   }
 }
 
-/** Writes the operations at once. */
-export async function writeWhole(store: Store, names: DirectoryHandle, ops: ImageOps): Promise<void> {
+/** Writes the operations at once. Returns the bytes with which LevelDB's log then ends. */
+export async function writeWhole(store: Store, names: DirectoryHandle, ops: ImageOps): Promise<Uint8Array | undefined> {
   // The array form of the same batch costs four times as much.
   const batch = store.batch();
   let made = 0;
+  let last: Uint8Array | undefined;
   for (const { key, value } of ops) {
     if (value === undefined) batch.del(key);
     else batch.put(key, value);
+    last = value ?? key;
     if (++made % imageOpsPerStepMax === 0) await turn();
   }
   await commit(batch, names);
+  return last && new Uint8Array(last);
 }
 
-/** Writes the new records from `newFrom` on in parts, then all other operations at once. */
+/** Writes the new records from `newFrom` on in parts, then all other operations at once. Returns the same as `writeWhole`. */
 export async function writeAhead(
   store: Store,
   names: DirectoryHandle,
   ops: ImageOps,
   newFrom: Uint8Array,
-): Promise<void> {
+): Promise<Uint8Array> {
   const mark = aheadRecord(newFrom);
   let part = store.batch().put(mark.key, mark.value);
   const rest = store.batch();
@@ -92,6 +95,7 @@ export async function writeAhead(
     }
     await commit(part, names);
     await commit(rest.del(aheadKey), names);
+    return aheadKey;
   } finally {
     await rest.close();
   }

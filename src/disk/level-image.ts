@@ -13,6 +13,7 @@ import { dropAhead, nativeOf, SharedMoment, type Store, writeAhead, writeWhole }
 import { readChunks } from './level-chunks.ts';
 import { tableName, tablesInUse } from './level-files/manifest.ts';
 import { isLeftToLevel, mergeTables, type TableRange } from './level-files/table-merge.ts';
+import type { ExpectedStore } from './scrub/level-metadata.ts';
 
 /** Lets tests make a write fail. */
 export interface LevelImageSeam {
@@ -46,6 +47,9 @@ export class LevelImage {
   #before: SharedMoment | undefined;
   /** All records stand in tables: LevelDB makes one of its log when it opens a store. */
   #isInTables = true;
+  /** The end of LevelDB's newest log. Unknown around a manual compaction, which starts an empty one. */
+  #lastWritten: Uint8Array | undefined;
+  #compactions = 0;
 
   private constructor(store: Store, directory: string, names: DirectoryHandle, seam: LevelImageSeam | undefined) {
     this.#store = store;
@@ -109,6 +113,12 @@ export class LevelImage {
     await written;
   }
 
+  /** What its files must contain. Call it between two writes. */
+  expected(): ExpectedStore {
+    const lastWritten = this.#compactions > 0 ? undefined : this.#lastWritten;
+    return { directory: this.#directory, tables: tableNamesIn(listTables(this.#store)), lastWritten };
+  }
+
   /** Makes the names of new files in its directory durable. */
   syncNames(): Promise<void> {
     return this.#names.sync();
@@ -163,8 +173,15 @@ export class LevelImage {
    */
   async compact(): Promise<void> {
     const store = nativeOf(this.#store);
-    for (let family = 0; family < familiesMax && this.isOpen; family++)
-      await store.compactRange(Uint8Array.of(family), Uint8Array.of(family + 1));
+    this.#compactions++;
+    try {
+      for (let family = 0; family < familiesMax && this.isOpen; family++)
+        await store.compactRange(Uint8Array.of(family), Uint8Array.of(family + 1));
+    } finally {
+      await this.#outstanding;
+      this.#lastWritten = undefined;
+      this.#compactions--;
+    }
   }
 
   /** Waits for the pending write and closes. The store's lock is free afterwards. */
@@ -196,8 +213,8 @@ export class LevelImage {
   async #write(batch: Batch): Promise<void> {
     this.#seam?.beforeWrite();
     const [store, names] = [this.#store, this.#names];
-    if (batch.newFrom === undefined) await writeWhole(store, names, batch.ops);
-    else await writeAhead(store, names, batch.ops, batch.newFrom);
+    if (batch.newFrom === undefined) this.#lastWritten = await writeWhole(store, names, batch.ops);
+    else this.#lastWritten = await writeAhead(store, names, batch.ops, batch.newFrom);
   }
 }
 
@@ -211,12 +228,18 @@ interface KeptTables {
  * manifest may name others a moment later.
  */
 async function keepTables(store: Store): Promise<KeptTables> {
-  const listed = (): string => nativeOf(store).getProperty('leveldb.sstables');
   for (let triesLeft = listTriesMax; ; triesLeft--) {
-    const before = listed();
+    const before = listTables(store);
     const iterator = store.iterator({ limit: 1, fillCache: false });
-    if (listed() === before || triesLeft === 1)
-      return { iterator, names: new Set(Array.from(before.matchAll(/^ (\d+):/gm), ([, n]) => tableName(Number(n)))) };
+    if (listTables(store) === before || triesLeft === 1) return { iterator, names: tableNamesIn(before) };
     await iterator.close();
   }
+}
+
+function listTables(store: Store): string {
+  return nativeOf(store).getProperty('leveldb.sstables');
+}
+
+function tableNamesIn(list: string): Set<string> {
+  return new Set(Array.from(list.matchAll(/^ (\d+):/gm), ([, number]) => tableName(Number(number))));
 }

@@ -25,3 +25,10 @@ export function levelTrouble(error: unknown): { readonly kind: LevelTroubleKind;
   if (!codes.some((code) => code.startsWith('LEVEL_'))) return { kind: 'other', text };
   return { kind: isEnvironmentError(text) ? 'fileSystem' : 'damaged', text };
 }
+
+/** Whether a write failed because existing files are missing or corrupt, and not because the disk refused it. */
+export function isCausedByDamage(error: unknown): boolean {
+  const { kind, text } = levelTrouble(error);
+  if (error instanceof VersionFileDamage) return true;
+  return kind !== 'other' && /^corruption|no such file|cannot find/i.test(text);
+}

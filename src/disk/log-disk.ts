@@ -4,12 +4,23 @@
 import type { Index, LogBase, WriteGroup } from '../store/entry.ts';
 import type { LoadedLog, Wal } from '../store/wal.ts';
 import type { WalIdentity } from '../store/wal-format.ts';
+import type { ScrubReader } from './scrub/reader.ts';
+
+/** The member whose log this is. */
+export interface WalOwner {
+  /** Called before a file is created or removed. If it rejects, the log fails. */
+  guard(): Promise<void>;
+  damaged(what: string): void;
+  /** Whether the log continues, and tries again when necessary, after it failed to create or remove a segment. */
+  retries(error: Error): boolean;
+}
 
 export interface ClosableWal extends Wal {
   /** There is no space for the next segment: growth must be refused. */
   readonly spaceLow: boolean;
-  /** From now on files are made and removed only after `check` has passed. If it rejects, the log fails. */
-  guardBy(check: () => Promise<void>): void;
+  setOwner(owner: WalOwner): void;
+  /** Verifies all synced data while writes continue, and reports damage to the owner. */
+  scrub(reader: ScrubReader): Promise<void>;
   /** Waits for the pending write and closes the files. */
   close(): Promise<void>;
 }

@@ -22,6 +22,7 @@ export class Ownership {
   readonly #start: Pick<Identity, 'boot' | 'bootToken'>;
   readonly #root: string;
   #lastMs = performance.now();
+  #isLost = false;
   #lookedMs = this.#lastMs;
   /** A pending or failed check; writes wait for it. */
   #look: Promise<void> | undefined;
@@ -40,7 +41,8 @@ export class Ownership {
     if (nowMs - this.#lastMs > looksAfterMs) this.#lookAnew();
     else if (nowMs - this.#lookedMs > looksAfterMs) this.assertOurs().catch(() => undefined);
     this.#lastMs = nowMs;
-    if (this.#look === undefined) write();
+    if (this.#isLost) setImmediate(taken, this.#taken());
+    else if (this.#look === undefined) write();
     else this.#waiting = this.#look.then(write, taken);
   }
 
@@ -54,14 +56,19 @@ export class Ownership {
     this.#lookedMs = performance.now();
     const bytes = await readFile(this.#path).catch(() => undefined);
     if (bytes === undefined || !this.#isTaken(() => bytes)) return;
-    // Whoever has asked, the next write hears of it.
-    this.#look = Promise.reject(this.#taken());
-    await this.#look;
+    this.#isLost = true;
+    throw this.#taken();
   };
 
   /** The cause of a failed write: a process that takes the directory over removes the unfinished files of this one. */
   causeOf(error: Error): Error {
-    return isNotThere(error) && this.#isTaken(() => readFileSync(this.#path)) ? this.#taken() : error;
+    return isNotThere(error) && this.isLost() ? this.#taken() : error;
+  }
+
+  /** Whether another process has taken over the directory. If so, all later writes fail. Reads synchronously. */
+  isLost(): boolean {
+    this.#isLost ||= this.#isTaken(() => readFileSync(this.#path));
+    return this.#isLost;
   }
 
   #isTaken(read: () => Buffer): boolean {

@@ -25,10 +25,8 @@ import { unpacked } from '../state/version-pack.ts';
 import { readVersion } from '../state/version-record.ts';
 import type { ImagePiece, ImageRecord } from '../store/image.ts';
 import { sizeOfPiece } from '../store/joined-record.ts';
-import type { DiskImage } from './disk-image.ts';
 import type { ImageSnapshot } from './level-image.ts';
-import { levelTrouble } from './level-trouble.ts';
-import { ImageUnreadable, refuseUnreadable } from './snapshot-read.ts';
+import { type ImageSource, ImageUnreadable, refuseUnreadable, reportIfDamage } from './snapshot-read.ts';
 
 /** Size of a piece, as in etcd. */
 export const snapshotPieceBytes = 32 * 1024;
@@ -61,7 +59,7 @@ interface Plan {
 }
 
 /** Rejects with `ImageUnreadable` if the image is damaged. */
-export async function openSnapshotFile(image: DiskImage, perRange = leasesPerRange): Promise<SnapshotFile> {
+export async function openSnapshotFile(image: ImageSource, perRange = leasesPerRange): Promise<SnapshotFile> {
   await refuseUnreadable(image);
   const moment = image.snapshot();
   try {
@@ -89,13 +87,11 @@ export async function openSnapshotFile(image: DiskImage, perRange = leasesPerRan
     };
   } catch (error) {
     await moment.close();
-    if (error instanceof ImageUnreadable || !image.isOpen) throw error;
-    const { kind, text } = levelTrouble(error);
-    throw kind === 'damaged' ? new ImageUnreadable(image, text, error) : error;
+    throw reportIfDamage(image, error);
   }
 }
 
-async function planned(image: DiskImage, moment: ImageSnapshot<ImagePiece>, perRange: number): Promise<Plan> {
+async function planned(image: ImageSource, moment: ImageSnapshot<ImagePiece>, perRange: number): Promise<Plan> {
   const verifier = new ImageVerifier();
   const [keys, leases] = [new TreeSize(), new TreeSize()];
   const samples: bigint[] = [];

@@ -7,10 +7,17 @@ import type { SnapshotMeta } from '../raft/types.ts';
 import { ImageDamage, ImageVerifier } from '../state/image-verifier.ts';
 import { unpacked } from '../state/version-pack.ts';
 import type { ImagePiece } from '../store/image.ts';
-import type { DiskImage } from './disk-image.ts';
+import { DiskImage } from './disk-image.ts';
+import type { ReadFile } from './durable.ts';
 import { snapshotMetaOfRecord } from './image-meta.ts';
 import { levelTrouble } from './level-trouble.ts';
 import { unreadableTable } from './snapshot-tables.ts';
+import { TimeSlice } from './time-slice.ts';
+
+/** The image on disk, or the state in memory. */
+export interface ImageSource extends Pick<DiskImage, 'directory' | 'isOpen' | 'snapshot'> {
+  readonly owner: Pick<DiskImage['owner'], 'damaged'>;
+}
 
 /** A whole image, to be read once. Always close it. */
 export interface SnapshotSource {
@@ -22,13 +29,14 @@ export interface SnapshotSource {
   close(): Promise<void>;
 }
 
-/** Our own image is damaged: no snapshot can be sent, and the next start rebuilds it. */
+/** Our own image is damaged. */
 export class ImageUnreadable extends Error {
   override readonly name = 'ImageUnreadable';
+  readonly what: string;
 
-  constructor(image: DiskImage, what: string, cause?: unknown) {
-    const remedy = 'the next start rebuilds it, from the log or from another member';
-    super(`${image.directory}: the image is damaged (${what}); ${remedy}`, cause === undefined ? undefined : { cause });
+  constructor(image: ImageSource, what: string, cause?: unknown) {
+    super(`${image.directory}: the image is damaged (${what})`, cause === undefined ? undefined : { cause });
+    this.what = what;
   }
 }
 
@@ -38,9 +46,9 @@ export class NoImageYet extends Error {
 }
 
 /** Opens the image for streaming. Rejects with `NoImageYet`, or with `ImageUnreadable` if the image is damaged. */
-export async function openSnapshot(image: DiskImage): Promise<SnapshotSource> {
-  await refuseUnreadable(image);
-  const moment = image.snapshot();
+export async function openSnapshot(image: ImageSource, read?: ReadFile): Promise<SnapshotSource> {
+  await refuseUnreadable(image, read);
+  const moment = image.snapshot(read);
   const iterator = moment.chunks()[Symbol.asyncIterator]();
   const close = async (): Promise<void> => {
     await iterator.return?.();
@@ -48,7 +56,7 @@ export async function openSnapshot(image: DiskImage): Promise<SnapshotSource> {
   };
   let damage: ImageUnreadable | undefined;
   const noted = (error: unknown): unknown => {
-    const judged = judge(image, error);
+    const judged = reportIfDamage(image, error);
     if (judged instanceof ImageUnreadable) damage = judged;
     return judged;
   };
@@ -73,22 +81,31 @@ export async function openSnapshot(image: DiskImage): Promise<SnapshotSource> {
 }
 
 /** Call this before LevelDB reads much of the image. Throws `ImageUnreadable` if such a read would end the process. */
-export async function refuseUnreadable(image: DiskImage): Promise<void> {
-  const what = image.isOpen ? await unreadableTable(image) : undefined;
-  if (what !== undefined) throw new ImageUnreadable(image, what);
+export async function refuseUnreadable(image: ImageSource, read?: ReadFile): Promise<void> {
+  if (!(image instanceof DiskImage)) return;
+  const what = await unreadableTable(image, read);
+  if (what === undefined || !image.isOpen) return;
+  const damage = new ImageUnreadable(image, what);
+  // A write could make LevelDB compact the table, and so read it.
+  image.refuseWrites(damage);
+  throw reportIfDamage(image, damage);
 }
 
 async function* verified(
-  image: DiskImage,
+  image: ImageSource,
   first: ImagePiece[],
   rest: AsyncIterator<ImagePiece[]>,
   noted: (error: unknown) => unknown,
 ): AsyncIterable<ImagePiece[]> {
   const verifier = new ImageVerifier();
+  const slice = new TimeSlice();
   let chunk: ImagePiece[] | undefined = first;
   try {
     while (chunk !== undefined) {
-      for (const piece of chunk) believe(image, verifier.check(piece));
+      for (const piece of chunk) {
+        believe(image, verifier.check(piece));
+        if (slice.isOver()) await slice.next();
+      }
       yield chunk;
       const next = await rest.next();
       chunk = next.done === true ? undefined : next.value;
@@ -100,13 +117,16 @@ async function* verified(
   }
 }
 
-function believe(image: DiskImage, read: unknown): void {
+function believe(image: ImageSource, read: unknown): void {
   if (read instanceof ImageDamage) throw new ImageUnreadable(image, read.what);
 }
 
-/** Turns damage reported by LevelDB into `ImageUnreadable`. Errors after a close, as by an install, are not damage. */
-function judge(image: DiskImage, error: unknown): unknown {
-  if (error instanceof ImageUnreadable || error instanceof NoImageYet || !image.isOpen) return error;
+/** Tells the image's owner of damage, and returns it as `ImageUnreadable`. Returns other errors, and any after a close, unchanged. */
+export function reportIfDamage(image: ImageSource, error: unknown): unknown {
+  if (!image.isOpen) return error;
   const { kind, text } = levelTrouble(error);
-  return kind === 'damaged' ? new ImageUnreadable(image, text, error) : error;
+  const result =
+    kind === 'damaged' && !(error instanceof ImageUnreadable) ? new ImageUnreadable(image, text, error) : error;
+  if (result instanceof ImageUnreadable) image.owner.damaged(result.what);
+  return result;
 }

@@ -77,6 +77,7 @@ export class SnapshotStage {
   #staged: (TakenSnapshot & { readonly head: SnapshotHead; readonly generation: NextGeneration }) | undefined;
   /** An install has taken the staged image and is not finished: its directory must not be touched. */
   #handedOver = false;
+  #isReserved = false;
   #order: Promise<unknown> = Promise.resolve();
   /** Callers of `settled`. */
   #waiting: (() => void)[] = [];
@@ -94,6 +95,7 @@ export class SnapshotStage {
       if (this.#staged !== undefined || this.#handedOver) {
         throw new SnapshotRefused('another snapshot waits to be installed');
       }
+      if (this.#isReserved) throw new SnapshotRefused('this member is repairing its data directory');
       await this.#drop();
       const generation = this.#next();
       await this.#guard();
@@ -170,6 +172,23 @@ export class SnapshotStage {
       if (staged !== undefined) await this.#remove(staged.generation, staged.image);
       this.#settle();
     });
+  }
+
+  /** Refuses streams until the returned function is called, so that a repair can use the directory. Undefined if it is in use. */
+  reserve(): Promise<(() => void) | undefined> {
+    return this.#inOrder(async () => {
+      if (this.#receiving !== undefined || this.#staged !== undefined || this.#handedOver) return undefined;
+      this.#isReserved = true;
+      return () => {
+        this.#isReserved = false;
+      };
+    });
+  }
+
+  /** The staged snapshot, which `discard` can still remove. */
+  get staged(): TakenSnapshot {
+    assert(this.#staged !== undefined, 'R11: a snapshot is staged');
+    return this.#staged;
   }
 
   /** Hands the staged image over to the installer. */

@@ -5,10 +5,13 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { stepsMsMax } from '../base/steps.ts';
+import { isFileSystemAnswer } from './data-dir-error.ts';
 import type { DiskImage } from './disk-image.ts';
-import { tablesInUse } from './level-files/manifest.ts';
-import { tableDamageSteps } from './table-check.ts';
+import type { ReadFile } from './durable.ts';
+import { type Table, tablesInUse } from './level-files/manifest.ts';
+import { describeReadError } from './scrub/read-error.ts';
+import { hasTableMagic, tableDamageSteps } from './table-check.ts';
+import { inSlices } from './time-slice.ts';
 
 /** How long a good result is cached: an unreachable member is sent a snapshot again and again. */
 const readMsMax = 60_000;
@@ -16,46 +19,39 @@ const readMsMax = 60_000;
 /** Time of the last good check of each table. */
 const goodTables = new WeakMap<DiskImage, Map<string, number>>();
 
-/** One line about the first unreadable or damaged table; undefined if all are good, or if the image was closed meanwhile. */
-export async function unreadableTable(image: DiskImage): Promise<string | undefined> {
-  const what = await firstUnreadable(image).catch((error: unknown) => `its list of tables: ${notRead(error)}`);
-  return image.isOpen ? what : undefined;
-}
-
-async function firstUnreadable(image: DiskImage): Promise<string | undefined> {
-  const before = goodTables.get(image);
+/** Describes the first unreadable or damaged table, if there is one. With `read`, no cached result is used. */
+export async function unreadableTable(image: DiskImage, read?: ReadFile): Promise<string | undefined> {
+  const before = read === undefined ? goodTables.get(image) : undefined;
   const good = new Map<string, number>();
   goodTables.set(image, good);
-  for (const [name, { sizeBytes }] of await tablesInUse(image.directory)) {
+  const tables = await listTables(image);
+  if (typeof tables === 'string') return tables;
+  for (const [name, { sizeBytes }] of tables) {
     const readAtMs = before?.get(name) ?? Number.NEGATIVE_INFINITY;
-    const isNews = performance.now() - readAtMs > readMsMax;
-    const what = isNews ? await whyUnreadable(join(image.directory, name), sizeBytes) : undefined;
-    // A table merged into others meanwhile is gone, which is fine.
-    if (what !== undefined && (await tablesInUse(image.directory)).has(name)) return `${name}: ${what}`;
-    good.set(name, isNews ? performance.now() : readAtMs);
+    const isDue = performance.now() - readAtMs > readMsMax;
+    const what = isDue
+      ? await tableDamage(join(image.directory, name), sizeBytes, read).catch(describeReadError)
+      : undefined;
+    if (what !== undefined && !(await isMergedAway(image, name))) return `${name}: ${what}`;
+    good.set(name, isDue ? performance.now() : readAtMs);
   }
   return undefined;
 }
 
-async function whyUnreadable(path: string, sizeBytes: number): Promise<string | undefined> {
-  let bytes: Buffer;
-  try {
-    bytes = await readFile(path);
-  } catch (error) {
-    return notRead(error);
-  }
-  if (bytes.length !== sizeBytes) return `it has ${bytes.length} bytes instead of ${sizeBytes}`;
-  // Checking a table takes some milliseconds, so this pauses to let the node take turns.
-  const steps = tableDamageSteps(bytes);
-  let step = steps.next();
-  for (let beganMs = performance.now(); step.done !== true; step = steps.next()) {
-    if (performance.now() - beganMs <= stepsMsMax) continue;
-    await new Promise(setImmediate);
-    beganMs = performance.now();
-  }
-  return step.value;
+/** The tables, or the damage to their list. */
+function listTables({ directory }: DiskImage): Promise<Map<string, Table> | string> {
+  return tablesInUse(directory).catch(
+    (error: Error) => `its list of tables: ${isFileSystemAnswer(error) ? describeReadError(error) : error.message}`,
+  );
 }
 
-function notRead(error: unknown): string {
-  return `it cannot be read (${error instanceof Error ? error.message : String(error)})`;
+async function isMergedAway(image: DiskImage, name: string): Promise<boolean> {
+  const tables = await listTables(image);
+  return typeof tables !== 'string' && !tables.has(name);
+}
+
+async function tableDamage(path: string, sizeBytes: number, read: ReadFile = readFile): Promise<string | undefined> {
+  const bytes = await read(path);
+  if (bytes.length !== sizeBytes) return `it has ${bytes.length} bytes instead of ${sizeBytes}`;
+  return hasTableMagic(bytes) ? inSlices(tableDamageSteps(bytes)) : 'its footer is corrupt';
 }

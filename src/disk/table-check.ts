@@ -44,8 +44,7 @@ export async function firstDamage({ directory, names }: TableFiles): Promise<str
  */
 export function* tableDamageSteps(file: Buffer): Generator<undefined, string | undefined> {
   const end = file.length - footerBytes;
-  if (end < 0) return undefined;
-  if (file.readUInt32LE(end + 40) !== magicLow || file.readUInt32LE(end + 44) !== magicHigh) return undefined;
+  if (!hasTableMagic(file)) return undefined;
   const footer = new VarintReader(file, end, end + 40);
   const metaIndex = footer.block();
   const index = footer.block();
@@ -66,6 +65,11 @@ export function* tableDamageSteps(file: Buffer): Generator<undefined, string | u
     }
   }
   return undefined;
+}
+
+export function hasTableMagic(file: Buffer): boolean {
+  const at = file.length - 8;
+  return file.length >= footerBytes && file.readUInt32LE(at) === magicLow && file.readUInt32LE(at + 4) === magicHigh;
 }
 
 function blockDamage(file: Buffer, { offset, size }: Block): string | undefined {

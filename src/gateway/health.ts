@@ -70,6 +70,9 @@ export async function health(
   const alarm = status.alarms.map(({ kind }) => alarmNames[kind]).find((name) => !options.exclude.has(name));
   if (alarm !== undefined) return { health: 'false', reason: `ALARM ${alarm}` };
   if (options.serializable) return { health: 'true', reason: '' };
+  // Liveness probes use `serializable`, and a restart could lose the only intact copy.
+  if (status.diskDamage !== undefined && !options.exclude.has('DISK_DAMAGED'))
+    return { health: 'false', reason: 'DISK_DAMAGED' };
   if (status.leader === NO_MEMBER) return { health: 'false', reason: 'RAFT NO LEADER' };
   const failure = await linearizableRead(member);
   return failure === undefined ? { health: 'true', reason: '' } : { health: 'false', reason: `RANGE ERROR:${failure}` };

@@ -3,6 +3,8 @@ import { parseDurationMs } from '../base/argv.ts';
 import { watchProgressMsDefault, watchProgressMsMin } from '../base/limits.ts';
 import { ConfigMistake } from './config-mistake.ts';
 
+const dayMs = 24 * 3_600_000;
+
 /** The text of a flag; '' if it is not given. */
 type TextOf = (flag: string) => string;
 
@@ -15,12 +17,17 @@ export function requestTimeoutOf(textOf: TextOf, electionMs: number): number {
 export function watchProgressOf(textOf: TextOf): number {
   const flag = 'watch-progress-notify-interval';
   if (parseDurationMs(textOf(flag)) === 0) return watchProgressMsDefault;
-  return Math.max(watchProgressMsMin, duration(textOf, flag, 24 * 3_600_000) ?? watchProgressMsDefault);
+  return Math.max(watchProgressMsMin, duration(textOf, flag, dayMs) ?? watchProgressMsDefault);
+}
+
+/** 0 turns scrubbing off. */
+export function scrubIntervalOf(textOf: TextOf): number {
+  const flag = 'scrub-interval';
+  return parseDurationMs(textOf(flag)) === 0 ? 0 : (duration(textOf, flag, 21 * dayMs) ?? dayMs);
 }
 
 /** Thresholds above which a turn and a call are logged as slow. */
 export function slownessOf(textOf: TextOf): { readonly slowTurnMs: number; readonly slowCallMs: number } {
-  const dayMs = 24 * 3_600_000;
   return {
     slowTurnMs: duration(textOf, 'warning-apply-duration', dayMs) ?? 100,
     slowCallMs: duration(textOf, 'warning-unary-request-duration', dayMs) ?? 300,

@@ -8,7 +8,7 @@ import { type Addresses, readAddresses } from './config-addresses.ts';
 import { type Disputed, type InitialMember, readFirstStart, readPeerDial } from './config-cluster.ts';
 import { type AutoCompactionFlags, autoCompactionOf } from './config-compaction.ts';
 import { type Discovery, readDiscovery } from './config-discovery.ts';
-import { requestTimeoutOf, slownessOf, watchProgressOf } from './config-durations.ts';
+import { requestTimeoutOf, scrubIntervalOf, slownessOf, watchProgressOf } from './config-durations.ts';
 import { type MemberFlag, spellingsOf } from './config-flag.ts';
 import { memberFlags, memberHelp } from './config-flags.ts';
 import { gateWarnings } from './config-gates.ts';
@@ -62,6 +62,8 @@ export interface MemberConfig extends Addresses {
   /** Thresholds above which a turn of the node or a unary call is logged as slow. */
   readonly slowTurnMs: number;
   readonly slowCallMs: number;
+  /** 0 if the data directory is not scrubbed. */
+  readonly scrubIntervalMs: number;
   /** Whether /v3/ is served. */
   readonly jsonGateway: boolean;
   /** Whether /console is served. */
@@ -195,6 +197,7 @@ function build(values: Values): MemberConfig {
     streamsMax: numbers.exact('max-concurrent-streams', 0, 2 ** 32 - 1) || streamsPerConnectionMax,
     requestTimeoutMs: requestTimeoutOf((flag) => values.text(flag), electionMs),
     watchProgressMs: watchProgressOf((flag) => values.text(flag)),
+    scrubIntervalMs: scrubIntervalOf((flag) => values.text(flag)),
     ...slownessOf((flag) => values.text(flag)),
     jsonGateway: switchOf(values, 'enable-grpc-gateway'),
     console: switchOf(values, 'enable-console'),

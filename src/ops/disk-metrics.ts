@@ -1,9 +1,44 @@
 /** Disk activity and latencies under etcd's names, which its alerts read. A part of `Metrics`. */
-import { Gauge, type Registry } from 'prom-client';
+import { Counter, Gauge, type Registry } from 'prom-client';
 import { diskBuckets, powersOfTwo } from './buckets.ts';
 import { type Distribution, distribution } from './tallies.ts';
 
+/** The state of scrubbing and self-repair. */
+export interface IntegrityFigures {
+  readonly isDamaged: boolean;
+  readonly repairs: number;
+  readonly failures: number;
+  /** Unix time. */
+  readonly scrubbedAtMs: number;
+  readonly scrubIntervalMs: number;
+}
+
+const integrityMetrics: readonly (readonly [
+  name: string,
+  help: string,
+  value: (figures: IntegrityFigures) => number,
+])[] = [
+  [
+    'leasehold_disk_damaged',
+    'Whether the data directory has damage that is not repaired yet.',
+    ({ isDamaged }) => Number(isDamaged),
+  ],
+  ['leasehold_disk_repairs_total', 'Completed repairs of the data directory.', ({ repairs }) => repairs],
+  ['leasehold_disk_repair_failures_total', 'Failed attempts to repair the data directory.', ({ failures }) => failures],
+  [
+    'leasehold_disk_scrub_last_completed_timestamp_seconds',
+    'Unix time at which the last scrub ended, or the member started.',
+    ({ scrubbedAtMs }) => scrubbedAtMs / 1_000,
+  ],
+  [
+    'leasehold_disk_scrub_interval_seconds',
+    'The value of --scrub-interval.',
+    ({ scrubIntervalMs }) => scrubIntervalMs / 1_000,
+  ],
+];
+
 export class DiskMetrics {
+  #integrity: (() => IntegrityFigures) | undefined;
   readonly #logWritten: readonly Distribution[];
   #logBytes = 0;
   readonly #imageWritten: Distribution;
@@ -35,6 +70,22 @@ export class DiskMetrics {
     this.#defragmented = histogram('etcd_disk_backend_defrag_duration_seconds', defragmented, powersOfTwo(0.1, 13));
     const defragmenting = { name: 'etcd_disk_defrag_inflight', help: 'Defragmentations in progress.' };
     this.#defragmenting = new Gauge({ ...defragmenting, registers: [registry] });
+    this.#registerIntegrity(registry);
+  }
+
+  #registerIntegrity(registry: Registry): void {
+    for (const [name, help, value] of integrityMetrics) {
+      const collect = (): void => {
+        metric.reset();
+        if (this.#integrity !== undefined) metric.inc(value(this.#integrity()));
+      };
+      const options = { name, help, registers: [registry], collect };
+      const metric: Counter | Gauge = name.endsWith('_total') ? new Counter(options) : new Gauge(options);
+    }
+  }
+
+  observeIntegrity(read: () => IntegrityFigures): void {
+    this.#integrity = read;
   }
 
   logWritten(seconds: number, bytes: number): void {

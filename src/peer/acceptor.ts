@@ -30,6 +30,7 @@ export interface AcceptorEvents {
   /** Both as in `PeersOptions`. */
   membersForJoiner(): Promise<Uint8Array | undefined>;
   report(): Promise<Uint8Array>;
+  onDiskDamage(member: MemberId): void;
   onMessage(message: PeerMessage): void;
   /** The member's message connection broke, or the member restarted. */
   onLinkLost(member: MemberId): void;
@@ -182,16 +183,23 @@ export class Acceptor {
     if (!isMarked) this.#greet(channel, hello);
     this.#strangers.delete(channel);
     channel.open(this.#own.timings);
+    await this.#serve(channel, hello);
+  }
+
+  /** Handles an authenticated connection. */
+  async #serve(channel: Channel, hello: Hello): Promise<void> {
     if (hello.purpose === 'messages') return this.#carry(channel, hello);
     if (hello.purpose === 'look') return report(channel, this.#events.report(), this.#own);
-    void this.#receiveSnapshot(channel, hello);
+    if (hello.purpose === 'snapshot') return void this.#receiveSnapshot(channel, hello);
+    this.#events.onDiskDamage(hello.member);
+    channel.finish('received', this.#own.timings.closeMs);
   }
 
   #greet(channel: Channel, hello: Hello): void {
     const { clusterId, self, boot, token, earlierTokens, facts } = this.#own.checks;
     const { protocol, purpose, member } = hello;
     const ids = { clusterId, member: self, target: member, boot, token, earlierTokens };
-    const offers = { reports: true, takesPacks: true, reportsHealth: true };
+    const offers = { reports: true, takesPacks: true, scrubs: true, reportsHealth: true };
     const answer: Hello = { protocol, ...ids, purpose, ...facts, proof: proofFor(hello, this.#own), ...offers };
     channel.write('hello', (writer) => writeHello(writer, answer));
   }

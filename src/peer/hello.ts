@@ -10,7 +10,8 @@
  *                  · whether it answers a `look` (bool; false where it is missing)
  *                  · tokens of the starts before (count varint, each u64; none where it is missing)
  *                  · whether it takes packs in a snapshot (bool; false where it is missing)
- *                  · whether it exchanges health reports (bool; false where it is missing) · later fields
+ *                  · whether it exchanges health reports (bool; false where it is missing)
+ *                  · whether it accepts the purpose `damage` (bool; false where it is missing) · later fields
  *
  * Readers of protocol 2 skip unknown fields at the end, so that new ones need no protocol 3.
  */
@@ -34,8 +35,8 @@ const releaseBytesMax = 64;
 const proofBytesMax = 64;
 
 /** The purpose of a connection. Messages and snapshots flow from dialer to acceptor only. */
-export type Purpose = 'messages' | 'snapshot' | 'ask' | 'join' | 'look';
-const purposes: readonly Purpose[] = ['messages', 'snapshot', 'ask', 'join', 'look'];
+export type Purpose = 'messages' | 'snapshot' | 'ask' | 'join' | 'look' | 'damage';
+const purposes: readonly Purpose[] = ['messages', 'snapshot', 'ask', 'join', 'look', 'damage'];
 
 /** A member's facts about its program and location. */
 export interface SpeakerFacts {
@@ -86,6 +87,8 @@ export interface Hello extends SpeakerFacts {
   readonly reports?: boolean | undefined;
   /** It reads the frame `snapshotPack`. */
   readonly takesPacks?: boolean | undefined;
+  /** It accepts a connection with the purpose `damage`, which reports that the dialer found damage on its disk. */
+  readonly scrubs?: boolean | undefined;
   /** It sends and reads the message `health`. */
   readonly reportsHealth?: boolean | undefined;
 }
@@ -129,6 +132,7 @@ export function writeHello(writer: ByteWriter, hello: Hello): void {
   for (const token of earlierTokens) writer.u64(token);
   writer.bool(hello.takesPacks === true);
   writer.bool(hello.reportsHealth === true);
+  writer.bool(hello.scrubs === true);
 }
 
 /** Checks magic and version first, as other versions may have another layout after them. */
@@ -150,11 +154,13 @@ export function readHello(body: Buffer): Hello | Refusal {
   const facts = protocol === 1 ? release01 : readFacts(reader);
   const challenge = (reader.left > 0 && protocol > 1 && reader.u64()) || undefined;
   const proof = (reader.left > 0 && protocol > 1 && readText(reader, proofBytesMax)) || undefined;
-  const reports = (reader.left > 0 && protocol > 1 && reader.bool()) || undefined;
+  const readFlag = (): true | undefined => (reader.left > 0 && protocol > 1 && reader.bool()) || undefined;
+  const reports = readFlag();
   const earlier = reader.left > 0 && protocol > 1 ? reader.list(8, () => reader.u64()) : [];
   const earlierTokens = earlier.length > 0 ? earlier : undefined;
-  const takesPacks = (reader.left > 0 && protocol > 1 && reader.bool()) || undefined;
-  const reportsHealth = (reader.left > 0 && protocol > 1 && reader.bool()) || undefined;
+  const takesPacks = readFlag();
+  const reportsHealth = readFlag();
+  const scrubs = readFlag();
   const whole = protocol === 1 ? reader.finished : reader.ok;
   if (!whole || purpose === undefined || member === 0n) return refusal('malformed', 'malformed hello');
   return {
@@ -171,6 +177,7 @@ export function readHello(body: Buffer): Hello | Refusal {
     proof,
     reports,
     takesPacks,
+    scrubs,
     reportsHealth,
   };
 }

@@ -15,7 +15,7 @@ import type { TlsDoor } from '../tls/door.ts';
 import { Acceptor, type IncomingCounters } from './acceptor.ts';
 import { isPeerUrl, type PeerAddress, parsePeerUrl } from './address.ts';
 import { askUntilDecided, type StartDecision } from './ask.ts';
-import type { Dialer, KnownBoots } from './dial.ts';
+import { type Dialer, dial, type KnownBoots } from './dial.ts';
 import type { Schemes } from './entrance.ts';
 import { type HelloChecks, hex, isFatal } from './handshake.ts';
 import { ownFacts } from './hello.ts';
@@ -86,6 +86,8 @@ export interface PeerCounters {
 const guestsMax = 16;
 
 export class Peers implements PeersPort {
+  /** Called when another member reports damage on its disk. */
+  onDiskDamage: (member: MemberId) => void = () => undefined;
   /** For metrics: called with each ping's round trip. */
   onRoundTrip: ((member: MemberId, ms: number) => void) | undefined;
   readonly #options: PeersOptions;
@@ -140,6 +142,7 @@ export class Peers implements PeersPort {
     const intake = new SnapshotIntake(member, snapshots, timings.closeMs);
     this.#acceptor = new Acceptor(this.#dialer, options.fresh, intake, {
       membersForJoiner: () => options.membersForJoiner?.() ?? Promise.resolve(undefined),
+      onDiskDamage: (from) => this.onDiskDamage(from),
       report: () => options.report?.() ?? Promise.resolve(new Uint8Array()),
       answerOf: (peer) => this.#links.get(peer)?.answer,
       hostsOf: (peer) => this.#places.get(peer)?.hosts,
@@ -216,6 +219,20 @@ export class Peers implements PeersPort {
   async look(member: MemberId): Promise<Uint8Array | undefined> {
     const link = this.#links.get(member);
     return link?.answer?.reports === true ? lookAt(this.#dialer, link.place, this.#stop.signal) : undefined;
+  }
+
+  /** Tells the connected members that this member found damage on its disk. */
+  async reportDiskDamage(): Promise<void> {
+    const links = [...this.#links.values()].filter((link) => link.answer?.scrubs === true);
+    await Promise.all(
+      links.map(async ({ place }) => {
+        const dialed = await dial(this.#dialer, place, 'damage', this.#stop.signal);
+        if (dialed.type !== 'open') return;
+        // The other side closes the connection once it has authenticated this one.
+        await dialed.channel.read();
+        dialed.channel.end('reported');
+      }),
+    );
   }
 
   /** Streams an image to `head.to`; several streams may run at once. Never rejects. */

@@ -16,6 +16,9 @@ export const needsSyncAfterWrite: boolean = process.platform !== 'linux';
 /** The `open` flag for files whose writes must be durable. See `needsSyncAfterWrite`. */
 export const durableWriteFlag: number = needsSyncAfterWrite ? 0 : constants.O_DSYNC;
 
+/** The `open` flag for reads that bypass the page cache. Node supports that only on Linux. */
+export const directReadFlag: number = process.platform === 'linux' ? constants.O_DIRECT : 0;
+
 /** The `open` flag for a directory that will be synced. Windows flushes only handles with write access. */
 export const directorySyncFlag: number = isWindows ? constants.O_RDWR : constants.O_RDONLY;
 

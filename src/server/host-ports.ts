@@ -3,6 +3,7 @@
  * before anything more is acknowledged (S4). Owns no rule.
  */
 import { snapshotRetryMs } from '../base/limits.ts';
+import type { DiskRepair } from '../disk/disk-repair.ts';
 import type { MemberDisks } from '../disk/member-disks.ts';
 import { readAhead } from '../disk/read-ahead.ts';
 import { ImageUnreadable } from '../disk/snapshot-read.ts';
@@ -23,6 +24,7 @@ import { tellFinding } from './findings.ts';
 export interface HostPortsParts {
   readonly self: MemberId;
   readonly disks: MemberDisks;
+  readonly repair: Pick<DiskRepair, 'openSnapshot'>;
   readonly peers: Peers;
   readonly metrics: Metrics;
   readonly log: Log;
@@ -32,8 +34,6 @@ export interface HostPortsParts {
   measureSpace(): void;
   /** Called when a disk fails: no further ack, exit. */
   fatal(error: Error): void;
-  /** Called when our image is unreadable and a follower needs it. */
-  imageDamaged(damage: ImageUnreadable): void;
 }
 
 export function hostPorts(parts: HostPortsParts): Ports {
@@ -87,18 +87,21 @@ async function sendSnapshot(parts: HostPortsParts, to: MemberId, term: number): 
   const { log, enqueue } = parts;
   try {
     const { index, ok, damage } = await streamSnapshot(parts, to, term);
-    if (!ok && damage === undefined) await new Promise((resolve) => setTimeout(resolve, snapshotRetryMs).unref());
+    if (!ok) await retryDelay();
     enqueue({ type: 'snapshotSent', to, index, ok, damaged: damage !== undefined });
-    if (damage !== undefined) parts.imageDamaged(damage);
   } catch (error) {
+    log.warn('no snapshot can be sent', { to, error });
+    await retryDelay();
     enqueue({ type: 'snapshotSent', to, index: 0, ok: false, damaged: error instanceof ImageUnreadable });
-    if (error instanceof ImageUnreadable) parts.imageDamaged(error);
-    else log.warn('no snapshot can be sent', { to, error });
   }
 }
 
-async function streamSnapshot({ self, disks, peers, log }: HostPortsParts, to: MemberId, term: number) {
-  const source = await disks.openSnapshot();
+function retryDelay(): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, snapshotRetryMs).unref());
+}
+
+async function streamSnapshot({ self, repair, peers, log }: HostPortsParts, to: MemberId, term: number) {
+  const source = await repair.openSnapshot();
   try {
     const { index } = source.meta;
     log.info('sending a snapshot', { to, index });

@@ -1,11 +1,10 @@
 /**
  * A booted member: node, ports, client port, and its stop. An orderly stop hands leadership over, lets calls end, and exits with 0 within
- * five seconds. A failed disk or a bug exits at once, even during a stop, and the log replays. If the image is damaged and a follower needs
- * it, the member stops in order once another one leads (V4).
+ * five seconds. A failed disk or a bug exits at once, even during a stop, and the log replays.
+ * An orderly stop begins only when the data directory needs no repair (S10).
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BootedContent, BootedRest } from '../disk/boot.ts';
-import type { ImageUnreadable } from '../disk/snapshot-read.ts';
 import type { ClientPortOptions } from '../gateway/client-port.ts';
 import type { Input } from '../node/input.ts';
 import { tellMembers } from '../node/joining.ts';
@@ -25,9 +24,11 @@ import { appliedNews } from './applied-news.ts';
 import { autoCompactor } from './auto-compactor.ts';
 import { CatchingUp } from './catching-up.ts';
 import { type Listening, listenersOf, openAll, prepareListeners } from './client-ports.ts';
+import { DiskIntegrity } from './disk-integrity.ts';
 import type { Doors } from './doors.ts';
 import { Ending } from './ending.ts';
 import { handOver } from './hand-over.ts';
+import { HealthLog } from './health-log.ts';
 import { hostPorts } from './host-ports.ts';
 import { untilAdded } from './joining.ts';
 import { LeaderNews } from './leader-news.ts';
@@ -47,8 +48,6 @@ import { Upkeep } from './upkeep.ts';
 const leaderEveryMs = 100;
 const totalsEveryMs = 5_000;
 const drainMsMax = 1_000;
-/** Minimum time between attempts to hand over because of a damaged image. */
-const retireEveryMs = 60_000;
 
 export interface RunningMemberParts {
   readonly config: MemberConfig;
@@ -69,6 +68,7 @@ export class RunningMember {
   readonly #nodeMetrics: NodeMetrics;
   readonly #member: ServedMember;
   readonly #memberNews: MemberNews;
+  readonly #integrity: DiskIntegrity;
   readonly #logins: Logins;
   readonly #portOptions: ClientPortOptions;
   readonly #listeners: Listening[] = [];
@@ -76,7 +76,6 @@ export class RunningMember {
   #end: (code: number) => void = () => undefined;
   readonly #ended: Promise<number>;
   #stopping = false;
-  #retiredAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: RunningMemberParts, { machine, entries }: BootedContent) {
     this.#parts = parts;
@@ -112,16 +111,25 @@ export class RunningMember {
         log: log.part('peer'),
         enqueue,
         fatal,
-        imageDamaged: (damage) => void this.#retire(damage),
+        repair: booted.repair,
         loop: this.#loop,
         measureSpace: () => void this.space.measure(),
       }),
     );
     this.space = new SpaceWatch({ disks, log: log.part('space'), node: this.#node, config });
+    this.#integrity = new DiskIntegrity({
+      booted,
+      node: this.#node,
+      peers: peerPort.peers,
+      log: log.part('disk'),
+      scrubIntervalMs: config.scrubIntervalMs,
+    });
+    metrics.disk.observeIntegrity(() => this.#integrity.figures());
     this.#nodeMetrics = new NodeMetrics(this.#node, pace, () => this.space.figures());
     this.#every(totalsEveryMs, () => metrics.noteTotals());
     metrics.observeNode(() => this.#nodeMetrics.read());
     observeAlarms(metrics.registry, memberId, () => this.#member.status().alarms);
+    metrics.health.figures = () => this.#nodeMetrics.readHealth();
     metrics.access.observeCertificates(() => parts.doors.endsMs());
     metrics.peers.observe(memberId, () => peerPort.peers.counters());
     peerPort.peers.onRoundTrip = (member, ms) => metrics.peers.roundTrip(member, ms);
@@ -132,7 +140,10 @@ export class RunningMember {
       maxRequestBytes: config.requestBytesMax,
       electionTimeoutMs: config.electionMs,
       requestTimeoutMs: config.requestTimeoutMs,
-      upkeep: new Upkeep(this.#node, disks, log.part('image'), (work) => metrics.disk.defragmenting(work)),
+      diskDamage: () => this.#integrity.repair.status,
+      upkeep: new Upkeep(this.#node, { ...booted, integrity: this.#integrity }, log.part('image'), (work) =>
+        metrics.disk.defragmenting(work),
+      ),
       onUnavailable: () => this.#nodeMetrics.proposalsFailed++,
       recentLines: () => parts.recent.lines,
       reportOf: (id) => peerPort.peers.look(id),
@@ -164,7 +175,7 @@ export class RunningMember {
         removed: () => {
           if (!this.#stopping) log.warn(`this member was removed from its cluster; its data stay in ${config.dataDir}`);
           this.#member.isRemoved = true;
-          this.#endWith(0);
+          this.#beginStop();
         },
         enqueue: (input) => {
           catchingUp.heard(input);
@@ -177,7 +188,7 @@ export class RunningMember {
 
   /** Serves until `signal` tells it to stop. Resolves with the exit code. */
   async run(signal: AbortSignal): Promise<number> {
-    const stop = (): void => this.#endWith(0);
+    const stop = (): void => this.#beginStop();
     this.#loop.start(this.#node);
     try {
       const { config, log, peerPort, booted, doors } = this.#parts;
@@ -187,9 +198,14 @@ export class RunningMember {
       await nextTurn();
       await this.space.measure();
       this.#hurryIfAlone();
+      this.#integrity.scrubber.start();
       this.#every(this.space.everyMs, () => void this.space.measure());
       const news = new LeaderNews(this.#node.raft, this.#nodeMetrics, log, this.#memberNews, peerPort.peers);
-      this.#every(leaderEveryMs, () => news.look());
+      const healthLog = new HealthLog(log.part('health'), this.#member);
+      this.#every(leaderEveryMs, () => {
+        news.look();
+        healthLog.update(performance.now());
+      });
       const isStopping = (): boolean => signal.aborted || this.#stopping;
       await untilAdded(booted, this.#node, isStopping);
       await bumpRevision(config, this.#member, log, isStopping);
@@ -233,6 +249,7 @@ export class RunningMember {
 
   #ready(): void {
     this.#member.isPublished = true;
+    if (this.#parts.booted.foundDamage) void this.#parts.peerPort.peers.reportDiskDamage();
     void this.#logins.syncTokenActivity();
     // etcd's words, which scripts wait for.
     this.#parts.log.info('ready to serve client requests');
@@ -243,31 +260,12 @@ export class RunningMember {
     this.#timers.push(setInterval(step, periodMs));
   }
 
-  /**
-   * V4: a follower needs a snapshot and our image is damaged. The state in memory is intact, and a restart rebuilds the image. But while no
-   * other member can lead, that memory may be the last intact copy, so this member keeps running.
-   */
-  async #retire(damage: ImageUnreadable): Promise<void> {
-    const { log } = this.#parts;
-    if (this.#stopping || performance.now() - this.#retiredAtMs < retireEveryMs) return;
-    this.#retiredAtMs = performance.now();
-    log.error('no snapshot can be sent', { error: damage });
-    if (!(await handOver(this.#node, this.#member, log))) {
-      log.error(
-        'this member goes on with the damaged image: no other can lead, and its state may be the last whole one',
-      );
-    } else if (!this.#stopping) {
-      process.stderr.write(`leasehold: ${damage.message}\n`);
-      this.#endWith(1);
-    }
-  }
-
   /** Begins an orderly stop, once. */
-  #endWith(code: number): void {
+  #beginStop(): void {
     if (this.#stopping) return;
     this.#stopping = true;
     this.#stop().then(
-      () => this.#end(code),
+      () => this.#end(0),
       (error: unknown) => {
         this.#parts.log.error('stopping failed', { error });
         this.#end(1);
@@ -279,6 +277,8 @@ export class RunningMember {
   async #stop(): Promise<void> {
     const { log, booted, peerPort } = this.#parts;
     log.info('stopping');
+    await this.#integrity.untilSafeToStop(this.#member);
+    const scrubbed = this.#integrity.scrubber.stop();
     const ending = new Ending(log);
     await ending.waitFor('another member to lead', handOver(this.#node, this.#member, log));
     const drained = Promise.all(this.#listeners.map(({ listener }) => listener.close(drainMsMax)));
@@ -288,7 +288,10 @@ export class RunningMember {
     this.#listeners.length = 0;
     this.#loop.stop();
     await ending.waitFor('the other members', peerPort.peers.close());
-    await ending.waitFor('the disk of --data-dir', booted.disks.close());
+    await ending.waitFor(
+      'the disk of --data-dir',
+      scrubbed.then(() => booted.disks.close()),
+    );
     log.info('stopped');
   }
 

@@ -40,6 +40,7 @@ export interface ServedMemberOptions extends Omit<MemberOptions, 'newLeaseId' | 
   readonly clusterId: bigint;
   /** Timeout of a request without a deadline (etcd: 5 s + 2 election timeouts). */
   readonly requestTimeoutMs: number;
+  readonly diskDamage?: () => string | undefined;
   readonly upkeep: Pick<Upkeep, 'defragment' | 'snapshot'>;
   /** Both as in `Member`; by default there is nothing to tell. */
   readonly reportOf?: Member['reportOf'];
@@ -67,6 +68,7 @@ export class ServedMember implements Member {
   readonly #node: Node;
   readonly #clusterId: bigint;
   readonly #requestTimeoutMs: number;
+  readonly #diskDamage: ServedMemberOptions['diskDamage'];
   readonly #upkeep: ServedMemberOptions['upkeep'];
   readonly #largeWrites: LargeWrites;
   readonly #afterTurn = new AfterTurn();
@@ -77,6 +79,7 @@ export class ServedMember implements Member {
     this.#node = node;
     this.#clusterId = options.clusterId;
     this.#requestTimeoutMs = options.requestTimeoutMs;
+    this.#diskDamage = options.diskDamage;
     this.#upkeep = options.upkeep;
     this.#onUnavailable = () => options.onUnavailable();
     this.hub = node.hub;
@@ -249,6 +252,7 @@ export class ServedMember implements Member {
       sizeBytes: machine.sizeBytes,
       quotaBytes: shownQuota(this.#node.options.quotaBytes),
       alarms: this.#alarms(),
+      diskDamage: this.#diskDamage?.(),
     };
   }
 

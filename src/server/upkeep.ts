@@ -1,22 +1,29 @@
 /**
  * Maintenance of this member's image: defragmenting it, and a snapshot file of it. Both first write all applied state to the image, without
- * blocking turns. An image error concerns this member only: it is logged, and the caller learns that another member may do better. A
+ * blocking turns. If the image is damaged, the snapshot comes from memory, and the repair takes the place of defragmenting. A
  * snapshot includes all that was acknowledged before the request, even right after a start, while the log is still being applied.
  */
-import type { MemberDisks } from '../disk/member-disks.ts';
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { BootedRest } from '../disk/boot.ts';
 import type { BarrierAnswer } from '../node/answer.ts';
 import type { Node } from '../node/node.ts';
 import type { Log } from '../ops/log.ts';
 import type { MemberSnapshot } from '../services/member.ts';
 import type { Index } from '../store/entry.ts';
 import { type RpcError, rpcError, UnavailableError } from '../wire/errors.ts';
+import type { DiskIntegrity } from './disk-integrity.ts';
 
 /** Interval between checks of the applied index. */
 const lookEveryMs = 20;
 
+interface Storage extends Pick<BootedRest, 'disks' | 'repair'> {
+  readonly integrity: DiskIntegrity;
+}
+
 export class Upkeep {
   readonly #node: Node;
-  readonly #disks: MemberDisks;
+  readonly #storage: Storage;
   readonly #log: Log;
   readonly #timed: (work: Promise<boolean>) => Promise<boolean>;
   /** Last and commit index of the log at the start. Only a leader knows which entries beyond the commit index count. */
@@ -26,9 +33,9 @@ export class Upkeep {
   #tidying: Promise<void> | undefined;
 
   /** Call before the first turn of `node`. `timed` measures the defragmenting. */
-  constructor(node: Node, disks: MemberDisks, log: Log, timed: (work: Promise<boolean>) => Promise<boolean>) {
+  constructor(node: Node, storage: Storage, log: Log, timed: (work: Promise<boolean>) => Promise<boolean>) {
     this.#node = node;
-    this.#disks = disks;
+    this.#storage = storage;
     this.#log = log;
     this.#timed = timed;
     this.#lastAtStart = node.raft.lastIndex;
@@ -47,7 +54,7 @@ export class Upkeep {
     await this.#applied(endMs);
     await this.#flushed(endMs - performance.now());
     try {
-      const { totalBytes, pieces, close } = await this.#disks.openSnapshotFile();
+      const { totalBytes, pieces, close } = await this.#storage.repair.openSnapshotFile();
       return { totalBytes, pieces: this.#guarded(pieces()), close };
     } catch (error) {
       throw this.#unreadable(error);
@@ -78,9 +85,9 @@ export class Upkeep {
   async #tidied(): Promise<void> {
     const startMs = performance.now();
     try {
-      const isClean = await this.#timed(this.#disks.compactImage());
+      const isClean = await this.#timed(this.#compactOrRepair());
       const fields = { tookMs: Math.round(performance.now() - startMs) };
-      const why = 'the disk lacks room, or a file is damaged; free some space, let backups end, and try again';
+      const why = 'the disk lacks space; free some space, let backups end, and try again';
       if (isClean) this.#log.info('defragmented the image', fields);
       else this.#log.warn(`defragmented only a part of the image: ${why}`, fields);
     } catch (error) {
@@ -90,10 +97,28 @@ export class Upkeep {
     }
   }
 
+  /** Returns whether all unused space was freed. */
+  async #compactOrRepair(): Promise<boolean> {
+    const { disks, integrity } = this.#storage;
+    // Files that a pass still reads are deleted only when it ends.
+    void integrity.scrubber.finishPass();
+    const { current } = disks;
+    try {
+      const isClean = current.damage === undefined && (await disks.compactImage());
+      if (current.damage === undefined) return isClean;
+    } catch (error) {
+      if (current.damage === undefined) throw error;
+    }
+    await integrity.repair.attempt();
+    if (disks.current === current) throw new Error(integrity.repair.status);
+    return true;
+  }
+
   async *#guarded(pieces: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
     try {
       yield* pieces;
     } catch (error) {
+      this.#storage.integrity.scrubber.request();
       throw this.#unreadable(error);
     }
   }
@@ -103,16 +128,15 @@ export class Upkeep {
     return rpcError('imageUnreadable');
   }
 
-  #flushed(timeoutMs: number): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new UnavailableError('timedOut')), timeoutMs);
-      this.#node.enqueue({
-        type: 'flushImage',
-        reply: () => {
-          clearTimeout(timer);
-          resolve();
-        },
-      });
-    });
+  /** Waits until the image has all applied state, or is known to be damaged: a repair holds back its writes. */
+  async #flushed(timeoutMs: number): Promise<void> {
+    const endMs = performance.now() + timeoutMs;
+    const flushed = new Promise<true>((resolve) =>
+      this.#node.enqueue({ type: 'flushImage', reply: () => resolve(true) }),
+    );
+    while (this.#storage.disks.current.damage === undefined) {
+      if (await Promise.race([flushed, sleep(lookEveryMs, false)])) return;
+      if (performance.now() >= endMs) throw new UnavailableError('timedOut');
+    }
   }
 }

@@ -88,5 +88,6 @@ export function maintenanceService(member: Member, onBug: (error: unknown) => vo
 export function statusErrors(status: MemberStatus, { withheld }: Member): readonly string[] {
   const unled = status.leader === NO_MEMBER ? [errorText('noLeader')] : [];
   const stateless = withheld === 'noLeader' ? ['leasehold: this member waits for the state of another'] : [];
-  return [...unled, ...stateless, ...status.alarms.map(alarmText)];
+  const damaged = status.diskDamage === undefined ? [] : [`leasehold: ${status.diskDamage}`];
+  return [...unled, ...stateless, ...damaged, ...status.alarms.map(alarmText)];
 }

@@ -105,6 +105,8 @@ export interface MemberStatus {
   readonly quotaBytes: number;
   /** Alarms of all members, in this member's applied state, ascending by member. */
   readonly alarms: readonly RaisedAlarm[];
+  /** Damage to this member's data directory that is not repaired yet, and the state of the repair. */
+  readonly diskDamage?: string | undefined;
 }
 
 /** The pieces of a header; `revision` is the newest applied one. */

@@ -9,6 +9,7 @@ import type { MemberId } from '../store/entry.ts';
 import type { RaisedAlarm } from './alarm-record.ts';
 import type { Alarm, AlarmKind, Command } from './command.ts';
 import { grows } from './growth.ts';
+import type { Unsealed } from './image-fields.ts';
 import { ImageQueue } from './image-queue.ts';
 import { alarmsRecord } from './image-records.ts';
 import { type Refused, refused } from './kv.ts';
@@ -64,7 +65,12 @@ export class Alarms {
 
   /** Whether the alarms match their sum. */
   get isSound(): boolean {
-    return isSumOf(this.records.sum, this.#recorded ? [alarmsRecord(this.#raised)] : []);
+    return isSumOf(this.records.sum, this.allRecords());
+  }
+
+  /** All current image records. */
+  allRecords(): Unsealed[] {
+    return this.#recorded ? [alarmsRecord(this.#raised)] : [];
   }
 
   /** Restores the alarms from an image. */

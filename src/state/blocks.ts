@@ -7,6 +7,7 @@
 import { assert } from '../base/assert.ts';
 import { Viewed, wordsBytesMax } from '../base/viewed.ts';
 import { apartWord, Block, FIRST_WORD, FLAG, flagsAt, roomFor, valueLengthAt, wordsAt } from './block.ts';
+import type { BlocksSnapshot } from './blocks-snapshot.ts';
 import { type KeySlot, KeyVersion, UNKNOWN_SLOT, type VersionContent } from './key-version.ts';
 import type { VersionRecord } from './version-record.ts';
 import { wordsOf, wordsOfRecord, writeRecord, writeVersion } from './version-writer.ts';
@@ -25,6 +26,8 @@ const blockBytesMin = 16 * 1024;
 const deletionHeadBytesMax = 40;
 
 export class Blocks {
+  /** Snapshots in use. */
+  readonly snapshots = new Set<BlocksSnapshot>();
   /** By number; undefined while a number is unused. */
   readonly #blocks: (Block | undefined)[] = [];
   readonly #unused: number[] = [];
@@ -97,6 +100,7 @@ export class Blocks {
     const largeBytes = (flags & FLAG.apart) === 0 ? 0 : valueLengthAt(block.words, at);
     const size = wordsAt(block, at) * 4 + largeBytes;
     assert((flags & FLAG.freed) === 0, 'K6: a version is freed once');
+    for (const snapshot of this.snapshots) snapshot.freed(block, at);
     block.words[at + 2] = (((flags | FLAG.freed) << 24) | ((block.words[at + 2] as number) & 0xff_ffff)) >>> 0;
     block.usedBytes -= size;
     block.freedBytes += size;

@@ -4,7 +4,8 @@
  * leases themselves. Invariant: D3.
  */
 import { assert } from '../base/assert.ts';
-import type { ImageOp } from '../store/image.ts';
+import { Viewed } from '../base/viewed.ts';
+import type { ImageOp, ImageRecord } from '../store/image.ts';
 import { CRC_BYTES } from './image-fields.ts';
 import {
   LEASE_BYTES,
@@ -15,9 +16,13 @@ import {
   writeChecksum,
   writeLeasePageHead,
 } from './image-records.ts';
+import { UnsealedRecord } from './unsealed-record.ts';
 
 /** Size of a page without leases. */
 const EMPTY_PAGE_BYTES = LEASE_PAGE_HEAD_BYTES + CRC_BYTES;
+
+/** Writes the lease in a slot, or returns false if there is none. */
+type WriteLease = (slot: number, bytes: Buffer, at: number) => boolean;
 
 export class LeasePages {
   /** Number of leases in each page. */
@@ -52,11 +57,8 @@ export class LeasePages {
     this.#count(pageOf(slot), 1);
   }
 
-  /**
-   * Returns one operation for each changed page and clears the changes. `write` writes the lease in a slot, or returns false if there is
-   * none.
-   */
-  drain(write: (slot: number, bytes: Buffer, at: number) => boolean): readonly ImageOp[] {
+  /** Returns one operation for each changed page and clears the changes. */
+  drain(write: WriteLease): readonly ImageOp[] {
     const ops: ImageOp[] = [];
     // One buffer for all pages.
     const bytes = Buffer.allocUnsafeSlow(this.#pendingBytes);
@@ -67,16 +69,7 @@ export class LeasePages {
         ops.push({ key: leasePageKey(page), value: undefined });
         continue;
       }
-      let slots = 0;
-      let at = start + LEASE_PAGE_HEAD_BYTES;
-      for (let i = 0; i < LEASES_PER_PAGE; i++) {
-        if (!write(page * LEASES_PER_PAGE + i, bytes, at)) continue;
-        slots |= 1 << i;
-        at += LEASE_BYTES;
-      }
-      const end = at + CRC_BYTES;
-      assert(end === start + this.#bytesOf(page), 'D3: a page holds as many leases as were counted');
-      writeLeasePageHead(bytes, start, page, slots);
+      const end = this.#writePage(page, write, bytes, start);
       writeChecksum(bytes, start, end);
       const keyEnd = start + LEASE_PAGE_KEY_BYTES;
       ops.push({ key: bytes.subarray(start, keyEnd), value: bytes.subarray(keyEnd, end) });
@@ -85,6 +78,33 @@ export class LeasePages {
     this.#dirty = [];
     this.#pendingBytes = 0;
     return ops;
+  }
+
+  /** Copies all pages that hold leases, in key order. Checksums are computed when the records are read. */
+  copyAll(write: WriteLease): ImageRecord[] {
+    const pages = [...this.#counts.keys()].filter((page) => this.#counts[page] !== 0);
+    const buffer = new Viewed(Buffer.allocUnsafeSlow(pages.reduce((sum, page) => sum + this.#bytesOf(page), 0)));
+    let end = 0;
+    return pages.map((page) => {
+      const start = end;
+      end = this.#writePage(page, write, buffer.bytes, start);
+      return new UnsealedRecord(buffer, start, LEASE_PAGE_KEY_BYTES, end);
+    });
+  }
+
+  /** Writes a page except for its checksum, and returns its end. */
+  #writePage(page: number, write: WriteLease, bytes: Buffer, start: number): number {
+    let slots = 0;
+    let at = start + LEASE_PAGE_HEAD_BYTES;
+    for (let i = 0; i < LEASES_PER_PAGE; i++) {
+      if (!write(page * LEASES_PER_PAGE + i, bytes, at)) continue;
+      slots |= 1 << i;
+      at += LEASE_BYTES;
+    }
+    const end = at + CRC_BYTES;
+    assert(end === start + this.#bytesOf(page), 'D3: a page holds as many leases as were counted');
+    writeLeasePageHead(bytes, start, page, slots);
+    return end;
   }
 
   #touch(slot: number, added: -1 | 0 | 1): void {

@@ -10,7 +10,7 @@ import { Float64Column } from '../base/columns.ts';
 import { IdTable, NO_SLOT } from '../base/id-table.ts';
 import type { Sequence } from '../base/pages.ts';
 import { finish, type Steps } from '../base/steps.ts';
-import type { ImageOp } from '../store/image.ts';
+import type { ImageOp, ImageRecord } from '../store/image.ts';
 import type { LeaseId } from './command.ts';
 import { RecordSum } from './digest.ts';
 import { leaseQuotaBytes } from './growth.ts';
@@ -217,6 +217,11 @@ export class Lessor {
   /** Image operations for changes since the last call: one per page of leases. */
   drainImageOps(): readonly ImageOp[] {
     return this.#pages.drain(this.#writeLiveAt);
+  }
+
+  /** A copy of all leases as image records, in key order. */
+  allRecords(): ImageRecord[] {
+    return this.#pages.copyAll(this.#writeLiveAt);
   }
 
   /** Restores a page of an image, in ascending order. Returns false if a lease is out of bounds or exists. `restored` sets the sum. */

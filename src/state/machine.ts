@@ -40,6 +40,7 @@ import { findKey, read, reading } from './reads.ts';
 import { Recount } from './recount.ts';
 import { Revisions } from './revision.ts';
 import { type StateCounters, stateDigest } from './state-digest.ts';
+import { StateSnapshot } from './state-snapshot.ts';
 import { isReadOnly, readingTxn } from './txn.ts';
 
 export type { LeaseObserver } from './lease.ts';
@@ -241,6 +242,15 @@ export class Machine {
     const ops = new PackedOps([partOf(this.lessor.drainImageOps()), ...queued, partOf([meta])]);
     this.#taken = { index: appliedIndex, revision: this.revision };
     return { ops, appliedIndex, newFrom };
+  }
+
+  /** The complete image of the current state. Copies leases, but not keys or values. Close it. */
+  snapshot(): StateSnapshot {
+    assert(this.isWhole, 'D3: a snapshot holds whole entries');
+    const { appliedIndex, appliedTerm, lessor } = this;
+    const meta = metaRecord({ ...this.#counters(), appliedIndex, appliedTerm, digest: this.digest() });
+    const others = [this.published, this.alarms, this.users, this.numbers].flatMap((part) => part.allRecords());
+    return new StateSnapshot([sealed(meta), ...lessor.allRecords()], lessor.keys.blocks, others.map(sealed));
   }
 
   /** Restores the meta record's values; false if the sweep's position is impossible. For `MachineLoader`, like the next method. */

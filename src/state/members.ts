@@ -3,6 +3,7 @@
  */
 import type { MemberId } from '../store/entry.ts';
 import type { Publish } from './command.ts';
+import type { Unsealed } from './image-fields.ts';
 import { ImageQueue } from './image-queue.ts';
 import { type MemberRecord, memberRecord } from './image-records.ts';
 import { isSumOf } from './recount.ts';
@@ -36,7 +37,12 @@ export class Members {
 
   /** Whether the members match their sum. */
   get isSound(): boolean {
-    return isSumOf(this.records.sum, this.list().map(memberRecord));
+    return isSumOf(this.records.sum, this.allRecords());
+  }
+
+  /** All current image records. */
+  allRecords(): Unsealed[] {
+    return this.list().map(memberRecord);
   }
 
   /** Restores a member from an image. */

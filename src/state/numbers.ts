@@ -4,6 +4,7 @@
  */
 
 import { bumpDataFormat, extrasDataFormat } from '../base/data-format.ts';
+import type { Unsealed } from './image-fields.ts';
 import { ImageQueue } from './image-queue.ts';
 import { numberRecord } from './image-records.ts';
 import { isSumOf } from './recount.ts';
@@ -49,10 +50,12 @@ export class Numbers {
 
   /** Whether they match their sum. */
   get isSound(): boolean {
-    return isSumOf(
-      this.records.sum,
-      Array.from(this.#values, ([id, value]) => numberRecord(id, value)),
-    );
+    return isSumOf(this.records.sum, this.allRecords());
+  }
+
+  /** All current image records. */
+  allRecords(): Unsealed[] {
+    return Array.from(this.#values, ([id, value]) => numberRecord(id, value));
   }
 
   /** Restores one from an image. */

@@ -273,17 +273,13 @@ export class WalTail {
   }
 
   #creation(number: number, sizeBytes: number): WalStep & { readonly type: 'create' } {
-    const { identity, salt } = this.#state;
     // The first page holds the head and a group, the last one the seal.
     const wholeBytes = Math.max(wholePages(sizeBytes), 2 * PAGE_BYTES);
-    const head = encodeSegmentHead({
-      clusterId: identity.clusterId,
-      memberId: identity.memberId,
-      generation: identity.generation,
-      salt,
-      number,
-      sizeBytes: wholeBytes,
-    });
-    return { type: 'create', segment: number, sizeBytes: wholeBytes, head };
+    return { type: 'create', segment: number, sizeBytes: wholeBytes, head: this.headOf(number, wholeBytes) };
+  }
+
+  /** The first sector of a segment of this log. */
+  headOf(number: number, sizeBytes: number): Buffer {
+    return encodeSegmentHead({ ...this.#state.identity, salt: this.#state.salt, number, sizeBytes });
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Disks that fill up, or go bad, below running members: growth is refused before the disk refuses, what makes room goes on, and a
- * write that fails, or an image that cannot be read, ends the member with nothing lost. Real processes; on a real small file system
+ * write that fails ends the member with nothing lost. Real processes; on a real small file system
  * where the test may mount one. S1, S4, S5, V4.
  * @module-tag slow
  */
@@ -265,7 +265,7 @@ test('S4: an image that cannot be written for want of space: exit 1, no further 
   for (const key of acknowledged) expect(await again.count(key)).toBe(1);
 });
 
-test('V4: a leader whose image is damaged while it runs hands over and ends; the next start gets it from the others', {
+test('V4: a leader whose image is damaged while it runs repairs it, and a follower gets its snapshot', {
   timeout: 240_000,
 }, async () => {
   const cluster = await start({});
@@ -281,18 +281,15 @@ test('V4: a leader whose image is damaged while it runs hands over and ends; the
   expect(damageImage(disksOf(leader).image)).toBeGreaterThan(0);
 
   late.start();
-  await see(() => !leader.running, 'the leader ends', 60_000);
-  expect(leader.exits).toEqual(['1']);
-  const told = leader.logTail(1_000).split('\n');
-  const last = told.filter((line) => !line.startsWith('{'));
-  expect(last).toHaveLength(1);
-  expect(last[0]).toMatch(/^leasehold: .*\/image: the image is damaged \(.*\); the next start rebuilds it/);
-  expect(leader.logTail(1_000)).toContain('handed leadership over');
-  await see(async () => (await cluster.leader()) !== leader, 'another one leads');
+  await see(() => leader.logTail(1_000).includes('repaired the data directory'), 'the leader has repaired it', 60_000);
+  await cluster.ready(120_000);
+  expect(late.logTail(1_000)).toContain('receiving a snapshot');
+  expect(leader.exits).toEqual([]);
 
+  await leader.stop('SIGKILL');
   leader.start();
   await cluster.ready(120_000);
-  expect(leader.logTail(1_000)).toMatch(/image is lost \(.*\); it is rebuilt from another member/);
+  expect(leader.logTail(1_000)).not.toContain('is lost');
   expect((await settledDigests(cluster)).size).toBe(1);
   const back = callerOf(leader);
   expect(await insist(() => back.count('large/', 'large/~'))).toBe(100);

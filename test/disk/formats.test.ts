@@ -134,8 +134,8 @@ describe('IDENTITY', () => {
     await writeLog(disks, group(last + 1));
     expect(steps).toEqual([]);
     const formats: number[] = [];
-    const write = disks.wal.write.bind(disks.wal);
-    disks.wal.write = (entry, done) => {
+    const write = disks.current.wal.write.bind(disks.current.wal);
+    disks.current.wal.write = (entry, done) => {
       formats.push(disks.identity.dataFormat);
       write(entry, done);
     };

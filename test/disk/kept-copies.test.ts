@@ -12,7 +12,6 @@ import { type DataPaths, dataPaths, memberPaths } from '../../src/disk/data-path
 import { isThere } from '../../src/disk/durable.ts';
 import { readIdentity, writeIdentity } from '../../src/disk/identity.ts';
 import * as tables from '../../src/disk/image-load.ts';
-import { markDamaged } from '../../src/disk/version-files/damage.ts';
 import { initialLog, initialMembership } from '../../src/raft/membership.ts';
 import type { SnapshotHead } from '../../src/raft/message.ts';
 import { bytesBelow } from './bytes-below.ts';
@@ -138,20 +137,17 @@ describe('a lost image whose log was cut', () => {
     });
   });
 
-  test('alone, with a damaged checksum that a reader has found: the error names the way out, and that works', async () => {
+  test('alone, with a damaged checksum over intact records: it starts, even with the DAMAGED marker of 0.2.0', async () => {
     const paths = await cutMember(true, versionFilesDataFormat);
     const { image } = generationOf(paths);
     const file = join(image, '000001.versions');
     const bytes = await readFile(file);
     await writeFile(file, bytes.fill(0, bytes.readUInt32BE(0), bytes.readUInt32BE(0) + 4));
-    await markDamaged(image);
-    const mark = join(image, 'DAMAGED');
-    await expect(boot(paths)).rejects.toThrow(`${mark} made this start check every checksum: it may start once`);
-    await rm(mark);
+    await writeFile(join(image, 'DAMAGED'), '');
     expect(await stateAfterBoot(await boot(paths))).toEqual({ digest: paths.digest, index: lastIndex });
   });
 
-  test('alone, with a damaged record: the start that finds it does not blame its own mark', async () => {
+  test('alone, with a damaged record: the start is refused', async () => {
     const paths = await cutMember(true, versionFilesDataFormat);
     const file = join(generationOf(paths).image, '000001.versions');
     const bytes = await readFile(file);

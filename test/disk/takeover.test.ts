@@ -86,17 +86,17 @@ test('who has lost the directory puts no spare in the place of a segment', async
       isFull && path.endsWith('003.wal.new') ? done(noSpace, -1) : realWalCalls.open(path, flags, mode, done),
   };
   const { disks, identity } = await boot(paths, { logs: fsLogDisk({ segmentBytes, calls }) });
-  for (let index = 2; index < 20 && !disks.wal.spaceLow; index++) {
+  for (let index = 2; index < 20 && !disks.current.wal.spaceLow; index++) {
     await writeLog(disks, { hardState: undefined, entries: [entryAt(index)] });
     await pause(20);
   }
-  expect(disks.wal.spaceLow).toBe(true);
+  expect(disks.current.wal.spaceLow).toBe(true);
   const theirs = join(generationOf(paths).log, segmentName(3));
   await writeIdentity(memberPaths(paths.member).identity, nextBoot(identity));
   await writeFile(theirs, 'entries of the new owner');
   isFull = false;
   await expect
-    .poll(() => (disks.wal as FsWal).failed?.message, { timeout: 10_000 })
+    .poll(() => (disks.current.wal as FsWal).failed?.message, { timeout: 10_000 })
     .toContain('another process has taken');
   await disks.close();
   expect(await readFile(theirs, 'latin1')).toBe('entries of the new owner');

@@ -20,7 +20,7 @@ test('a snapshot that did not arrive is not tried again at once, and its image i
     },
   };
   const parts = {
-    disks: { openSnapshot: () => Promise.resolve(source).finally(() => open++) },
+    repair: { openSnapshot: () => Promise.resolve(source).finally(() => open++) },
     peers: { sendSnapshot: () => Promise.resolve({ ok: false, why: 'refused', bytes: 0 }) },
     log: { info: () => undefined, warn: () => undefined },
     enqueue: (input: Input) => inputs.push(input),
@@ -38,10 +38,9 @@ test('the node hears that its image is damaged, whether that shows at once or wh
   for (const openSnapshot of [() => Promise.reject(damage), () => Promise.resolve(source)]) {
     const input = await new Promise<Input>((enqueue) => {
       const parts = {
-        disks: { openSnapshot },
+        repair: { openSnapshot },
         peers: { sendSnapshot: () => Promise.resolve({ ok: false, why: 'damaged', bytes: 0 }) },
-        log: { info: () => undefined },
-        imageDamaged: () => undefined,
+        log: { info: () => undefined, warn: () => undefined },
         enqueue,
       } as unknown as HostPortsParts;
       hostPorts(parts).snapshots.send(2n, 2);

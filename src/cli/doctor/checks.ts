@@ -42,7 +42,14 @@ export function findings(
   silent: readonly Silent[],
   nowSeconds: number,
 ): readonly Finding[] {
-  const all = [answering(members, silent), states(members), alarms(members), versions(members), clocks(members)];
+  const all = [
+    answering(members, silent),
+    states(members),
+    diskDamage(members),
+    alarms(members),
+    versions(members),
+    clocks(members),
+  ];
   for (const { check, fix, measure, unit, max } of measured) {
     const worst = highest(members, measure);
     if (worst === undefined) continue;
@@ -160,6 +167,17 @@ function states(members: readonly Examined[]): Finding | undefined {
     ok: false,
     says: waiting.map(({ name }) => `${name} waits for the state of another member`).join('; '),
     fix: 'the leader sends it by itself; if this lasts, see the logs of both, and check that each reaches the other',
+  };
+}
+
+function diskDamage(members: readonly Examined[]): Finding | undefined {
+  const damaged = members.filter(({ metrics }) => metrics.value('leasehold_disk_damaged') === 1);
+  if (damaged.length === 0) return undefined;
+  return {
+    check: 'disk damage',
+    ok: false,
+    says: damaged.map(({ name }) => `the data directory of ${name} is damaged`).join('; '),
+    fix: 'do not restart the member: it repairs itself from memory. If this lasts, save a snapshot and free disk space; leasectl endpoint status shows the cause',
   };
 }
 

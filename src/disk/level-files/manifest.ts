@@ -21,22 +21,37 @@ export interface Table {
 /** LevelDB's current tables by file name; or the `named` ones, which it has had since it was opened. Rejects at a wrong checksum. */
 export async function tablesInUse(directory: string, named?: ReadonlySet<string>): Promise<Map<string, Table>> {
   const current = await readFile(join(directory, 'CURRENT'), 'latin1');
-  const tables = new Map<string, Table>();
+  const edits = recordsOf(await readFile(join(directory, current.trim())), 'checksums');
+  return (await parseManifest(edits, named)).tables;
+}
+
+export interface Manifest {
+  readonly tables: Map<string, Table>;
+  /** The oldest log whose records are not in tables yet. */
+  logNumber: number;
+}
+
+/** `named` as for `tablesInUse`. */
+export async function parseManifest(edits: Iterable<Buffer>, named?: ReadonlySet<string>): Promise<Manifest> {
+  const manifest: Manifest = { tables: new Map(), logNumber: 0 };
   const pauses = new Pauses(editBytesPerStep);
-  for (const edit of recordsOf(await readFile(join(directory, current.trim())), true)) {
-    applyEdit(edit, tables, named);
+  for (const edit of edits) {
+    applyEdit(edit, manifest, named);
     if (pauses.due(edit.length)) await new Promise(setImmediate);
   }
-  return tables;
+  return manifest;
 }
 
 /** Applies one change of the list: numbers and keys, each after a tag for its kind. */
-function applyEdit(edit: Buffer, tables: Map<string, Table>, named: ReadonlySet<string> | undefined): void {
+function applyEdit(edit: Buffer, manifest: Manifest, named: ReadonlySet<string> | undefined): void {
+  const { tables } = manifest;
   const reader = new VarintReader(edit, 0, edit.length);
   while (!reader.finished) {
     const tag = reader.varint();
     if (tag === 1) {
       reader.bytes(reader.varint());
+    } else if (tag === 2) {
+      manifest.logNumber = reader.varint() ?? 0;
     } else if (tag === 5) {
       reader.varint();
       reader.bytes(reader.varint());

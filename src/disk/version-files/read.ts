@@ -7,10 +7,12 @@ import { workOfValue } from '../../base/steps.ts';
 import { readUint64, readWord } from '../../state/image-fields.ts';
 import type { ImagePiece, ImageRecord } from '../../store/image.ts';
 import type { RecordPack } from '../../store/record-pack.ts';
+import type { ReadFile } from '../durable.ts';
 import { FileReader } from '../file-reader.ts';
+import { describeReadError } from '../scrub/read-error.ts';
 import { inSlices, TimeSlice } from '../time-slice.ts';
 import { CatalogReader, fileName, isOfCatalog, type ListedFile, POSITION_BYTES } from './catalog.ts';
-import { isMarkedDamaged, markDamaged, VersionFileDamage } from './damage.ts';
+import { VersionFileDamage } from './damage.ts';
 import { type FileBytes, FileWindow, ShortFile, wholeFile } from './file-bytes.ts';
 import { RunReader } from './runs.ts';
 
@@ -31,45 +33,36 @@ type Positions = ReadonlySet<ReturnType<typeof positionAt>>;
 
 /**
  * For a start, as its reads block: passes the records, and returns whether all were taken. `isDigested`: the caller uses none before
- * their sum matches the image's digest. That covers every record of a file without swept ones, which then needs no second check,
- * unless a reader has found damage.
+ * their sum matches the image's digest. That covers every record of a file without swept ones, which then needs no second check.
  */
 export async function passVersions(
   { directory, files }: ListedFiles,
   take: TakePack,
   isDigested = false,
 ): Promise<boolean> {
-  const checksAll = !isDigested || (await isMarkedDamaged(directory));
   const slice = new TimeSlice();
   const window = new FileWindow();
-  try {
-    for (const { file, swept } of files) {
-      const name = fileName(file.number);
-      const versions = new LiveVersions(name, window, await positionsOf(swept), checksAll || swept.length > 0);
-      const pass = (): Promise<boolean> => inSlices(versions.passing(take), slice);
-      const passed = window.over(join(directory, name), file.length, pass);
-      if (!(await passed.catch((error: unknown) => Promise.reject(asDamage(name, error))))) return false;
-    }
-    return true;
-  } finally {
+  for (const { file, swept } of files) {
+    const name = fileName(file.number);
+    const versions = new LiveVersions(name, window, await positionsOf(swept), !isDigested || swept.length > 0);
+    const pass = (): Promise<boolean> => inSlices(versions.passing(take), slice);
+    const passed = window.over(join(directory, name), file.length, pass);
+    if (!(await passed.catch((error: unknown) => Promise.reject(asDamage(name, error))))) return false;
   }
+  return true;
 }
 
 /** The records in chunks of limited size, none empty. The reader may keep them. */
-export async function* versionChunks(all: ListedFiles): AsyncGenerator<RecordPack[]> {
-  const reader = new FileReader(all.files.map(({ file }) => join(all.directory, fileName(file.number))));
-  try {
-    for (const listed of all.files) {
-      const versions = await nextVersions(listed, reader);
-      for (let chunk = versions.chunk(); chunk !== undefined; chunk = versions.chunk()) {
-        if (chunk.length > 0) yield chunk;
-        // Nothing else here waits.
-        await new Promise(setImmediate);
-      }
+export async function* versionChunks({ directory, files }: ListedFiles, read?: ReadFile): AsyncGenerator<RecordPack[]> {
+  const pathOf = ({ file }: ListedFile): string => join(directory, fileName(file.number));
+  const reader = new FileReader(files.map(pathOf));
+  for (const listed of files) {
+    const versions = await versionsIn(listed, read?.(pathOf(listed)) ?? reader.next());
+    for (let chunk = versions.chunk(); chunk !== undefined; chunk = versions.chunk()) {
+      if (chunk.length > 0) yield chunk;
+      // Nothing else here waits.
+      await new Promise(setImmediate);
     }
-  } catch (error) {
-    if (error instanceof VersionFileDamage) await markDamaged(all.directory);
-    throw error;
   }
 }
 
@@ -77,6 +70,7 @@ export async function* versionChunks(all: ListedFiles): AsyncGenerator<RecordPac
 export async function* withVersions(
   directory: string,
   chunks: AsyncIterable<ImageRecord[]>,
+  read?: ReadFile,
 ): AsyncGenerator<ImagePiece[]> {
   const catalog = new CatalogReader();
   for await (const chunk of chunks) {
@@ -84,25 +78,27 @@ export async function* withVersions(
     if (from !== 0) yield from < 0 ? chunk : chunk.slice(0, from);
     if (from < 0) continue;
     const to = chunk.findLastIndex(isOfCatalog) + 1;
-    yield* versionChunks({ directory, files: chunk.slice(from, to).flatMap((record) => catalog.add(record) ?? []) });
+    yield* versionChunks(
+      { directory, files: chunk.slice(from, to).flatMap((record) => catalog.add(record) ?? []) },
+      read,
+    );
     if (to < chunk.length) yield chunk.slice(to);
   }
 }
 
-/** The file is the reader's next one. */
-async function nextVersions({ file, swept }: ListedFile, reader: FileReader): Promise<LiveVersions> {
+async function versionsIn({ file, swept }: ListedFile, contents: Promise<Buffer>): Promise<LiveVersions> {
   const name = fileName(file.number);
-  const bytes = await reader.next().catch((error: unknown) => Promise.reject(asDamage(name, error)));
+  const bytes = await contents.catch((error: unknown) => Promise.reject(asDamage(name, error)));
   if (bytes.length < file.length) throw asDamage(name, new ShortFile(bytes.length, file.length));
   return new LiveVersions(name, wholeFile(bytes.subarray(0, file.length)), await positionsOf(swept), true);
 }
 
-/** Other errors stay as they are. */
+/** Rethrows other errors. */
 function asDamage(name: string, error: unknown): unknown {
   const { code, message } = error as NodeJS.ErrnoException;
   if (error instanceof ShortFile) return new VersionFileDamage(`${name}: ${message}`);
   if (code === 'ENOENT') return new VersionFileDamage(`${name}: it is missing`);
-  return code === 'EIO' || code === 'EISDIR' ? new VersionFileDamage(`${name}: it cannot be read (${message})`) : error;
+  return new VersionFileDamage(`${name}: ${describeReadError(error)}`);
 }
 
 async function positionsOf(lists: ListedFile['swept']): Promise<Positions> {

@@ -14,7 +14,7 @@ import { VERSION_KEY_BYTES } from '../../state/version-record.ts';
 import type { ImagePiece } from '../../store/image.ts';
 import { sizeOfPiece } from '../../store/joined-record.ts';
 import { RecordPack, SIZE_BYTES } from '../../store/record-pack.ts';
-import { checksumMisfit, VersionFileDamage } from './damage.ts';
+import { VersionFileDamage } from './damage.ts';
 import type { FileBytes } from './file-bytes.ts';
 
 const PAGE_BYTES = 4_096;
@@ -115,7 +115,7 @@ export class RunReader {
     if (this.#checks) {
       file.hold(start, end + CRC_BYTES);
       const sum = crc32(file.room.part(start - file.start, end - file.start));
-      if (sum !== this.#wordAt(end)) throw this.#damage('run', checksumMisfit);
+      if (sum !== this.#wordAt(end)) throw this.#damage('run', 'does not match its checksum');
     }
     this.#at += SIZE_BYTES;
     this.#end = end;

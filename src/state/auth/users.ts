@@ -123,12 +123,13 @@ export class Users {
 
   /** Whether the users match their sum. */
   get isSound(): boolean {
+    return isSumOf(this.records.sum, this.allRecords());
+  }
+
+  /** All current image records. */
+  allRecords(): Unsealed[] {
     const settings = this.#recorded ? [settingsRecord(this.#settings)] : [];
-    return isSumOf(this.records.sum, [
-      ...settings,
-      ...[...this.#users.values()].map(userRecord),
-      ...[...this.#roles.values()].map(roleRecord),
-    ]);
+    return [...settings, ...[...this.#users.values()].map(userRecord), ...[...this.#roles.values()].map(roleRecord)];
   }
 
   /** Restores a record of an image. */

@@ -111,7 +111,6 @@ test('a start finds every flipped byte of a file that it leaves to the digest, a
   for (let at = 0; at < file.readUInt32BE(0); at++) {
     writeFileSync(path, Buffer.from(file).fill((file[at] as number) ^ (1 << (at % 8)), at, at + 1));
     expect(await foundIn(subject.image.directory)).toMatch(/000001.versions: the run at byte 0/);
-    rmSync(join(subject.image.directory, 'DAMAGED'));
   }
 });
 
@@ -120,13 +119,13 @@ function clearChecksum(path: string): void {
   writeFileSync(path, bytes.fill(0, bytes.readUInt32BE(0), bytes.readUInt32BE(0) + 4));
 }
 
-test('a damaged checksum of whole records passes a start, until another reader has found it', async () => {
+test('a damaged checksum of whole records passes every start, but not other readers', async () => {
   const subject = await filled();
   const text = /000002.versions: .* does not match its checksum/;
   clearChecksum(subject.paths[1] as string);
   expect(await subject.reopen()).toBe(subject.machine.digest());
   await expect(openSnapshotFile(subject.image)).rejects.toThrow(text);
-  expect(await subject.reopen()).toMatch(text);
+  expect(await subject.reopen()).toBe(subject.machine.digest());
 });
 
 test('a start checks the checksums of a file with swept versions', async () => {

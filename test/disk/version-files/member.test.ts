@@ -5,7 +5,7 @@
 
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { sharedDataFormat } from '../../../src/base/data-format.ts';
 import { createMember } from '../../../src/disk/data-dir.ts';
 import { type DataPaths, dataPaths, memberPaths } from '../../../src/disk/data-paths.ts';
@@ -93,12 +93,11 @@ test('a member merges nothing once IDENTITY names a later start', async () => {
   await disks.close();
 });
 
-test('the operator hears urgently of a file that a merge cannot read', async () => {
+test('a file that a merge cannot read is reported for repair', async () => {
   const paths = await withTwoFiles();
-  const notice = vi.fn();
-  const { disks } = await boot(paths, { notice });
+  const { disks, repair } = await boot(paths);
   rmSync(join(generationOf(paths).image, '000001.versions'));
   await disks.compactImage();
   await disks.close();
-  expect(notice).toHaveBeenCalledWith(expect.stringContaining('000001.versions: it is missing'), true);
+  expect(repair.damage).toContain('000001.versions: it is missing');
 });

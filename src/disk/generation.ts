@@ -1,0 +1,17 @@
+/** The open log and image of one generation, and what is known about their condition. */
+import type { DiskImage } from './disk-image.ts';
+import type { ClosableWal } from './log-disk.ts';
+import type { LogSuffix } from './log-suffix.ts';
+
+export interface Generation {
+  readonly wal: ClosableWal;
+  readonly suffix: LogSuffix;
+  readonly image: DiskImage;
+  imageFormat: number;
+  /** The first damage found in its files. Only a new generation ends it. */
+  damage?: string;
+  /** The damaged image accepts no more writes, so the log is the only record of later changes. */
+  isImageAbandoned?: boolean;
+  /** A write of the log failed while there was damage. It is never acknowledged (S4). */
+  logFailure?: Error;
+}

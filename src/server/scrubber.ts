@@ -1,0 +1,104 @@
+/** Schedules passes that verify the data directory, and limits their rate. `disk/disk-repair.ts` does the reading. Invariant: S11. */
+import type { Log } from '../ops/log.ts';
+
+const mebibyte = 1024 * 1024;
+/** A scheduled pass reads faster only if it would otherwise take more than half of the interval. */
+const slowBytesPerMs = mebibyte / 2 / 1_000;
+const fastBytesPerMs = (64 * mebibyte) / 1_000;
+/** Shorter delays are accumulated. */
+const delayMsMin = 5;
+const retryMs = 60_000;
+
+export interface ScrubberParts {
+  /** Time between the starts of two passes; 0 turns scrubbing off. */
+  readonly intervalMs: number;
+  readonly log: Pick<Log, 'debug' | 'warn'>;
+  /** Runs one pass, and awaits `throttle` after each read. */
+  scrub(throttle: (bytes: number) => Promise<void>): Promise<void>;
+  /** Approximately how much a pass reads. */
+  sizeBytes(): number;
+  /** Whether a pass should end soon. It keeps the files that it has yet to read from being deleted. */
+  isUrgent(): boolean;
+}
+
+export class Scrubber {
+  /** Unix time at which the last pass ended. The start of the member counts as one, because it reads all data. */
+  completedAtMs = Date.now();
+  readonly #parts: ScrubberParts;
+  #timer: NodeJS.Timeout | undefined;
+  #pass: Promise<void> | undefined;
+  #isFast = false;
+  #isRequested = false;
+  #isStopped = false;
+  #delayMs = 0;
+  #resume: (() => void) | undefined;
+
+  constructor(parts: ScrubberParts) {
+    this.#parts = parts;
+  }
+
+  /** The first pass begins at a random time, so that members that start together do not scrub together. */
+  start(): void {
+    if (this.#pass === undefined && !this.#isRequested)
+      this.#schedule((this.#parts.intervalMs * (1 + Math.random())) / 2);
+  }
+
+  /** Starts a fast pass now. One in progress is finished first, and does not count: it has read some files too early. */
+  request(): void {
+    this.#isRequested = true;
+    if (this.#pass === undefined) this.#schedule(0);
+    else void this.finishPass();
+  }
+
+  /** Speeds up the pass in progress, if there is one, and waits for it. */
+  async finishPass(): Promise<void> {
+    this.#isFast = true;
+    this.#resume?.();
+    await this.#pass;
+  }
+
+  /** Cancels the pass in progress and all later ones. */
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+    return this.finishPass();
+  }
+
+  #schedule(delayMs: number): void {
+    clearTimeout(this.#timer);
+    if (this.#isStopped || this.#parts.intervalMs === 0) return;
+    this.#timer = setTimeout(() => (this.#pass = this.#run()), delayMs).unref();
+  }
+
+  async #run(): Promise<void> {
+    const { intervalMs, log } = this.#parts;
+    const startMs = performance.now();
+    let nextInMs = Math.min(retryMs, intervalMs);
+    this.#isFast = this.#isRequested;
+    this.#isRequested = false;
+    try {
+      await this.#parts.scrub((bytes) => this.#throttle(bytes));
+      const tookMs = Math.round(performance.now() - startMs);
+      this.completedAtMs = Date.now();
+      nextInMs = Math.max(0, intervalMs - tookMs);
+      log.debug('scrubbed the data directory', { tookMs });
+    } catch (error) {
+      if (!this.#isStopped) log.warn('could not scrub the data directory; will retry', { error });
+    }
+    this.#pass = undefined;
+    this.#schedule(this.#isRequested ? 0 : nextInMs);
+  }
+
+  async #throttle(bytes: number): Promise<void> {
+    if (this.#isStopped) throw new Error('the member is stopping');
+    const { intervalMs, sizeBytes, isUrgent } = this.#parts;
+    const bytesPerMs = this.#isFast || isUrgent() ? fastBytesPerMs : slowBytesPerMs;
+    this.#delayMs += bytes / Math.max(bytesPerMs, (2 * sizeBytes()) / intervalMs);
+    if (this.#delayMs < delayMsMin) return;
+    await new Promise<void>((resolve) => {
+      this.#resume = resolve;
+      setTimeout(resolve, this.#delayMs).unref();
+    });
+    this.#delayMs = 0;
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * A member's only reaction to damage on its disk: it keeps serving from memory, reports the damage, and attempts a repair until one
+ * succeeds. `disk/disk-repair.ts` does the writing. Invariant: S10.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { DiskRepair } from '../disk/disk-repair.ts';
+import type { Log } from '../ops/log.ts';
+
+const retryMsMin = 1_000;
+/** Also the interval at which a lasting failure is logged. */
+const retryMsMax = 60_000;
+const progressEveryMs = 5_000;
+const remedy =
+  'do not restart this member, and save a snapshot from it: docs/operate/troubleshooting.md#disk-corruption';
+
+export class SelfRepair {
+  repairs = 0;
+  failures = 0;
+  readonly #disk: Pick<DiskRepair, 'damage' | 'run' | 'writtenBytes'>;
+  readonly #log: Pick<Log, 'info' | 'warn' | 'error'>;
+  #attempt: Promise<void> | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #retryMs = retryMsMin;
+  /** Why the last attempt failed. */
+  #obstacle: string | undefined;
+  #loggedAtMs = 0;
+  #isStopped = false;
+
+  constructor(disk: Pick<DiskRepair, 'damage' | 'run' | 'writtenBytes'>, log: Pick<Log, 'info' | 'warn' | 'error'>) {
+    this.#disk = disk;
+    this.#log = log;
+  }
+
+  /** One line for health checks and status responses; undefined if no damage is known. */
+  get status(): string | undefined {
+    const { damage } = this.#disk;
+    if (damage === undefined) return undefined;
+    const state = this.#obstacle === undefined ? 'a repair is in progress' : `cannot repair it: ${this.#obstacle}`;
+    return `the data directory is damaged (${damage}); ${state}`;
+  }
+
+  found(damage: string): void {
+    this.#log.error('the data directory is damaged; repairing it from memory, so do not restart this member', {
+      damage,
+    });
+    void this.attempt();
+  }
+
+  /** Starts an attempt if one is needed, or joins the one in progress. Never rejects. */
+  async attempt(): Promise<void> {
+    if (this.#disk.damage === undefined) this.#obstacle = undefined;
+    else if (!this.#isStopped) this.#attempt ??= this.#run();
+    await this.#attempt;
+  }
+
+  /**
+   * Resolves when the member may exit: the damage is repaired, or an attempt has failed and `isDispensable` says that its memory is not
+   * the only intact copy.
+   */
+  async stop(isDispensable: () => Promise<boolean>): Promise<void> {
+    if (this.#disk.damage !== undefined) this.#log.warn('shutdown waits for the repair of the data directory');
+    await this.attempt();
+    for (let checks = 0; this.#disk.damage !== undefined && !(await isDispensable()); checks++) {
+      if (checks === 0)
+        this.#log.error(
+          'shutdown is postponed: memory may hold the only intact copy; let the repair succeed, or save a snapshot and send SIGKILL',
+        );
+      await sleep(retryMsMin);
+    }
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+    await this.#attempt;
+  }
+
+  async #run(): Promise<void> {
+    clearTimeout(this.#timer);
+    const startMs = performance.now();
+    const logProgress = (): void =>
+      this.#log.info('repairing the data directory', { writtenBytes: this.#disk.writtenBytes });
+    const progress = setInterval(logProgress, progressEveryMs);
+    try {
+      do await this.#disk.run();
+      while (this.#disk.damage !== undefined);
+      this.repairs++;
+      this.#obstacle = undefined;
+      this.#retryMs = retryMsMin;
+      this.#log.warn('repaired the data directory; check the disk and the kernel log', {
+        tookMs: Math.round(performance.now() - startMs),
+      });
+    } catch (error) {
+      this.#failed(error);
+    } finally {
+      clearInterval(progress);
+      this.#attempt = undefined;
+    }
+  }
+
+  #failed(error: unknown): void {
+    const isFirst = this.#obstacle === undefined;
+    this.failures++;
+    this.#obstacle = error instanceof Error ? error.message : String(error);
+    if (isFirst || performance.now() - this.#loggedAtMs >= retryMsMax) {
+      this.#loggedAtMs = performance.now();
+      this.#log.error(`cannot repair the data directory: ${this.#obstacle}; ${remedy}`);
+    }
+    // Only attempts that have written data are expensive.
+    this.#retryMs = this.#disk.writtenBytes === 0 ? retryMsMin : Math.min(2 * this.#retryMs, retryMsMax);
+    this.#timer = setTimeout(() => void this.attempt(), this.#retryMs).unref();
+  }
+}
