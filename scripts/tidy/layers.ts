@@ -131,13 +131,14 @@ export function checkExamples(sources: readonly Source[]): readonly Problem[] {
     );
 }
 
-/** The reason against a package or Node module. None is allowed inside the purity line, except crc32 in one file. */
+/** The reason against a package or Node module. None is allowed inside the purity line, except crc32 and msgpackr in one file each. */
 function outsideReason(path: string, layer: Layer, one: Import): string | undefined {
   if (!layer.pure) {
     const bare = !one.specifier.startsWith('node:') && isBuiltin(one.specifier);
     return bare ? `Node modules are imported as node:${one.specifier}` : undefined;
   }
   if (one.specifier === 'node:zlib' && path === 'src/base/crc.ts') return undefined;
+  if (one.specifier === 'msgpackr/pack' && path === 'src/state/msgpack.ts') return undefined;
   const what = one.specifier.startsWith('node:') ? 'a Node module' : 'a package';
   return `imports ${what} (${one.specifier}) inside the purity line`;
 }

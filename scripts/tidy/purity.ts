@@ -100,7 +100,7 @@ function mutableReason(source: Source, declaration: ts.VariableDeclaration): str
     const text = value.getText(source.tree);
     if (text === 'new Uint8Array(0)') return undefined;
     // Scratch memory: no call reads what an earlier one has left.
-    const coder = /^new TupleWriter\b/.test(text) && /codec[^/]*\.ts$/.test(source.path);
+    const coder = text.startsWith('new Packr(') && source.path === 'src/state/msgpack.ts';
     const halves = /^new \w+Array\b/.test(text) && source.path === 'src/base/halves.ts';
     return coder || halves ? undefined : `new ${value.expression.getText(source.tree)}(…) without a readonly type`;
   }

@@ -1,7 +1,6 @@
 /**
- * Reads a tuple's values from msgpack bytes one by one, and checks form and type of each. It builds no intermediate lists and guesses no
- * types. It accepts only the few forms that `codec-writer.ts` and its predecessor write, and checks every length against the bytes before
- * it reads. Owns the checks, not the meaning of any field.
+ * Decodes a tuple's values one by one and checks the type and length of each. It accepts only the forms that `msgpack.ts` writes.
+ * msgpackr's decoder does not fit here: it cannot pause within a large transaction, and it builds any value before that can be checked.
  */
 
 import { asBuffer } from '../base/bytes.ts';

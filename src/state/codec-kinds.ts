@@ -1,9 +1,8 @@
 /**
- * Which number each kind of command has in the log, how many fields, and which data format it needs: members that do not read that one
+ * Which number each kind of command has in the log and which data format it needs: members that do not read that one
  * never get it. Keeps D4, D5.
  */
 import { changedMembersDataFormat, dataFormatOfEntry, entryFormats } from '../base/data-format.ts';
-import { authChangeFields } from './auth/change.ts';
 import type { Command } from './command.ts';
 
 /** Numbers on disk and wire: never reused, never renumbered. */
@@ -51,27 +50,3 @@ export function dataFormatOfCommand(command: Command): number {
   const kind = kindOf(command);
   return kind === 'changeMember' ? changedMembersDataFormat : dataFormatOfEntry(entryFormatOf(KIND[kind]));
 }
-
-/** Number of fields of each kind, including the kind itself. */
-export const fieldCount = {
-  grant: 3,
-  revoke: 2,
-  put: 5,
-  deleteRange: 4,
-  txn: 4,
-  txnWithLeases: 5,
-  expire: 3,
-  checkpoint: 3,
-  clear: 3,
-  publish: 4,
-  range: 12,
-  compact: 2,
-  alarm: 4,
-  sweep: 3,
-  changeMember: 4,
-  authChange: 1 + authChangeFields,
-  raise: 2,
-  freeze: 4,
-  frozen: 3,
-  bump: 3,
-} as const;

@@ -1,26 +1,22 @@
 /** The fields of commands about members: publish, alarm, changeMember. As `codec-tuple.ts`, which has all others. */
 import { memberActions } from '../store/member-change.ts';
 import type { Fields } from './codec-fields.ts';
-import type { TupleWriter } from './codec-writer.ts';
 import type { Alarm, AlarmKind, ChangeMember, Publish } from './command.ts';
+import { type Tuple, text, uint64 } from './msgpack.ts';
 
 /** Indexes are numbers on disk and wire: only ever add at the end. */
 const alarmActions = ['activate', 'deactivate'] as const;
 const alarmKinds: readonly AlarmKind[] = ['noSpace', 'corrupt'];
 
-export function writeMemberFields(writer: TupleWriter, command: Publish | Alarm | ChangeMember): void {
+export function memberFields(command: Publish | Alarm | ChangeMember): Tuple {
+  const member = uint64(command.member);
   switch (command.type) {
     case 'publish':
-      writer.uint64(command.member).text(command.name);
-      writeTexts(writer, command.clientUrls);
-      break;
+      return [member, text(command.name), command.clientUrls.map(text)];
     case 'alarm':
-      writer.whole(alarmActions.indexOf(command.action)).uint64(command.member);
-      writer.whole(alarmKinds.indexOf(command.kind));
-      break;
+      return [alarmActions.indexOf(command.action), member, alarmKinds.indexOf(command.kind)];
     case 'changeMember':
-      writer.whole(memberActions.indexOf(command.action)).uint64(command.member);
-      writeTexts(writer, command.peerUrls);
+      return [memberActions.indexOf(command.action), member, command.peerUrls.map(text)];
   }
 }
 
@@ -36,12 +32,6 @@ export function readAlarm(fields: Fields): Alarm {
 export function readChangeMember(fields: Fields): ChangeMember {
   const [action, member] = [fields.choice(memberActions), fields.uint64()];
   return { type: 'changeMember', action, member, peerUrls: readTexts(fields.inner()) };
-}
-
-/** Writes a tuple of texts. */
-export function writeTexts(writer: TupleWriter, texts: readonly string[]): void {
-  writer.tuple(texts.length);
-  for (const text of texts) writer.text(text);
 }
 
 /** Reads a tuple of texts. Raises `MalformedCommand`. */

@@ -1,14 +1,11 @@
-/**
- * Writes commands as tuples of plain values. Owns the order and meaning of the fields; `codec-read.ts` reads them, and `codec.ts` makes
- * them bytes.
- */
+/** Encodes commands as msgpack tuples, and so defines the order of their fields. `codec-read.ts` decodes them. */
 import { unreachable } from '../base/assert.ts';
 import type { Pauses, Steps } from '../base/steps.ts';
-import { writeAuthChange } from './auth/change.ts';
-import { BY, BY_ABOVE, fieldCount, KIND, kindOf } from './codec-kinds.ts';
-import { writeMemberFields } from './codec-members.ts';
-import { TupleWriter } from './codec-writer.ts';
-import type { Compare, CompareTarget, OriginatedCommand, Txn, TxnOp } from './command.ts';
+import { authChangeFields } from './auth/change.ts';
+import { BY, BY_ABOVE, KIND, kindOf } from './codec-kinds.ts';
+import { memberFields } from './codec-members.ts';
+import type { Command, Compare, CompareTarget, OriginatedCommand, Txn, TxnOp } from './command.ts';
+import { int, int64, pack, packPrefix, type Tuple, text, uint64 } from './msgpack.ts';
 
 /** Indexes are numbers on disk and wire: only ever add at the end. */
 export const targets: readonly CompareTarget[] = ['version', 'create', 'mod', 'value', 'lease'];
@@ -16,146 +13,131 @@ export const results = ['equal', 'greater', 'less', 'notEqual'] as const;
 export const sortOrders = ['none', 'ascend', 'descend'] as const;
 export const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
 
-/** Writes a command as a tuple, with its numbers clamped to their ranges. */
-export function writeCommand(writer: TupleWriter, { origin, command, caller }: OriginatedCommand): void {
-  const name = kindOf(command);
-  writer.tuple((caller === undefined ? 3 : 6) + fieldCount[name]);
-  writer.uint64(origin.member).whole(origin.boot).whole(origin.seq);
-  const kind = KIND[name];
-  if (caller !== undefined)
-    writer
-      .whole(kind > BY ? BY_ABOVE : BY)
-      .text(caller.user)
-      .whole(caller.since);
-  writer.whole(kind);
+/** Compares, success branch and failure branch. */
+const txnFieldCount = 3;
+
+export function packCommand({ origin, command, caller }: OriginatedCommand): Uint8Array {
+  const kind = KIND[kindOf(command)];
+  const tuple: Tuple[number][] = [uint64(origin.member), int(origin.boot), int(origin.seq)];
+  if (caller !== undefined) tuple.push(kind > BY ? BY_ABOVE : BY, text(caller.user), int(caller.since));
+  tuple.push(kind);
+  if (command.type === 'txn' && command.encoded !== undefined) {
+    const leases = newLeaseFields(command).map(pack);
+    return Buffer.concat([packPrefix(tuple, txnFieldCount + leases.length), command.encoded, ...leases]);
+  }
+  for (const field of commandFields(command)) tuple.push(field);
+  return pack(tuple);
+}
+
+function commandFields(command: Command): Tuple {
   switch (command.type) {
     case 'grant':
-      writer.int64(command.id).whole(command.ttlMs);
-      break;
+      return [int64(command.id), int(command.ttlMs)];
     case 'revoke':
-      writer.int64(command.id);
-      break;
+      return [int64(command.id)];
     case 'put':
     case 'deleteRange':
-      writeOpFields(writer, command);
-      break;
+      return opTuple(command).slice(1);
     case 'txn':
-      writeOpFields(writer, command);
-      if (command.leases === undefined) break;
-      writer.tuple(2 * command.leases.length);
-      for (const { id, ttlMs } of command.leases) writer.int64(id).whole(ttlMs);
-      break;
+      return [...opTuple(command).slice(1), ...newLeaseFields(command)];
     case 'expire':
     case 'clear':
-      writer.whole(command.term).tuple(2 * command.leases.length);
-      for (const { id, stamp } of command.leases) writer.int64(id).whole(stamp);
-      break;
+      return [int(command.term), command.leases.flatMap(({ id, stamp }) => [int64(id), int(stamp)])];
     case 'checkpoint':
-      writer.whole(command.term).tuple(3 * command.leases.length);
-      for (const { id, stamp, remainingMs } of command.leases) writer.int64(id).whole(stamp).whole(remainingMs);
-      break;
+      return [
+        int(command.term),
+        command.leases.flatMap(({ id, stamp, remainingMs }) => [int64(id), int(stamp), int(remainingMs)]),
+      ];
     case 'publish':
     case 'alarm':
     case 'changeMember':
-      writeMemberFields(writer, command);
-      break;
+      return memberFields(command);
     case 'authChange':
-      writeAuthChange(writer, command);
-      break;
+      return authChangeFields(command);
     case 'compact':
-      writer.whole(command.revision);
-      break;
+      return [int(command.revision)];
     case 'sweep':
-      writer.whole(command.revision).whole(command.sub);
-      break;
+      return [int(command.revision), int(command.sub)];
     case 'raise':
-      writer.whole(command.format);
-      break;
+      return [int(command.format)];
     case 'bump':
-      writer.whole(command.revision).whole(Number(command.onlyIfPending));
-      break;
+      return [int(command.revision), Number(command.onlyIfPending)];
     case 'freeze':
-      writer.whole(command.forMs).text(command.by).text(command.why);
-      break;
+      return [int(command.forMs), text(command.by), text(command.why)];
     case 'frozen':
-      writer.whole(command.beforeMs).whole(command.leftMs);
-      break;
+      return [int(command.beforeMs), int(command.leftMs)];
     default:
-      unreachable(command);
+      return unreachable(command);
   }
 }
 
-/** Writes the fields of a large txn in steps, for the command that it will be part of. */
-export function* encodingTxn(txn: Txn, pauses: Pauses, bytes: number): Steps<Txn> {
-  const writer = new TupleWriter().begin(bytes);
-  yield* writingTxn(writer, txn, pauses);
-  return { ...txn, encoded: writer.end() };
+/** One field for a txn that grants leases, else none. */
+function newLeaseFields({ leases }: Txn): Tuple[] {
+  return leases === undefined ? [] : [leases.flatMap(({ id, ttlMs }) => [int64(id), int(ttlMs)])];
 }
 
-function* writingTxn(writer: TupleWriter, txn: Txn, pauses: Pauses): Steps<void> {
-  writeCompares(writer, txn);
-  for (const branch of [txn.success, txn.failure]) {
-    writer.tuple(branch.length);
-    for (const op of branch) {
-      writeOpHead(writer, op);
-      if (op.type === 'txn') yield* writingTxn(writer, op, pauses);
-      else writeOpFields(writer, op);
-      if (pauses.due()) yield false;
-    }
-  }
-}
-
-function writeCompares(writer: TupleWriter, { compares }: Txn): void {
-  writer.tuple(compares.length);
-  for (const compare of compares) writeCompare(writer, compare);
-}
-
-function writeOps(writer: TupleWriter, ops: readonly TxnOp[]): void {
-  writer.tuple(ops.length);
-  for (const op of ops) {
-    writeOpHead(writer, op);
-    writeOpFields(writer, op);
-  }
-}
-
-function writeOpHead(writer: TupleWriter, { type }: TxnOp): void {
-  // A look-up by a name that changes is slow.
-  if (type === 'put') writer.tuple(fieldCount.put).whole(KIND.put);
-  else if (type === 'range') writer.tuple(fieldCount.range).whole(KIND.range);
-  else writer.tuple(fieldCount[type]).whole(KIND[type]);
-}
-
-function writeOpFields(writer: TupleWriter, op: TxnOp): void {
+/** The kind of an operation, followed by its fields. */
+function opTuple(op: TxnOp): Tuple {
   switch (op.type) {
     case 'put':
-      writer.bytes(op.key).bytes(op.value).int64(op.lease);
-      writer.whole(Number(op.prevKv) | (Number(op.ignoreValue) << 1) | (Number(op.ignoreLease) << 2));
-      break;
+      return [KIND.put, op.key, op.value, int64(op.lease), flags(op.prevKv, op.ignoreValue, op.ignoreLease)];
     case 'deleteRange':
-      writer.bytes(op.key).bytes(op.rangeEnd).whole(Number(op.prevKv));
-      break;
+      return [KIND.deleteRange, op.key, op.rangeEnd, flags(op.prevKv)];
     case 'range':
-      writer.bytes(op.key).bytes(op.rangeEnd).whole(op.limit).whole(op.revision);
-      writer.whole(sortOrders.indexOf(op.sortOrder)).whole(sortTargets.indexOf(op.sortTarget));
-      writer.whole(Number(op.keysOnly) | (Number(op.countOnly) << 1));
-      writer.whole(op.minModRevision).whole(op.maxModRevision).whole(op.minCreateRevision).whole(op.maxCreateRevision);
-      break;
+      return [
+        KIND.range,
+        op.key,
+        op.rangeEnd,
+        int(op.limit),
+        int(op.revision),
+        sortOrders.indexOf(op.sortOrder),
+        sortTargets.indexOf(op.sortTarget),
+        flags(op.keysOnly, op.countOnly),
+        int(op.minModRevision),
+        int(op.maxModRevision),
+        int(op.minCreateRevision),
+        int(op.maxCreateRevision),
+      ];
     case 'txn':
-      if (op.encoded !== undefined) writer.written(op.encoded);
-      else {
-        writeCompares(writer, op);
-        writeOps(writer, op.success);
-        writeOps(writer, op.failure);
-      }
-      break;
+      return [KIND.txn, op.compares.map(compareTuple), op.success.map(opTuple), op.failure.map(opTuple)];
     default:
-      unreachable(op);
+      return unreachable(op);
   }
 }
 
-function writeCompare(writer: TupleWriter, { target, result, key, rangeEnd, operand }: Compare): void {
-  writer.tuple(5).whole(targets.indexOf(target)).whole(results.indexOf(result)).bytes(key).bytes(rangeEnd);
-  if (typeof operand === 'number') writer.whole(operand);
-  else if (typeof operand === 'bigint') writer.int64(operand);
-  else writer.bytes(operand);
+function compareTuple({ target, result, key, rangeEnd, operand }: Compare): Tuple {
+  const value = typeof operand === 'number' ? int(operand) : typeof operand === 'bigint' ? int64(operand) : operand;
+  return [targets.indexOf(target), results.indexOf(result), key, rangeEnd, value];
+}
+
+function flags(bit0: boolean, bit1 = false, bit2 = false): number {
+  return Number(bit0) | (Number(bit1) << 1) | (Number(bit2) << 2);
+}
+
+/** Encodes the fields of a large txn in steps. `packCommand` later copies the bytes. */
+export function* encodingTxn(txn: Txn, pauses: Pauses): Steps<Txn> {
+  const chunks: Uint8Array[] = [];
+  const parts: Uint8Array[] = [];
+  for (const part of txnParts(txn)) {
+    parts.push(part);
+    if (!pauses.due()) continue;
+    // Joining all parts at the end would be one long step.
+    chunks.push(Buffer.concat(parts.splice(0)));
+    yield false;
+  }
+  return { ...txn, encoded: Buffer.concat(chunks.concat(parts)) };
+}
+
+function* txnParts({ compares, success, failure }: Txn): Generator<Uint8Array> {
+  yield packPrefix([], compares.length);
+  for (const compare of compares) yield pack(compareTuple(compare));
+  for (const branch of [success, failure]) {
+    yield packPrefix([], branch.length);
+    for (const op of branch) {
+      if (op.type === 'txn') {
+        yield packPrefix([KIND.txn], txnFieldCount);
+        yield* txnParts(op);
+      } else yield pack(opTuple(op));
+    }
+  }
 }

@@ -12,22 +12,19 @@ import { entryFormats } from '../base/data-format.ts';
 import { finish, Pauses, type Steps } from '../base/steps.ts';
 import { Cursor, Fields, MalformedCommand } from './codec-fields.ts';
 import { entryFormatOf } from './codec-kinds.ts';
-import { readTexts, writeTexts } from './codec-members.ts';
+import { readTexts } from './codec-members.ts';
 import { readCommand } from './codec-read.ts';
-import { encodingTxn, writeCommand } from './codec-tuple.ts';
-import { TupleWriter } from './codec-writer.ts';
+import { encodingTxn, packCommand } from './codec-tuple.ts';
 import type { Origin, OriginatedCommand, Txn } from './command.ts';
+import { pack, text } from './msgpack.ts';
 
 /** Commands, and operations of txns, read between two pauses. */
 const readsPerStep = 384;
 const LENGTH_BYTES = 4;
-/** Reuses its buffer, and keeps nothing else between calls. */
-const writer = new TupleWriter();
 
-/** Encodes a command. Returns a private copy of the bytes. */
+/** Encodes a command. The bytes are never overwritten. */
 export function encodeCommand(command: OriginatedCommand): Uint8Array {
-  writeCommand(writer.begin(command.command.type === 'txn' ? command.command.aboutBytes : 0), command);
-  return writer.end();
+  return packCommand(command);
 }
 
 /**
@@ -38,7 +35,7 @@ export function* encodingAhead(txn: Txn, bytes = 0): Steps<Txn> {
   const { compares, success, failure } = txn;
   const isShort = compares.length + success.length + failure.length <= readsPerStep;
   if (isShort && ![...success, ...failure].some(({ type }) => type === 'txn')) return { ...txn, aboutBytes: bytes };
-  return yield* encodingTxn(txn, new Pauses(readsPerStep), bytes);
+  return yield* encodingTxn(txn, new Pauses(readsPerStep));
 }
 
 /** Decodes the bytes of `encodeCommand`. Returns an error value for any others; never throws. */
@@ -145,7 +142,7 @@ function firstKindIn(bytes: Uint8Array): number {
   return bytes[seq + wholeBytes(bytes[seq] as number)] as number;
 }
 
-/** Length of a non-negative number that begins with this byte, as written by `TupleWriter`. */
+/** Length of a non-negative number that begins with this byte, as written by msgpackr. */
 function wholeBytes(first: number): number {
   if (first < 0x80) return 1;
   return first === 0xcc ? 2 : first === 0xcd ? 3 : first === 0xce ? 5 : 9;
@@ -153,8 +150,7 @@ function wholeBytes(first: number): number {
 
 /** Encodes a member's published attributes for its image record. */
 export function encodeAttributes(name: string, clientUrls: readonly string[]): Uint8Array {
-  writeTexts(writer.begin(), [name, ...clientUrls]);
-  return writer.end();
+  return pack([name, ...clientUrls].map(text));
 }
 
 /** Undefined if the bytes do not encode attributes. */
@@ -171,7 +167,7 @@ export function decodeAttributes(
   }
 }
 
-/** A non-negative number as written by `TupleWriter`, and the offset after it. */
+/** A non-negative number as written by msgpackr, and the offset after it. */
 function peekWhole(bytes: Buffer, at: number): { readonly value: number; readonly end: number } | undefined {
   const first = bytes[at];
   if (first === undefined) return undefined;

@@ -78,12 +78,11 @@ describe('the purity line', () => {
     ]);
   });
 
-  it('holds for the core only, and lets one file have crc32', () => {
+  it('holds for the core only, and allows crc32 and msgpackr in one file each', () => {
     expect(
       complaints({
         'src/disk/fs-wal.ts': `${header}import { open } from 'node:fs/promises';\nexport const f = async () => open('x');\n`,
-        'src/state/codec.ts': `${header}import { TupleWriter } from './codec-writer.ts';\nexport const writer = new TupleWriter();\n`,
-        'src/state/codec-writer.ts': `${header}export class TupleWriter {}\n`,
+        'src/state/msgpack.ts': `${header}import { Packr } from 'msgpackr/pack';\nexport const packr = new Packr();\n`,
         'src/base/crc.ts': `${header}import { crc32 } from 'node:zlib';\nexport const crc = crc32;\n`,
       }),
     ).toEqual([]);

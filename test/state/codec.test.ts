@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib';
 import { Packr } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
@@ -286,28 +287,23 @@ describe('attributes of a member', () => {
 });
 
 describe('the bytes', () => {
-  it('are those of msgpackr, which wrote the first logs: read and written by it, they stay as they are', () => {
-    const packr = new Packr({ useRecords: false, int64AsType: 'bigint' });
-    const prng = new Prng(3, 'bytes');
-    const machine = new Machine();
-    for (const _ of randomLog(prng, machine, 50));
-    const commands = Array.from({ length: 2_000 }, () => randomCommand(prng, machine, 3));
+  it('match those of release 0.2.0 at every size boundary of msgpack', () => {
+    const commands: Command[] = [];
     const numbers = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER];
     for (const number of [...numbers, ...numbers.map((one) => -one), -32, -33, -129, -32_769, -(2 ** 31) - 1])
       commands.push({ type: 'compact', revision: number }, put('k', 'v', { lease: BigInt(number) }));
-    for (const length of [0, 31, 32, 255, 256, 65_535, 65_536, 200_000]) {
-      commands.push(put('k', 'v'.repeat(length)));
-      commands.push({ type: 'publish', member: 2n ** 63n, name: 'ü'.repeat(length), clientUrls: ['x'.repeat(length)] });
+    for (const length of [0, 1, 15, 16, 31, 32, 255, 256, 65_535, 65_536, 200_000]) {
+      const clientUrls = ['x', 'ü', '\ud800', '\u{1f600}'].map((unit) => unit.repeat(length));
+      commands.push(put('k', 'v'.repeat(length)), { type: 'publish', member: 2n ** 63n, name: '', clientUrls });
     }
-    const stamped = Array.from({ length: 40_000 }, (_, i) => ({ id: BigInt(i), stamp: i }));
-    commands.push(
-      { type: 'expire', term: 1, leases: stamped },
-      { type: 'expire', term: 1, leases: stamped.slice(0, 8) },
-    );
-    for (const command of commands) {
-      const encoded = Buffer.from(encodeCommand({ origin, command }));
-      expect(Buffer.compare(packr.pack(packr.unpack(encoded)), encoded)).toBe(0);
-    }
+    for (const length of [7, 8, 32_767, 32_768])
+      commands.push({
+        type: 'expire',
+        term: 1,
+        leases: Array.from({ length }, (_, i) => ({ id: BigInt(i), stamp: i })),
+      });
+    const encoded = commands.map((command) => encodeCommand({ origin: { member: 1n, boot: 1, seq: 1 }, command }));
+    expect(crc32(Buffer.concat(encoded))).toBe(1_124_591_213);
   });
 });
 

@@ -4,7 +4,7 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Fields } from '../codec-fields.ts';
-import type { TupleWriter } from '../codec-writer.ts';
+import { type Tuple, text } from '../msgpack.ts';
 
 /** Indexes are numbers on disk and wire, here and below: only ever add at the end. */
 const authActions = [
@@ -66,12 +66,8 @@ export function authGrowthBytes({ action, user, role, key, rangeEnd }: AuthChang
   return adds ? authQuotaBytes(user + role) : 0;
 }
 
-/** Number of fields. */
-export const authChangeFields = 7;
-
-export function writeAuthChange(writer: TupleWriter, change: AuthChange): void {
-  writer.whole(authActions.indexOf(change.action)).text(change.user).text(change.role).bytes(change.secret);
-  writer.bytes(change.key).bytes(change.rangeEnd).whole(accesses.indexOf(change.access));
+export function authChangeFields({ action, user, role, secret, key, rangeEnd, access }: AuthChange): Tuple {
+  return [authActions.indexOf(action), text(user), text(role), secret, key, rangeEnd, accesses.indexOf(access)];
 }
 
 export function readAuthChange(fields: Fields): AuthChange {

@@ -9,8 +9,8 @@
  * Bodies are tuples in msgpack; names are UTF-8.
  */
 import { Cursor, Fields } from '../codec-fields.ts';
-import { TupleWriter } from '../codec-writer.ts';
 import { CRC_BYTES, type Unsealed } from '../image-fields.ts';
+import { int, pack, type Tuple, text } from '../msgpack.ts';
 import { type Access, accesses } from './change.ts';
 
 export const AUTH_FAMILY = 5;
@@ -54,30 +54,17 @@ export type AuthRecord = { readonly type: 'auth' } & (
   | { readonly role: Role }
 );
 
-/** Reuses its buffer. */
-const writer = new TupleWriter();
-
 export function settingsRecord({ enabled, revision, tokenKey }: AuthSettings): Unsealed {
-  writer.begin().tuple(3).whole(Number(enabled)).whole(revision).bytes(tokenKey);
-  return recordOf(PART.settings, '', writer.end());
+  return recordOf(PART.settings, '', [Number(enabled), int(revision), tokenKey]);
 }
 
 export function userRecord({ name, hash, withoutPassword, since, roles }: User): Unsealed {
-  writer
-    .begin()
-    .tuple(3 + roles.length)
-    .bytes(hash)
-    .whole(Number(withoutPassword))
-    .whole(since);
-  for (const role of roles) writer.text(role);
-  return recordOf(PART.user, name, writer.end());
+  return recordOf(PART.user, name, [hash, Number(withoutPassword), int(since), ...roles.map(text)]);
 }
 
 export function roleRecord({ name, permissions }: Role): Unsealed {
-  writer.begin().tuple(3 * permissions.length);
-  for (const { key, rangeEnd, access } of permissions)
-    writer.bytes(key).bytes(rangeEnd).whole(accesses.indexOf(access));
-  return recordOf(PART.role, name, writer.end());
+  const body = permissions.flatMap(({ key, rangeEnd, access }) => [key, rangeEnd, accesses.indexOf(access)]);
+  return recordOf(PART.role, name, body);
 }
 
 /** The image record of any of these. */
@@ -86,9 +73,9 @@ export function authRecord(record: AuthRecord): Unsealed {
   return 'user' in record ? userRecord(record.user) : roleRecord(record.role);
 }
 
-function recordOf(part: number, name: string, body: Uint8Array): Unsealed {
+function recordOf(part: number, name: string, body: Tuple): Unsealed {
   const head = Buffer.concat([Uint8Array.of(AUTH_FAMILY, part), Buffer.from(name, 'utf8')]);
-  return { bytes: Buffer.concat([head, body, Buffer.alloc(CRC_BYTES)]), keyLength: head.length };
+  return { bytes: Buffer.concat([head, pack(body), Buffer.alloc(CRC_BYTES)]), keyLength: head.length };
 }
 
 /** Decodes `bytes[0, end)`, key and body. Undefined if they cannot be read. Keeps no reference to `bytes`. */
