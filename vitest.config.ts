@@ -6,6 +6,7 @@ import { testTags } from './scripts/test-tags.ts';
 export default defineConfig({
   test: {
     include: ['test/**/*.test.ts'],
+    setupFiles: ['test/support/setup.ts'],
     tags: [...testTags],
     pool: 'forks',
     maxWorkers: 2,

@@ -85,7 +85,7 @@ export class MemberProcess {
   start(strange?: Readonly<Record<string, string>>): void {
     mkdirSync(dirname(this.logFile), { recursive: true });
     const log = openSync(this.logFile, 'a');
-    const node = strange === undefined ? [] : ['--import', strangeMachine];
+    const node = strange === undefined ? [] : preloadFlags(strange);
     const [command = '', ...args] = commandOn(this.name, [process.execPath, ...node, this.program, ...this.flags]);
     const child = spawn(command, args, {
       stdio: ['ignore', log, log, ...shutdownStdio],
@@ -127,6 +127,12 @@ export class MemberProcess {
     if (!existsSync(this.logFile)) return '';
     return readFileSync(this.logFile, 'utf8').trimEnd().split('\n').slice(-lines).join('\n');
   }
+}
+
+/** `--import` makes a member load its modules instead of its bundle, which is much slower. Only STRANGE_PUT patches a module. */
+function preloadFlags(strange: Readonly<Record<string, string>>): string[] {
+  if ('STRANGE_PUT' in strange) return ['--import', strangeMachine];
+  return ['--eval', `import(${JSON.stringify(strangeMachine)}).then(() => require(process.argv[1]))`];
 }
 
 /** One value from /metrics; undefined if the member does not answer. */

@@ -1,5 +1,5 @@
 /**
- * Gives the machine of one member a defect. Loaded into the member with `--import`; environment variables choose the defect:
+ * Gives the machine of one member a defect. Loaded before the member starts; environment variables choose the defect:
  * STRANGE_DISK=path   once `path.hang` exists, synced writes of the log hang; once `path.fail` exists too, they fail. While the pipe
  *                     `path.stuck` exists, they hang in the kernel and block a thread
  * STRANGE_SYNC=1      while the file `DATA_DIR.sync` exists, synced writes of the log take as many ms longer as it says; `fail`: they fail

@@ -3,7 +3,6 @@
  * passes what the other refuses.
  */
 import { spawn } from 'node:child_process';
-import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -14,8 +13,6 @@ export const root: string = fileURLToPath(new URL('..', import.meta.url));
 export interface Step {
   readonly name: string;
   readonly args: readonly string[];
-  /** Runs at a lower priority. The lowest one could starve it until its tests time out. */
-  readonly yields?: boolean;
 }
 
 const bin = (path: string): string => join(root, 'node_modules', path);
@@ -42,8 +39,6 @@ export function runStep(step: Step, show = false, env: NodeJS.ProcessEnv = proce
   const began = performance.now();
   return new Promise((resolve) => {
     const child = spawn(process.execPath, step.args, { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
-    if (step.yields === true && child.pid !== undefined)
-      setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
     const chunks: Buffer[] = [];
     const take = (chunk: Buffer): void => {
       chunks.push(chunk);

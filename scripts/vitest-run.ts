@@ -37,7 +37,7 @@ const laneFlags: Readonly<Record<Lane, readonly string[]>> = {
 
 /** Runs all tests in the files whose path contains one of `filters`. */
 export function runFiles(filters: readonly string[]): Promise<Counts> {
-  return runVitest(filters, false);
+  return runVitest(filters);
 }
 
 /** Tests with real clocks spend much of their time waiting, so the static checks and the computing tests run beside them. */
@@ -46,26 +46,28 @@ export async function runQuickSuite(): Promise<Counts> {
     const failed = (await runStaticSteps()).length;
     return sum([{ passed: staticSteps.length - failed, failed, skipped: 0 }, await runLane('quick', 'computing')]);
   };
-  return sum(await Promise.all([runClockLanes('quick'), computing()]));
+  const withClocks = async (): Promise<Counts> =>
+    sum([await runLane('quick', 'apart'), await runLane('quick', 'shared')]);
+  return sum(await Promise.all([withClocks(), computing()]));
 }
 
-/** Builds etcd first, if it is not cached. Only the tests with real clocks need it. */
+/**
+ * Runs three files at a time, because tests of real clusters often wait and two would leave the cores idle. The computing tests come
+ * first, as they do not need the etcd that is built meanwhile.
+ */
 export async function runSlowSuite(): Promise<Counts> {
-  const withEtcd = async (): Promise<Counts> => {
-    const { ok } = await runStep({ name: 'etcd', args: ['--import=tsx', join(root, 'scripts/judge.ts')] }, true);
-    return settle(await runClockLanes('slow'), ok);
+  const etcd = runStep({ name: 'etcd', args: ['--import=tsx', join(root, 'scripts/judge.ts')] }, true);
+  const afterEtcd = async (lane: Lane, workers: number): Promise<Counts> => {
+    const { ok } = await etcd;
+    return settle(await runLane('slow', lane, workers), ok);
   };
-  return sum(await Promise.all([withEtcd(), runLane('slow', 'computing')]));
+  const third = async (): Promise<Counts> => sum([await runLane('slow', 'computing', 1), await afterEtcd('shared', 1)]);
+  return sum(await Promise.all([afterEtcd('apart', 2), third()]));
 }
 
-async function runClockLanes(suite: Suite): Promise<Counts> {
-  return sum([await runLane(suite, 'apart'), await runLane(suite, 'shared')]);
-}
-
-/** The slow suite's long simulations get a lower priority. In the quick suite that would starve them on a busy machine. */
-function runLane(suite: Suite, lane: Lane): Promise<Counts> {
-  const args = [...laneFlags[lane], `--tagsFilter=${tagsFilterOf(suite)}`, ...filesOf(suite, lane)];
-  return runVitest(args, suite === 'slow' && lane === 'computing', { [suiteVariable]: suite });
+function runLane(suite: Suite, lane: Lane, workers = 2): Promise<Counts> {
+  const flags = [...laneFlags[lane], `--maxWorkers=${workers}`, `--tagsFilter=${tagsFilterOf(suite)}`];
+  return runVitest([...flags, ...filesOf(suite, lane)], { [suiteVariable]: suite });
 }
 
 /** The counts of several runs together. */
@@ -74,7 +76,7 @@ export function sum(runs: readonly Counts[]): Counts {
   return { passed: total('passed'), failed: total('failed'), skipped: total('skipped') };
 }
 
-async function runVitest(choice: readonly string[], yields: boolean, env?: NodeJS.ProcessEnv): Promise<Counts> {
+async function runVitest(choice: readonly string[], env?: NodeJS.ProcessEnv): Promise<Counts> {
   const dir = mkdtempSync(join(tmpdir(), 'leasehold-test-'));
   const countsPath = join(dir, 'counts.json');
   try {
@@ -86,7 +88,7 @@ async function runVitest(choice: readonly string[], yields: boolean, env?: NodeJ
       `--reporter=${new URL('reporter.ts', import.meta.url).href}`,
       ...choice,
     ];
-    const result = await runStep({ name: 'tests', args, yields }, true, {
+    const result = await runStep({ name: 'tests', args }, true, {
       ...process.env,
       ...env,
       [countsVariable]: countsPath,

@@ -1,7 +1,6 @@
 /**
  * Conformance of the lease duty and the state machine, in time that the test passes in: one leader on the bench (`test/primary/bench`),
- * one node among played peers, three members of the lease model, the machine alone. Titles begin with the number of the case;
- * `cases.test.ts` counts them.
+ * one node among played peers, three members of the lease model, the machine alone. Titles begin with the number of the case.
  * @module-tag slow
  */
 

@@ -1,6 +1,6 @@
 /**
  * Conformance under faults and over time, in the simulator: the real node in virtual time, with every check of `test/sim/checks` on
- * (L1: nothing that was acknowledged ends early). Titles begin with the number of the case; `cases.test.ts` counts them.
+ * (L1: nothing that was acknowledged ends early). Titles begin with the number of the case.
  * @module-tag slow
  */
 import { expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
  * Conformance on the wire: what a client sees, through three members (real processes), asked in turn or all at once. Titles begin with
- * the number of the case; `cases.test.ts` counts them. Codes and texts are etcd's.
+ * the number of the case. Codes and texts are etcd's.
  * @module-tag slow
  */
 import { setTimeout as pause } from 'node:timers/promises';

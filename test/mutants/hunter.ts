@@ -1,6 +1,7 @@
 /** Plants mutants and hunts them, one after the other, each hunt in a process of its own. Owns the verdict. */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
+import { buildSync } from 'esbuild';
 import { seedsMax } from './hunts.ts';
 import type { HuntName, Mutant } from './mutant.ts';
 import { Bed } from './plant.ts';
@@ -119,9 +120,21 @@ export class Hunter {
 
   /** Runs a hunt in the bed as it stands. */
   run(name: HuntName, { firstSeed, seeds, seconds }: HuntLimits): Promise<readonly Said[]> {
-    const script = join(this.#bed.path, 'test/mutants/hunt-process.ts');
+    const script = join(this.#bed.path, 'test/mutants/hunt-process.mjs');
+    // Bundling is several times faster than loading the modules one by one.
+    const entryPoints = [join(this.#bed.path, 'test/mutants/hunt-process.ts')];
+    buildSync({
+      entryPoints,
+      outfile: script,
+      bundle: true,
+      packages: 'external',
+      platform: 'node',
+      target: 'node20',
+      format: 'esm',
+      logLevel: 'error',
+    });
     const count = Math.min(seeds, seedsMax(name));
-    const args = ['--import', 'tsx', script, name, `${firstSeed}`, `${count}`, `${seconds}`];
+    const args = [script, name, `${firstSeed}`, `${count}`, `${seconds}`];
     return new Promise((resolve) => {
       const child = spawn(process.execPath, args, { cwd: this.#bed.path, stdio: ['ignore', 'pipe', 'pipe'] });
       // A seed that never ends would keep the process beyond its time.

@@ -30,11 +30,6 @@ it('a run that broke is not hidden by the one beside it', () => {
   expect(sum(runs)).toEqual({ passed: 7, failed: 1, skipped: 1 });
 });
 
-it('a step that yields has a lower priority', async () => {
-  const args = ['-e', 'setTimeout(() => console.log(os.getPriority()), 500)'];
-  expect((await runStep({ name: 'priority', args, yields: true })).output).toMatch(/\b10\b/);
-});
-
 it('ends with the line CI reads', () => {
   expect(summaryLine({ passed: 12, failed: 0, skipped: 0 })).toBe('12 passed, 0 failed');
   expect(summaryLine({ passed: 12, failed: 3, skipped: 2 })).toBe('12 passed, 3 failed, 2 skipped');

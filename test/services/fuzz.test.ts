@@ -124,7 +124,8 @@ test(`${count} requests to all methods, in process`, { timeout: 300_000 }, async
 
 test('4,000 requests over the wire: each is answered, the member serves on', { timeout: 120_000 }, async () => {
   const random = new Prng(seed, 'wire');
-  const fixture = await Fixture.start();
+  const member = new FakeMember();
+  const fixture = await Fixture.start({ member, logins: new Logins(member, { tokenTtlMs: 1_000, bcryptCost: 4 }) });
   try {
     const client = fixture.client();
     const names = Object.entries(services(new FakeMember(), { metrics: new Metrics(), onBug: () => {} }))

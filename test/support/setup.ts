@@ -1,0 +1,15 @@
+/** Runs before each test file. */
+import { afterAll, expect } from 'vitest';
+import { removeTempDirs } from './temp.ts';
+
+afterAll(removeTempDirs);
+
+/** vitest compares byte arrays property by property, which takes seconds for a megabyte. It still decides all but the equal ones. */
+function equalBytes(a, b) {
+  const isSameType = a instanceof Uint8Array && b instanceof Uint8Array && a.constructor === b.constructor;
+  return (isSameType && Buffer.compare(a, b) === 0) || undefined;
+}
+
+// A process that runs several files keeps its testers.
+if (!globalThis.hasByteEquality) expect.addEqualityTesters([equalBytes]);
+globalThis.hasByteEquality = true;
