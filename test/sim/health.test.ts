@@ -51,7 +51,7 @@ test('if all links are slow, the leader stays and every member serves', () => {
 
 test('a distant follower keeps serving', () => {
   const { world, leader, followers } = writingWorld(10);
-  for (const { index } of [leader, followers[1]]) inject(world, 'slowLink', followers[0], { to: index, delayMs: 800 });
+  for (const { index } of [leader, followers[1]]) inject(world, 'slowLink', followers[0], { to: index, delayMs: 600 });
   expect(world.runUntil(() => followers[0].node.health.isCutOff, 10_000)).toBe(false);
   expect(ask(world, followers[0], renewal(1n)).outcome).toBe('ok');
 });

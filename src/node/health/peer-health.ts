@@ -77,10 +77,10 @@ export class PeerHealth {
 
   /** `ownLinkMs`: this member's round-trip time to a majority. */
   received(report: HealthReport, hostMs: number, ownLinkMs: number): void {
+    this.#lastRoundTripMs = report.echoMs > 0 ? Math.max(0, hostMs - report.echoMs - report.echoDelayMs) : 0;
+    this.#longestRoundTripMs = Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs);
     if (report.echoMs > 0 && report.echoMs !== this.report?.echoMs) {
       this.#intervalsWithoutEcho = 0;
-      this.#lastRoundTripMs = Math.max(0, hostMs - report.echoMs - report.echoDelayMs);
-      this.#longestRoundTripMs = Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs);
       // A slow link still counts if neither end has much faster ones, because there is no alternative.
       const usualMs = muchSlower * Math.min(ownLinkMs, report.linkMs);
       if (this.#lastRoundTripMs < Math.max(usualMs, this.#timeoutMs)) this.#intervalsWithoutUsableEcho = 0;
