@@ -41,7 +41,7 @@ export interface StreamCall {
 export interface Channel {
   /** The endpoint as the user wrote it. */
   readonly endpoint: string;
-  /** Connects if necessary, and resolves when connected. Rejects with a `CallFailure` whose `sent` is false. */
+  /** Connects if necessary, and resolves when the member responds. Rejects with a `CallFailure` whose `sent` is false. */
   ready(timeoutMs: number, signal?: AbortSignal): Promise<void>;
   /** Rejects with a `CallFailure`. The timeout includes the wait for a connection. */
   unary(path: string, request: Uint8Array, options: UnaryOptions): Promise<Uint8Array>;

@@ -32,6 +32,8 @@ const deserialize = (bytes: Buffer): Uint8Array => bytes;
 /** A method that does not exist: calling it makes grpc-js say why there is no connection. */
 const nowhere = '/leasehold.client/Unreachable';
 
+const healthCheck = '/grpc.health.v1.Health/Check';
+
 /** The library's default transport. Throws `invalid_argument` for invalid TLS material. */
 export function grpcConnect(options: GrpcChannelOptions): Connect {
   let tls: ClientTls | undefined;
@@ -77,9 +79,26 @@ class GrpcChannel implements Channel {
     });
   }
 
-  ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
-    const channel = this.#client.getChannel();
+  async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const deadline = Date.now() + timeoutMs;
+    // A frozen member cannot complete a new handshake, but its existing connections stay open.
+    if (this.#client.getChannel().getConnectivityState(false) === grpc.connectivityState.READY)
+      await this.#probe(timeoutMs, signal);
+    await this.#connected(deadline, signal);
+  }
+
+  /** Rejects only at the timeout: an error response also shows that the member is running. */
+  async #probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    try {
+      await this.unary(healthCheck, new Uint8Array(), { metadata: {}, timeoutMs, signal });
+    } catch (error) {
+      if ((error as CallFailure).grpcCode === grpcCodes.deadlineExceeded)
+        throw new CallFailure(grpcCodes.unavailable, `no response from ${this.endpoint} in time`, false);
+    }
+  }
+
+  #connected(deadline: number, signal: AbortSignal | undefined): Promise<void> {
+    const channel = this.#client.getChannel();
     return new Promise((resolve, reject) => {
       let undo = (): void => {};
       const over = (failure?: CallFailure): void => {

@@ -268,7 +268,7 @@ describe('ready', () => {
     await failureOf(channel.ready(1_000));
     const port = Number(gone.endpoint.split(':')[1]);
     const { createServer } = await import('node:http2');
-    const server = createServer();
+    const server = createServer().on('stream', (stream) => answer(stream, new Uint8Array()));
     await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
     open.push({ stop: () => server.close() });
     let isReady = false;

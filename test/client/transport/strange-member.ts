@@ -6,6 +6,7 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { grpcCodes } from '../../../src/client/errors.ts';
 
 /** A stream has begun: its headers are here, its body may not be. */
 export type OnCall = (stream: ServerHttp2Stream, path: string, headers: IncomingHttpHeaders) => void;
@@ -42,8 +43,10 @@ export class StrangeMember {
     server.on('sessionError', () => {});
     server.on('stream', (stream, headers) => {
       const path = String(headers[':path']);
-      member.calls.push(path);
       stream.on('error', () => {});
+      // The channel's probe of an existing connection is not one of the calls under test.
+      if (path === '/grpc.health.v1.Health/Check') return answer(stream, new Uint8Array(), grpcCodes.unimplemented);
+      member.calls.push(path);
       onCall(stream, path, headers);
     });
     return member;
