@@ -138,3 +138,8 @@ function jsonString(text: string): string {
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 }
+
+/** Untrusted text with its control characters escaped, for a terminal. */
+export function escaped(text: string): string {
+  return quoteGo(Buffer.from(text)).slice(1, -1);
+}

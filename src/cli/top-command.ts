@@ -21,9 +21,10 @@ const clearBelow = '\u001b[J';
 const top: Command = {
   name: 'top',
   usage: '',
-  summary: 'Show a live view of the members and the leases that expire next',
+  summary: 'Show a live view of the members, the heaviest clients and the leases that expire next',
   about: `Refreshes until interrupted on a terminal, and prints once otherwise. One endpoint is enough. Renewal rates, expiry rates
-and the average expiry delay cover the last interval.`,
+and the average expiry delay cover the last interval. Slow or hung disks, broken peer links and long pauses appear at the
+top. With authentication, only root sees the heaviest clients.`,
   examples: ['top', 'top --interval=5s', 'top > page.txt'],
   flags: [valueFlag('interval', '1s', 'Refresh interval', 'duration')],
   prints: 'rows',
@@ -46,13 +47,15 @@ async function once(context: Context): Promise<void> {
   output.rows({
     simple: () => screen(now, before, pageSize, style).map((line) => `${line}\n`),
     table: () => `${screen(now, before, pageSize, style).join('\n')}\n`,
-    json: () => ({ members, soonest: messageJson('SoonestResponse', now.soonest) }),
+    json: () => ({ members, soonest: now.soonest ? messageJson('SoonestResponse', now.soonest) : {} }),
     fields: (lines) => {
       for (const { id, name, report } of now.members)
         lines.plain('ID', id).quoted('Name', name).plain('Answers', Boolean(report)).gap();
-      for (const { id, ttlMs } of now.soonest.leases) lines.plain('LeaseID', id).plain('TTLMs', ttlMs).gap();
+      for (const { id, ttlMs } of now.soonest?.leases ?? []) lines.plain('LeaseID', id).plain('TTLMs', ttlMs).gap();
     },
   });
+  if (now.soonest === undefined)
+    throw new Exit(exitCodes.error, 'this member cannot list leases now; try another endpoint');
 }
 
 async function live(context: Context, sizeNow: () => Size): Promise<void> {
@@ -84,8 +87,8 @@ async function live(context: Context, sizeNow: () => Size): Promise<void> {
 async function look(context: Context): Promise<Look> {
   try {
     const [{ members }, soonest] = await Promise.all([
-      context.call('look', {}, 'read', { signal: context.interrupted }),
-      context.call('soonest', { limit: leasesMax }, 'read', { signal: context.interrupted }),
+      context.call('look', {}, { kind: 'read', withoutLeader: true }, { signal: context.interrupted }),
+      soonestLeases(context),
     ]);
     return { atMs: performance.now(), members, soonest };
   } catch (error) {
@@ -94,6 +97,16 @@ async function look(context: Context): Promise<Look> {
       exitCodes.error,
       'top needs members of leasehold 0.2.0; for others: leasectl endpoint status --cluster',
     );
+  }
+}
+
+/** A member that is cut off cannot list leases, but its report shows why. Output for programs is complete or absent. */
+async function soonestLeases(context: Context): Promise<Look['soonest']> {
+  try {
+    return await context.call('soonest', { limit: leasesMax }, 'read', { signal: context.interrupted });
+  } catch (error) {
+    if (context.output.isSimple && error instanceof LeaseError && error.retryable) return undefined;
+    throw error;
   }
 }
 

@@ -34,9 +34,13 @@ export interface Report extends Totals {
   readonly size_bytes?: string;
   readonly errors?: readonly string[];
   readonly frozen_left_ms?: string;
+  readonly problems?: readonly { readonly member: string; readonly kind: string }[];
+  readonly longest_pause_ms?: string;
+  readonly heaviest_clients?: readonly ClientLoadJson[];
   readonly lines?: readonly LogLine[];
   readonly round_trips?: readonly { readonly member?: string; readonly microseconds?: string }[];
 }
+export type ClientLoadJson = Readonly<Record<string, string>>;
 export interface LogLine {
   readonly time_ms?: string;
   readonly level?: string;

@@ -1,4 +1,6 @@
 /** Shows the members: one card each, with its role, how it is, and how far its log is. */
+
+import { describeProblems, type ReportingMember } from '../why/health.ts';
 import { byId, element, say } from './dom.ts';
 import type { Look, MemberLook } from './member.ts';
 import { bytes, count, nameOf, span } from './text.ts';
@@ -27,11 +29,17 @@ function alarmsOf({ members }: Look): ReadonlyMap<string, ReadonlySet<string>> {
   return alarms;
 }
 
+function healthOf(member: MemberLook): ReportingMember<string> {
+  const { problems = [], longest_pause_ms = '0' } = member.report ?? {};
+  return { id: member.id, name: nameOf(member), report: { problems, longestPauseMs: BigInt(longest_pause_ms) } };
+}
+
 export function showMembers(look: Look): void {
   const leader = leaderOf(look);
   const asked = look.members.find(({ id }) => id === look.header.member_id);
   const newest = Math.max(...look.members.map(({ report }) => Number(report?.commit_index ?? 0)));
   const alarms = alarmsOf(look);
+  const problems = describeProblems(look.members.map(healthOf));
   const byName = [...look.members].sort((a, b) => nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }));
   const cards = byName.map((member) => {
     const { report } = member;
@@ -41,6 +49,7 @@ export function showMembers(look: Look): void {
     say(title.lastChild as Node, report === undefined ? 'no answer' : role);
     card.append(element('p', 'address', member.client_urls?.join(', ') ?? ''));
     for (const alarm of alarms.get(member.id) ?? []) card.append(element('p', 'error', `Alarm: ${alarm}`));
+    for (const problem of problems) if (problem.member === member.id) card.append(element('p', 'error', problem.text));
     if (report === undefined) return card;
     const behind = newest - Number(report.applied_index ?? 0);
     const trip = asked?.report?.round_trips?.find((each) => each.member === member.id)?.microseconds;

@@ -1,6 +1,7 @@
 /** The console's loop: asks a member every second, shows what it says, and says clearly why if there is nothing to show. */
 import { answering, comeBack, takeAnother } from './answering.ts';
 import { showCharts } from './charts.ts';
+import { showClients } from './clients-view.ts';
 import { byId, element, say } from './dom.ts';
 import { noteEnds, noteGivenUp, showEvents } from './events-view.ts';
 import { countDown, type LeftLease, showLeases } from './leases-view.ts';
@@ -42,6 +43,7 @@ async function turn(): Promise<void> {
     own ??= last.header.member_id;
     lastAt = new Date().toLocaleTimeString('en-GB');
     showMembers(last);
+    showClients(last);
     const leader = leaderOf(last);
     const answering = last.members.filter(({ report }) => report !== undefined).length;
     const leads = leader === undefined ? 'nobody leads' : `${nameOf(leader)} leads`;

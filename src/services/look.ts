@@ -3,6 +3,7 @@
  * others, at most once a second however many people look.
  */
 import { emptyBytes } from '../base/bytes.ts';
+import { lessorClockStepMsMax } from '../base/limits.ts';
 import type { ClientLoad } from '../ops/client-metrics.ts';
 import type { Metrics } from '../ops/metrics.ts';
 import type { RecentLine } from '../ops/recent-lines.ts';
@@ -25,6 +26,7 @@ export const soonestMax = 100;
 export const candidatesMax = 1_000;
 /** Longer texts of a line are cut. */
 const textMax = 500;
+const pauseWindowMs = 10 * 60_000;
 
 interface Totals {
   readonly upMs: Int;
@@ -51,6 +53,8 @@ interface MemberReport extends Totals {
   readonly history: readonly Totals[];
   readonly frozenLeftMs: Int;
   readonly tokenActivity: Uint8Array;
+  readonly problems: readonly { readonly member: Int; readonly kind: string }[];
+  readonly longestPauseMs: Int;
   readonly heaviestClients: readonly {
     readonly [Field in keyof ClientLoad]: ClientLoad[Field] extends number ? Int : string;
   }[];
@@ -136,6 +140,8 @@ function reportOf(member: Member, metrics: Metrics): Sparse<MemberReport> {
     errors: statusErrors(status, member),
     ...metrics.leaseTotals(),
     heaviestClients: metrics.clients.heaviest,
+    problems: member.problems().map(({ member: id, kind }) => ({ member: int64Of(id), kind })),
+    longestPauseMs: longestPauseMs(member),
     history: metrics.pastTotals,
     frozenLeftMs: Math.ceil(member.frozenLeftMs),
     roundTrips: [...metrics.peers.lastRoundTrips].map(([id, ms]) => ({
@@ -144,6 +150,13 @@ function reportOf(member: Member, metrics: Metrics): Sparse<MemberReport> {
     })),
     lines: member.recentLines().map(lineOf),
   };
+}
+
+function longestPauseMs({ notes }: Member): number {
+  const recent = notes.incidents.filter(({ atMs }) => notes.nowMs - atMs <= pauseWindowMs);
+  // A stall records only the time beyond the lease clock's largest step.
+  const pauses = recent.map((incident) => (incident.type === 'stalled' ? incident.ms + lessorClockStepMsMax : 0));
+  return Math.round(Math.max(0, ...pauses));
 }
 
 function lineOf({ atMs, level, text, fields }: RecentLine): Sparse<MemberReport['lines'][number]> {

@@ -22,6 +22,9 @@ function report(more: object = {}): Look['members'][number]['report'] {
     frozenLeftMs: 0n,
     soonest: [],
     history: [],
+    problems: [],
+    longestPauseMs: 0n,
+    heaviestClients: [],
   };
   const log = { leader: 1n, term: 7n, commitIndex: 1_234n, appliedIndex: 1_234n, sizeBytes: 4_100n };
   return { release: '0.2.0', ...log, ...totals, ...more };

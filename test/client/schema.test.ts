@@ -23,7 +23,7 @@ const packages: Readonly<Record<string, string>> = {
   ...Object.fromEntries(
     [
       'LookRequest LookResponse MemberLook MemberReport Totals RoundTrip LogLine SoonestRequest SoonestResponse SoonLease FreezeRequest FreezeResponse',
-      'ExplainRequest ExplainResponse LeaseLife LeaseEnd LeaseRenewals Incident',
+      'ExplainRequest ExplainResponse LeaseLife LeaseEnd LeaseRenewals Incident Problem ClientLoad',
     ]
       .flatMap((names) => names.split(' '))
       .map((name) => [name, 'leasehold.v1']),

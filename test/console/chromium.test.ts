@@ -117,6 +117,13 @@ describe('the console', () => {
     await expectText('#why', 'no lease ran out for');
   });
 
+  test('names a client with many watchers', async () => {
+    const body = JSON.stringify({ create_request: { key: btoa('watched') } }).repeat(300);
+    const stream = await fetch(`http://${leader.endpoint}/v3/watch`, { method: 'POST', body });
+    await expectText('#clients', '300 watchers');
+    await stream.body.cancel();
+  });
+
   test('shows the new leader and the cause of the change', async () => {
     for (const TTL of [20, 45, 90, 600, 7_200]) {
       const { ID } = await ask<{ ID: string }>('/v3/lease/grant', { TTL });
@@ -128,6 +135,10 @@ describe('the console', () => {
     const next = await cluster.leader();
     await expectText('#summary', `${next.name} leads`);
     await expectText('#members', 'no answer');
+  });
+
+  test('shows a problem on the card of the member that has it', async () => {
+    await expectText('#members li:has(.silent)', `${leader.name} is unreachable: ${follower.name} receives nothing`);
   });
 
   test('fits wide and narrow screens in both themes, without browser errors', async () => {

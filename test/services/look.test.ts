@@ -1,5 +1,6 @@
 /** What people look at: the leases that end first, and the members side by side. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { LessorClock } from '../../src/primary/clock.ts';
 import { lookWire, ownReport } from '../../src/services/look.ts';
 import { soonestWire } from '../../src/services/soonest.ts';
 import { memberItself } from '../../src/state/auth/caller.ts';
@@ -24,6 +25,21 @@ const soonest = (limit = 0) =>
   client.call('/leasehold.v1.Lease/Soonest', soonestWire.SoonestRequest, soonestWire.SoonestResponse, { limit });
 const look = (history = false) =>
   client.call('/leasehold.v1.Cluster/Look', lookWire.LookRequest, lookWire.LookResponse, { history });
+
+test('a report has the longest pause of the last ten minutes', async () => {
+  const { member } = fixture;
+  const clock = new LessorClock();
+  const pauseAfter = async (...stepsMs) => {
+    for (const ms of stepsMs) {
+      clock.advance(clock.hostMs + ms);
+      member.notes.look(memberId, clock);
+    }
+    return numberOf(lookWire.MemberReport.decode(await ownReport(member, fixture.metrics)).longestPauseMs);
+  };
+  expect(await pauseAfter(0, 5_000, 2_000)).toBe(5_000);
+  expect(await pauseAfter(...Array(5_990).fill(100))).toBe(2_000);
+  expect(await pauseAfter(...Array(20).fill(100))).toBe(0);
+});
 
 test('the soonest leases come first, with some of their keys and the number of all', async () => {
   const { member } = fixture;

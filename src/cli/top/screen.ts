@@ -1,6 +1,7 @@
 /** What `leasectl top` shows, as lines of text. Pure: `top-command.ts` asks the members and writes to the terminal. */
 import type { Messages } from '../../client/wire/codec.ts';
-import { bytesText, quoteGo } from '../go-text.ts';
+import { describeClients, describeProblems } from '../../why/health.ts';
+import { bytesText, escaped, quoteGo } from '../go-text.ts';
 import { columns } from '../output/columns.ts';
 import { grouped } from '../output/text.ts';
 import type { Style } from '../style.ts';
@@ -9,7 +10,8 @@ import type { Style } from '../style.ts';
 export interface Look {
   readonly atMs: number;
   readonly members: Messages['LookResponse']['members'];
-  readonly soonest: Messages['SoonestResponse'];
+  /** Undefined if the leases cannot be listed now, which needs a leader. */
+  readonly soonest: Messages['SoonestResponse'] | undefined;
 }
 
 /** Size of the terminal. */
@@ -21,30 +23,44 @@ export interface Size {
 type Member = Look['members'][number];
 
 const barCells = 10;
-/** Lines besides those of members and leases. */
-const otherLines = 6;
+const clientsShown = 5;
 
-/** `before`: an earlier look, for rates. */
+/** `before`: an earlier response, for rates. Leases fill the rows that remain. */
 export function screen(now: Look, before: Look | undefined, size: Size, style: Style): readonly string[] {
-  const leases = now.soonest.leases.slice(0, Math.max(1, size.rows - now.members.length - otherLines));
   const cut = (line: string): string => [...line].slice(0, size.columns).join('');
-  const members = columns([memberTitles, ...now.members.map((member) => memberCells(member, now, before))], 2);
-  const lines = columns([leaseTitles, ...leases.map(leaseCells)], 4);
-  const troubles = now.members.flatMap(
-    ({ name, report }) => report?.errors.map((error) => `${shown(name)}: ${error}`) ?? [],
-  );
-  const paint = (member: Member | undefined, line: string): string =>
-    member?.report ? cut(line) : style.bad(cut(line));
-  return [
-    style.title(cut(summary(now))),
-    ...troubles.map((line) => style.bad(cut(line))),
+  const section = ([titles = '', ...rows]: readonly string[], isBad: readonly boolean[] = []): readonly string[] => [
     '',
-    style.name(cut(members[0] ?? '')),
-    ...members.slice(1).map((line, i) => paint(now.members[i], line)),
-    '',
-    style.name(cut(lines[0] ?? '')),
-    ...lines.slice(1).map(cut),
+    style.name(cut(titles)),
+    ...rows.map((row, i) => (isBad[i] ? style.bad(cut(row)) : cut(row))),
   ];
+  const members = now.members.map((member) => ({ ...member, name: member.name || member.id.toString(16) }));
+  const clients = describeClients(members).slice(0, clientsShown);
+  const memberLines = columns([memberTitles, ...members.map((member) => memberCells(member, now, before))], 2);
+  const clientLines = columns(
+    [clientTitles, ...clients.map(({ client, member, load }) => [escaped(client), escaped(member), load])],
+    2,
+  );
+  const head = [
+    style.title(cut(summary(now))),
+    ...warnings(members).map((line) => style.bad(cut(escaped(line)))),
+    ...section(
+      memberLines,
+      members.map(({ report }) => !report),
+    ),
+    ...(clients.length === 0
+      ? []
+      : section(
+          clientLines,
+          clients.map(({ isThrottled }) => isThrottled),
+        )),
+  ];
+  const leases = now.soonest?.leases.slice(0, Math.max(1, size.rows - head.length - 3)) ?? [];
+  return [...head, ...section(columns([leaseTitles, ...leases.map(leaseCells)], 4))].slice(0, size.rows);
+}
+
+function warnings(members: Look['members']): readonly string[] {
+  const errors = members.flatMap(({ name, report }) => report?.errors.map((error) => `${name}: ${error}`) ?? []);
+  return [...errors, ...describeProblems(members).map(({ text }) => text)];
 }
 
 function summary({ members, soonest }: Look): string {
@@ -52,7 +68,8 @@ function summary({ members, soonest }: Look): string {
   const term = answers.reduce((highest, { report }) => (report && report.term > highest ? report.term : highest), 0n);
   const all = members.length === 1 ? '1 member' : `${members.length} members`;
   const some = answers.length < members.length ? `, ${members.length - answers.length} silent` : '';
-  return `${all}${some} · term ${term} · ${grouped(soonest.count)} ${soonest.count === 1n ? 'lease' : 'leases'}`;
+  const leases = soonest && `${grouped(soonest.count)} ${soonest.count === 1n ? 'lease' : 'leases'}`;
+  return `${all}${some} · term ${term} · ${leases ?? 'leases unavailable'}`;
 }
 
 const memberTitles = [
@@ -69,7 +86,7 @@ const memberTitles = [
 
 function memberCells(member: Member, now: Look, before: Look | undefined): readonly string[] {
   const { id, name, isLearner, report } = member;
-  const label = name === '' ? id.toString(16) : shown(name);
+  const label = escaped(name);
   if (!report) return [label, 'no answer'];
   const past = before?.members.find((each) => each.id === id)?.report;
   const seconds = before === undefined ? 0 : (now.atMs - before.atMs) / 1_000;
@@ -83,7 +100,7 @@ function memberCells(member: Member, now: Look, before: Look | undefined): reado
   return [
     label,
     report.leader === id ? 'leader' : isLearner ? 'learner' : 'follower',
-    shown(report.release),
+    escaped(report.release),
     grouped(report.appliedIndex),
     bytesText(report.sizeBytes),
     roundTrip(id, now.members),
@@ -100,9 +117,10 @@ function roundTrip(id: bigint, members: Look['members']): string {
   return found === undefined ? '-' : `${(Number(found.microseconds) / 1_000).toFixed(1)} ms`;
 }
 
+const clientTitles = ['HEAVIEST CLIENTS', 'MEMBER', 'LOAD'];
 const leaseTitles = ['ENDS IN', '', 'OF', 'LEASE', 'KEYS'];
 
-function leaseCells({ id, ttlMs, grantedTtlMs, keys, keyCount }: Look['soonest']['leases'][number]): readonly string[] {
+function leaseCells({ id, ttlMs, grantedTtlMs, keys, keyCount }: Messages['SoonLease']): readonly string[] {
   const share = grantedTtlMs > 0n ? Math.max(0, Math.min(1, Number(ttlMs) / Number(grantedTtlMs))) : 0;
   const full = Math.round(share * barCells);
   const more = keyCount > BigInt(keys.length) ? `and ${grouped(keyCount - BigInt(keys.length))} more` : '';
@@ -113,9 +131,4 @@ function leaseCells({ id, ttlMs, grantedTtlMs, keys, keyCount }: Look['soonest']
     BigInt.asUintN(64, id).toString(16),
     [...keys.map((key) => quoteGo(key).slice(1, -1)), more].filter(Boolean).join('  ') || '-',
   ];
-}
-
-/** Text from others, without what would steer a terminal. */
-function shown(text: string): string {
-  return quoteGo(Buffer.from(text)).slice(1, -1);
 }

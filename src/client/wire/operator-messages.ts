@@ -26,6 +26,7 @@ interface Kinds {
   MemberReport: Fields<Table['MemberReport']> | null | undefined;
   Totals: Fields<Table['Totals']> | null | undefined;
   ClientLoad: Fields<Table['ClientLoad']> | null | undefined;
+  Problem: Fields<Table['Problem']> | null | undefined;
   RoundTrip: Fields<Table['RoundTrip']> | null | undefined;
   LogLine: Fields<Table['LogLine']> | null | undefined;
   SoonLease: Fields<Table['SoonLease']> | null | undefined;

@@ -10,6 +10,7 @@ const reportOfTotals =
   'renewals=8:int64 expiries=9:int64 expiryLagMs=10:int64 roundTrips=11:*RoundTrip lines=12:*LogLine';
 const clientUsage =
   'queued=6:int64 streams=7:int64 watchers=8:int64 lockWaiters=9:int64 refused=10:int64 delayMs=11:int64';
+const reportOfHealth = 'problems=18:*Problem longestPauseMs=19:int64 heaviestClients=30:*ClientLoad';
 const reportOfTimes = 'upMs=13:int64 soonest=14:*int64 history=15:*Totals frozenLeftMs=16:int64';
 
 const watchOfEtcd =
@@ -82,9 +83,10 @@ export const operatorSchema = {
   LookRequest: 'history=1:bool',
   LookResponse: 'header=1:ResponseHeader members=2:*MemberLook',
   MemberLook: 'id=1:uint64 name=2:string clientUrls=3:*string isLearner=4:bool report=5:MemberReport',
-  MemberReport: `${reportOfState} ${reportOfTotals} ${reportOfTimes} tokenActivity=17:bytes heaviestClients=30:*ClientLoad`,
+  MemberReport: `${reportOfState} ${reportOfTotals} ${reportOfTimes} tokenActivity=17:bytes ${reportOfHealth}`,
   Totals: 'upMs=1:int64 renewals=2:int64 expiries=3:int64 expiryLagMs=4:int64',
   ClientLoad: `user=1:string address=2:string connections=3:int64 requestsPerSecond=4:int64 bytesPerSecond=5:int64 ${clientUsage}`,
+  Problem: 'member=1:uint64 kind=2:string',
   RoundTrip: 'member=1:uint64 microseconds=2:int64',
   LogLine: 'timeMs=1:int64 level=2:string text=3:string fields=4:string',
   FreezeRequest: 'forMs=1:int64 why=2:string',

@@ -1,0 +1,37 @@
+/** Findings from what members report of the present: disk and link problems, pauses, and their heaviest clients. */
+import type { Messages } from '../../client/wire/codec.ts';
+import { describeClients, describeProblems } from '../../why/health.ts';
+import { escaped } from '../go-text.ts';
+import type { Finding } from './checks.ts';
+
+type Member = Pick<Messages['MemberLook'], 'id' | 'name' | 'report'>;
+
+const guide = 'docs/operate/troubleshooting.md';
+const remedies = {
+  disks: `check that member's volume and what else writes to it: ${guide}#slow-or-hung-disk`,
+  'peer links': `check firewalls and routes between the peer ports in both directions, and the members' CPU: ${guide}#broken-peer-link`,
+  pauses: `look for CPU limits, swapping, and snapshots or migrations of the virtual machine: ${guide}#long-pauses`,
+};
+const clientsShown = 3;
+
+/** A topic without problems has no finding, because etcd and earlier releases do not report them. */
+export function healthFindings(members: readonly Member[]): readonly Finding[] {
+  const problems = describeProblems(members);
+  const found = Object.entries(remedies).flatMap(([check, fix]) => {
+    const texts = problems.filter(({ topic }) => topic === check).map(({ text }) => text);
+    return texts.length === 0 ? [] : [{ check, ok: false, says: escaped(texts.join('; ')), fix }];
+  });
+  return [...found, ...clientFindings(members)];
+}
+
+function clientFindings(members: readonly Member[]): readonly Finding[] {
+  const all = describeClients(members);
+  if (all.length === 0) return [];
+  const throttled = all.filter(({ isThrottled }) => isThrottled);
+  const ok = throttled.length === 0;
+  const texts = (ok ? all : throttled)
+    .slice(0, clientsShown)
+    .map(({ client, member, load }) => `${client} at ${member} (${load})`);
+  const fix = ok ? '' : `reduce that client's concurrency, or look for leaked watchers and streams: ${guide}#overload`;
+  return [{ check: 'clients', ok, says: escaped(`${ok ? 'heaviest' : 'throttled'}: ${texts.join('; ')}`), fix }];
+}
