@@ -31,16 +31,18 @@ export function limitSections(): Sections {
     ['Leases', count(limits.leasesMax), error('noSpace')],
     ['TTL', `${count(limits.leaseTtlSecondsMax)} s`, error('leaseTtlTooLarge')],
     ['Leases in a batched keep-alive', count(limits.leasesPerKeepAliveMax), error('tooManyKeepAlives')],
-    ['Watchers', count(limits.watchersMax), error('tooManyWatchers')],
+    ['Watchers (shared)', count(limits.watchersMax), error('tooManyWatchers')],
     ['Watchers per stream', count(limits.watchersPerStreamMax), error('tooManyWatchers')],
+    ['Waiting Lock and Campaign requests (shared)', count(limits.lockWaitersMax), error('tooManyRequests')],
     [
-      'Pending requests',
-      `${count(limits.waitingRequestsMax)} or ${size(limits.waitingBytesMax)}`,
+      'Pending requests, each counted with 4 KiB extra (shared)',
+      size(limits.pendingRequestBytesMax),
       error('tooManyRequests'),
     ],
+    ['Queued requests per connection', size(limits.connectionBacklogBytesMax), 'HTTP/2 flow control pauses the client'],
     ['Concurrent backups', count(limits.snapshotStreamsMax), error('tooManyRequests')],
-    ['Client connections', count(limits.connectionsMax), 'A connection is closed'],
-    ['HTTP/2 streams', count(limits.streamsMax), 'A stream is rejected'],
+    ['Client connections (shared)', count(limits.connectionsMax), 'A new connection is refused'],
+    ['HTTP/2 streams (shared)', count(limits.streamsMax), 'A stream is rejected'],
     [
       'Streams per connection (`--max-concurrent-streams`)',
       count(limits.streamsPerConnectionMax),
@@ -59,7 +61,7 @@ export function limitSections(): Sections {
     ],
     ['Unread responses in total', size(limits.unreadBytesMax), 'The connection with the most is closed'],
     ['Time without reading a response', `${limits.answerStallMsMax / 1000} s`, error('answerNotTaken')],
-    ['Incomplete JSON request bodies', size(limits.jsonBodiesBytesMax), 'HTTP status 429'],
+    ['Incomplete JSON request bodies (shared)', size(limits.jsonBodiesBytesMax), 'HTTP status 429'],
   ];
   return { limits: table(['Limit', 'Value', 'When exceeded'], rows) };
 }

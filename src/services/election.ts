@@ -10,6 +10,7 @@ import { refusalError, rpcError, unknownErrors } from '../wire/errors.ts';
 import { bigintOf, int64Of, numberOf } from '../wire/int64.ts';
 import { type LeaderKeyMessage, queueWire } from '../wire/queue-messages.ts';
 import type { CallContext } from '../wire/transport.ts';
+import type { Admission } from './admission/admission.ts';
 import { Headers } from './header.ts';
 import type { Member } from './member.ts';
 import { unary } from './method.ts';
@@ -20,7 +21,7 @@ import type { Queues } from './queues.ts';
 import { openFor, steppedRead } from './stepped-reads.ts';
 import { write } from './write.ts';
 
-export function electionService(member: Member, queues: Queues): Served {
+export function electionService(member: Member, admission: Admission, queues: Queues): Served {
   const headers = new Headers(member);
   return {
     '/v3electionpb.Election/Campaign': unary(
@@ -54,7 +55,9 @@ export function electionService(member: Member, queues: Queues): Served {
       unknownErrors(async () => {
         await member.barrier(ctx);
         const asked = oldestIn(queuePrefix(bytesOf(name)));
-        const { result: found, revision } = await steppedRead(member, ctx, (state) => openFor(state, ctx, asked));
+        const { result: found, revision } = await steppedRead(member, admission, ctx, (state) =>
+          openFor(state, ctx, asked),
+        );
         if (found.type === 'refused') throw refusalError(found.refusal);
         const [kv] = found.kvs;
         if (kv === undefined) throw rpcError('electionNoLeader');

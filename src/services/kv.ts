@@ -14,6 +14,7 @@ import type { RangeResult } from '../state/outcome.ts';
 import { resultOf } from '../state/reads.ts';
 import { isReadOnly } from '../state/txn.ts';
 import { deleteRangeAnswer, putAnswer, rangeAnswer, txnAnswer } from '../wire/answer-encode.ts';
+import { isOver } from '../wire/call-end.ts';
 import { wireType } from '../wire/codec.ts';
 import { convertingTxn, deleteRangeOf, flatTxnOf, putOf, rangeOf, txnResponse } from '../wire/convert.ts';
 import { refusalError, rpcError } from '../wire/errors.ts';
@@ -25,6 +26,7 @@ import type { Answer, CallContext } from '../wire/transport.ts';
 import { type FlatTxnRequest, flatTxnRequest, isUnfolded, unfolding } from '../wire/txn-steps.ts';
 import { keyAnswer } from '../wire/version-encode.ts';
 import { promised, type Soon, settle } from '../wire/waiter.ts';
+import type { Admission } from './admission/admission.ts';
 import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
 import { leaseCallerOf } from './lease-callers.ts';
@@ -53,7 +55,7 @@ interface ReadTxn {
 }
 
 /** `onBug`: see `toRpcError`. */
-export function kvService(member: Member, onBug: (error: unknown) => void): Served {
+export function kvService(member: Member, admission: Admission, onBug: (error: unknown) => void): Served {
   const headers = new Headers(member);
   const answerRange = (result: RangeResult | Refused, revision: number, ctx: CallContext): Soon<Answer> => {
     if (result.type === 'refused') throw refusalError(result.refusal);
@@ -102,7 +104,7 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
     if (reads) {
       ctx.ticket?.release(false);
       await mayRead(member, ctx, serializable);
-      const { result, revision } = await steppedRead(member, ctx, (state) => {
+      const { result, revision } = await steppedRead(member, admission, ctx, (state) => {
         mustPass(state.permits.txnDenial(ctx.caller, txn));
         return state.openTxn(txn);
       });
@@ -120,11 +122,11 @@ export function kvService(member: Member, onBug: (error: unknown) => void): Serv
       const range = rangeOf(message);
       whenMayRead(member, ctx, message.serializable, reply, () => {
         if (range.rangeEnd.length === 0) return answerKey(range, ctx);
-        const read = steppedRead(member, ctx, (each) => openFor(each, ctx, range));
+        const read = steppedRead(member, admission, ctx, (each) => openFor(each, ctx, range));
         return read.then(({ result, revision }) => answerRange(result, revision, ctx));
       });
     }),
-    '/etcdserverpb.KV/RangeStream': rangeStreamMethod(member, headers, onBug),
+    '/etcdserverpb.KV/RangeStream': rangeStreamMethod(member, admission, headers, onBug),
     '/etcdserverpb.KV/Put': hotUnary(wire.PutRequest, (message, ctx, reply, requestBytes) => {
       checkPut(message);
       writeFor(reply, member, putOf(message), 'put', ctx, requestBytes, answerPut);
@@ -177,7 +179,7 @@ function inSteps<T>(steps: Steps<T>, ctx: CallContext): Soon<T> {
   const step = steps.next();
   if (step.done === true) return step.value;
   return readTurns.step(ctx.peer).then(() => {
-    if (ctx.over ?? ctx.signal.aborted) throw rpcError('callOver');
+    if (isOver(ctx)) throw rpcError('callOver');
     return inSteps(steps, ctx);
   });
 }

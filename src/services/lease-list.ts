@@ -16,6 +16,7 @@ import { bigintOf, type Int, numberOf } from '../wire/int64.ts';
 import { type ListedLease, listAnswer } from '../wire/lease-answers.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext } from '../wire/transport.ts';
+import type { Admission } from './admission/admission.ts';
 import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
 import type { Member } from './member.ts';
@@ -35,7 +36,7 @@ interface ListRequest {
 /** Codec of this call's request. */
 export const listWire = { ListRequest: wireType<ListRequest>('leasehold.v1.ListRequest') };
 
-export function leaseListService(member: Member): Served {
+export function leaseListService(member: Member, admission: Admission): Served {
   const headers = new Headers(member);
   return {
     '/leasehold.v1.Lease/List': encodingUnary(listWire.ListRequest, async (message, ctx) => {
@@ -48,13 +49,14 @@ export function leaseListService(member: Member): Served {
         keysMax: chosen(message.keysMax, 10, 100),
       };
       await member.barrier(ctx);
+      await admission.largeRead(ctx);
       await member.whole();
       const { permits } = member.state;
       const { leases, next } = await readTurns.work(member.state.findingLeases(search), ctx.peer);
       mustPass(permits.callerDenial(ctx.caller));
       const readable = await readTurns.work(readableOf(permits, leases, ctx), ctx.peer);
       const below = numberOf(message.leftBelowMs);
-      const timed = await timesOf(member, readable, ctx);
+      const timed = await timesOf(member, admission, readable, ctx);
       const wanted = below > 0 ? timed.filter(({ leftMs }) => leftMs < below) : timed;
       return weighed(await readTurns.work(listAnswer(headers.field().bytes, wanted, next), ctx.peer), ctx);
     }),
@@ -88,13 +90,14 @@ function* readableOf(
 /** Those that live, with their times from the leader. */
 async function timesOf(
   member: Member,
+  admission: Admission,
   leases: readonly FoundLease[],
   ctx: CallContext,
 ): Promise<readonly ListedLease[]> {
   const listed: ListedLease[] = [];
   for (let from = 0; from < leases.length; from += keysPerStep) {
     const some = leases.slice(from, from + keysPerStep);
-    const answers = await timesToLive(member, some, ctx);
+    const answers = await admission.leaseQueries(ctx, some.length, () => timesToLive(member, some, ctx));
     for (const [index, { id, keyCount, keys, withItsKeys }] of some.entries()) {
       const answer = answers[index];
       if (answer?.type === 'unavailable') throw unavailableError(answer.why);

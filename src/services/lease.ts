@@ -60,9 +60,10 @@ export function leaseService(
       admission,
       keepAlivesPerStream,
     ),
-    '/etcdserverpb.Lease/LeaseTimeToLive': timeToLiveMethod(member, headers),
+    '/etcdserverpb.Lease/LeaseTimeToLive': timeToLiveMethod(member, admission, headers),
     '/etcdserverpb.Lease/LeaseLeases': encodingUnary(wire.LeaseLeasesRequest, async (_message, ctx) => {
       await member.barrier(ctx);
+      await admission.largeRead(ctx);
       await member.whole();
       const header = headers.field().bytes;
       const ids = await readTurns.work(member.state.readingLeases(), ctx.peer);

@@ -10,9 +10,7 @@ import { type Command, type LeaseId, NO_LEASE } from '../state/command.ts';
 import { rpcError, UnavailableError } from '../wire/errors.ts';
 import type { CallContext } from '../wire/transport.ts';
 import type { Admission } from './admission/admission.ts';
-import type { Client } from './admission/client.ts';
 import { lockCostUs, lockWaiterWeight } from './admission/costs.ts';
-import type { Ticket } from './admission/fair-queue.ts';
 import type { LeaseObserver } from './lease-wire.ts';
 import type { Member, Patience } from './member.ts';
 import { QueueCall, type QueueHall, type QueueRequest, type Turn } from './queue-call.ts';
@@ -46,7 +44,7 @@ export class Queues {
     const hall: QueueHall = {
       member: this.#member,
       sharers: this.#sharers,
-      admit: (work) => this.#admit(client, costUs, work),
+      admit: (work) => this.#admission.writes.run(client.writes, costUs, work),
       leave: (command) => {
         cleanup = leaveInTheEnd(hall, command);
       },
@@ -79,21 +77,6 @@ export class Queues {
       return turn;
     } finally {
       if (turn === 'gone') hall.leave(() => ({ type: 'revoke', id: lease }));
-    }
-  }
-
-  async #admit<T>(client: Client, costUs: number, work: () => Promise<T>): Promise<T> {
-    const ticket = await new Promise<Ticket>((start, reject) => {
-      const timedOut = (): void => reject(new UnavailableError('timedOut'));
-      this.#admission.writes.submit(client.writes, costUs, { start, timedOut });
-    });
-    try {
-      const result = await work();
-      ticket.release(true);
-      return result;
-    } catch (error) {
-      ticket.release(false);
-      throw error;
     }
   }
 }

@@ -15,6 +15,7 @@ import { listMessage } from '../wire/long-kv-answers.ts';
 import { type RangeRequest, wire } from '../wire/messages.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext, Method, Outgoing } from '../wire/transport.ts';
+import type { Admission } from './admission/admission.ts';
 import type { Headers } from './header.ts';
 import { within } from './host-clock.ts';
 import { mayRead } from './may-read.ts';
@@ -25,11 +26,16 @@ import { checkRange } from './validate.ts';
 const firstKeys = 10;
 
 /** `onBug`: see `toRpcError`. */
-export function rangeStreamMethod(member: Member, headers: Headers, onBug: (error: unknown) => void): Method {
+export function rangeStreamMethod(
+  member: Member,
+  admission: Admission,
+  headers: Headers,
+  onBug: (error: unknown) => void,
+): Method {
   return {
     kind: 'serverStream',
     call: (request, outgoing, ctx) => {
-      streamed(member, headers, wire.RangeRequest.decode(request), outgoing, ctx).then(
+      streamed(member, admission, headers, wire.RangeRequest.decode(request), outgoing, ctx).then(
         () => outgoing.end(),
         (error: unknown) => outgoing.fail(toRpcError(error, onBug)),
       );
@@ -39,6 +45,7 @@ export function rangeStreamMethod(member: Member, headers: Headers, onBug: (erro
 
 async function streamed(
   member: Member,
+  admission: Admission,
   headers: Headers,
   message: RangeRequest,
   outgoing: Outgoing,
@@ -51,7 +58,7 @@ async function streamed(
   if (range.minModRevision || range.maxModRevision || range.minCreateRevision || range.maxCreateRevision)
     throw rpcError('filteredStream');
   await mayRead(member, ctx, message.serializable);
-  const { result, revision } = await steppedRead(member, ctx, (state) => openFor(state, ctx, range));
+  const { result, revision } = await steppedRead(member, admission, ctx, (state) => openFor(state, ctx, range));
   if (result.type === 'refused') throw refusalError(result.refusal);
   const header = headers.field(revision).bytes;
   const versions = versionsOf(result);

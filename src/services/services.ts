@@ -47,17 +47,17 @@ export function services(member: Member, { metrics, onBug, ...options }: Service
   const admission = options.admission ?? new Admission(member, metrics.clients);
   const queues = new Queues(member, metrics, admission);
   const ofState: ServiceTable = {
-    ...kvService(member, onBug),
+    ...kvService(member, admission, onBug),
     ...watchService(member, admission, metrics, onBug, options.progressIntervalMs),
     ...leaseService(member, metrics, admission, options.keepAlivesPerStream),
     ...leaseBatchService(member, metrics, admission, options.keepAlivesPerStream),
     ...leaseGrantService(member, metrics),
     ...freezeService(member),
-    ...soonestService(member),
-    ...leaseListService(member),
+    ...soonestService(member, admission),
+    ...leaseListService(member, admission),
     ...explainService(member),
     ...lockService(member, queues),
-    ...electionService(member, queues),
+    ...electionService(member, admission, queues),
   };
   const table: ServiceTable = {
     ...guardState(ofState, member),

@@ -10,6 +10,7 @@ import { bigintOf, type Int, int64Of, numberOf } from '../wire/int64.ts';
 import type { Answer } from '../wire/messages.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext } from '../wire/transport.ts';
+import type { Admission } from './admission/admission.ts';
 import { mustPass } from './callers.ts';
 import { Headers } from './header.ts';
 import { candidatesMax, otherReport, soonestMax } from './look.ts';
@@ -39,15 +40,16 @@ export const soonestWire = {
   SoonestResponse: wireType<SoonestResponse>('leasehold.v1.SoonestResponse'),
 };
 
-export function soonestService(member: Member): Served {
+export function soonestService(member: Member, admission: Admission): Served {
   const headers = new Headers(member);
   const { SoonestRequest, SoonestResponse } = soonestWire;
   return {
     '/leasehold.v1.Lease/Soonest': unary(SoonestRequest, SoonestResponse, async ({ limit }, ctx) => {
       const asked = numberOf(limit);
       const countMax = asked > 0 ? Math.min(asked, soonestMax) : soonestMax;
+      await admission.largeRead(ctx);
       const { ids: candidates, exact } = await candidatesOf(member, ctx);
-      const living = await timesOf(member, candidates, ctx);
+      const living = await admission.leaseQueries(ctx, candidates.length, () => timesOf(member, candidates, ctx));
       const soonest = living.sort((a, b) => a.remainingMs - b.remainingMs).slice(0, countMax);
       await member.whole();
       const { lessor, permits } = member.state;

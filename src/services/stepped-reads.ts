@@ -7,8 +7,12 @@ import type { OpenRead } from '../state/open-read.ts';
 import { rpcError } from '../wire/errors.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { CallContext } from '../wire/transport.ts';
+import type { Admission } from './admission/admission.ts';
 import { mustPass } from './callers.ts';
 import type { Member, MemberState } from './member.ts';
+
+/** A read of more steps needs admission. */
+const smallReadStepsMax = 4;
 
 export interface Read<T> {
   readonly result: T;
@@ -29,10 +33,12 @@ export function openFor(
 /** Does the first step at once, in the state that the caller has waited for. */
 export async function steppedRead<T>(
   member: Member,
+  admission: Admission,
   ctx: CallContext,
   open: (state: MemberState) => OpenRead<T>,
 ): Promise<Read<T>> {
-  for (;;) {
+  for (let steps = 0; ; ) {
+    let queued: Promise<void> | undefined;
     const { state } = member;
     const { revision } = state;
     const read = open(state);
@@ -40,6 +46,9 @@ export async function steppedRead<T>(
       // An installed snapshot replaces the state: then the read begins anew.
       while (state === member.state) {
         if (read.result !== undefined) return { result: read.result.value, revision };
+        if (++steps === smallReadStepsMax) queued = admission.largeRead(ctx);
+        // So does a read that must wait: while it is open, it delays compaction.
+        if (queued !== undefined) break;
         await readTurns.step(ctx.peer);
         if (ctx.signal.aborted) throw rpcError('callOver');
         if (member.withheld !== undefined) throw rpcError(member.withheld);
@@ -48,5 +57,6 @@ export async function steppedRead<T>(
     } finally {
       read.close();
     }
+    if (queued !== undefined) await queued;
   }
 }

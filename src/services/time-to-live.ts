@@ -3,7 +3,7 @@
  * The leader's own reply is as good: it follows a round, and all that was committed before.
  */
 
-import type { Steps } from '../base/steps.ts';
+import { keysPerStep, type Steps } from '../base/steps.ts';
 import type { ClientLeaseReply } from '../node/answer.ts';
 import type { LeaseId } from '../state/command.ts';
 import type { KeyVersion } from '../state/key-version.ts';
@@ -15,6 +15,7 @@ import { wire } from '../wire/messages.ts';
 import { readTurns } from '../wire/read-turns.ts';
 import type { Answer, CallContext, Method } from '../wire/transport.ts';
 import { Before, type Soon, settle } from '../wire/waiter.ts';
+import type { Admission } from './admission/admission.ts';
 import { mustPass } from './callers.ts';
 import type { Headers } from './header.ts';
 import { wholeSeconds } from './lease-wire.ts';
@@ -24,19 +25,24 @@ import { hotUnary, weighed } from './method.ts';
 /** Times of a living lease; undefined if there is none. */
 type Times = { readonly grantedMs: number; readonly remainingMs: number } | undefined;
 
-export function timeToLiveMethod(member: Member, headers: Headers): Method {
+export function timeToLiveMethod(member: Member, admission: Admission, headers: Headers): Method {
   const encoded = (id: LeaseId, times: Times, key?: KeyVersion): Uint8Array => {
     const header = headers.field().bytes;
     if (times === undefined) return timeToLiveAnswer(header, id, -1, 0);
     return timeToLiveAnswer(header, id, Math.trunc(times.remainingMs / 1000), wholeSeconds(times.grantedMs), key);
   };
-  const withAllKeys = (id: LeaseId, times: Times, ctx: CallContext): Soon<Answer> => {
+  const withAllKeys = (id: LeaseId, times: Times, ctx: CallContext, isAdmitted = false): Soon<Answer> => {
     if (times === undefined) return encoded(id, times);
     const { state } = member;
-    if (!state.isWhole) return member.whole().then(() => withAllKeys(id, times, ctx));
+    if (!state.isWhole) return member.whole().then(() => withAllKeys(id, times, ctx, isAdmitted));
     // Most leases have one key, which needs no order and no steps.
     const keys = state.lessor.newestKeysOf(id, 2);
     if (keys.length < 2 && !state.permits.enabled) return weighed(encoded(id, times, keys[0]), ctx);
+    const isLarge = keys.length > 1 && state.lessor.keyCountAt(state.lessor.slotOf(id)) > keysPerStep;
+    const queued = isLarge && !isAdmitted ? admission.largeRead(ctx) : undefined;
+    // The lease may end meanwhile, so the leader is asked again.
+    if (queued !== undefined)
+      return queued.then(async () => withAllKeys(id, timesOf(await member.timeToLive(id, ctx)), ctx, true));
     return readTurns.work(addingKeys(encoded(id, times), member, id, ctx), ctx.peer).then((all) => weighed(all, ctx));
   };
   const behindBarrier = async (id: LeaseId, told: Soon<ClientLeaseReply>, ctx: CallContext): Promise<Answer> => {

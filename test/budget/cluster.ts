@@ -100,9 +100,15 @@ export class CountedCluster {
       return answer instanceof Uint8Array ? answer : answer.whole();
     });
     const all = Promise.all(answers);
-    // It is looked at below, when the pumping is over.
-    all.catch(() => undefined);
+    let isPending = true;
+    void all.catch(() => undefined).then(() => (isPending = false));
     await this.settle();
+    // A burst beyond the admission window is proposed in batches, and the leader may hold the last one until its timer fires.
+    for (let round = 0; isPending; round++) {
+      if (round === 100) throw new Error(`${path} was not answered`);
+      this.leader.node.turn(this.#nowMs);
+      await this.settle();
+    }
     for (const answer of await all) {
       this.counters.writes++;
       this.#answered(answer);

@@ -6,6 +6,7 @@ import { Metrics } from '../../src/ops/metrics.ts';
 import { decodePeerMessage, writePeerMessage } from '../../src/peer/codec.ts';
 import { FrameWriter, frameHeaderBytes } from '../../src/peer/frame.ts';
 import { ServedMember } from '../../src/server/served-member.ts';
+import { hostClock } from '../../src/services/host-clock.ts';
 import { services } from '../../src/services/services.ts';
 import type { MemberId } from '../../src/store/entry.ts';
 import { groupSizeBytes } from '../../src/store/wal-group.ts';
@@ -90,6 +91,8 @@ export class CountedMember {
       electionTimeoutMs,
       requestTimeoutMs: 7_000,
       upkeep: { defragment: unexpected, snapshot: unexpected },
+      // The admission window must not depend on the speed of the machine.
+      clock: { ...hostClock, nowMs: () => 0, busyMs: () => 0 },
       firstLeaseNumber: seed,
       onUnavailable: () => undefined,
     });

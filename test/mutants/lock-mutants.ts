@@ -56,14 +56,14 @@ export const lockMutants: readonly Mutant[] = [
   {
     id: 'Y4',
     what: 'a candidate is not woken by the end of its own key',
-    edits: [edit(queue, 'return this.#watch(key) && this.#watch(older.key)', 'return this.#watch(older.key)')],
+    edits: [edit(queue, 'this.#watch(key);', '')],
     caughtBy: ['V3'],
     hunts: ['sim:usual'],
   },
   {
     id: 'Y5',
     what: 'a candidate is not woken by the end of the key before it',
-    edits: [edit(queue, 'return this.#watch(key) && this.#watch(older.key)', 'return this.#watch(key)')],
+    edits: [edit(queue, 'this.#watch(older.key);', '')],
     caughtBy: ['V3'],
     hunts: ['sim:usual'],
   },

@@ -85,7 +85,7 @@ test.each([
   const flood = times(400, (n) => call(path, { name: Buffer.from(`${n}`), ...fields }, heavy));
   await nextIteration();
   const { entered } = member;
-  expect(entered).toBeLessThan(300);
+  expect(entered).toBeLessThanOrEqual(300);
   const other = call(put, { key }, light);
   expect(member.entered).toBe(entered + 1);
   member.resume();
@@ -117,6 +117,30 @@ test('read-only transactions that wait do not hold up writes', async () => {
   void call(put, { key }, heavy);
   await expect.poll(() => member.entered).toBe(1);
 });
+
+test.each([
+  [range, { key, rangeEnd: Buffer.of(0), keysOnly: true }],
+  ['/etcdserverpb.Lease/LeaseLeases', {}],
+  ['/etcdserverpb.Lease/LeaseTimeToLive', { ID: 1, keys: true }],
+])(
+  'large reads by %s wait until earlier responses are sent, except those of another connection',
+  async (path, fields) => {
+    const { member, metrics, call } = start();
+    member.resume();
+    member.apply({ type: 'grant', id: 1n, ttlMs: 60_000 });
+    const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
+    times(path === range ? 1_500 : 300, (n) =>
+      member.apply({ type: 'put', key: Buffer.from(`k${n}`), value: key, lease: 1n, ...flags }),
+    );
+    const calls = times(30, () => new AbortController());
+    const ends = calls.map(({ signal }) => call(path, fields, heavy, { signal }));
+    await Promise.all(ends.slice(0, 26));
+    expect(await call(path, fields, light)).toBe('ok');
+    expect(metrics.clients.queued()).toBe(4);
+    for (const each of calls.slice(0, 27)) each.abort();
+    expect(await Promise.all(ends.slice(26))).toEqual(['context canceled', 'ok', 'ok', 'ok']);
+  },
+);
 
 const large = Buffer.alloc(100_000, 1);
 

@@ -1,6 +1,8 @@
 /** KV over the wire. Codes and texts were compared with etcd 3.4.23, request by request, on 2026-11-22. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { readsPerTurnMax } from '../../src/base/limits.ts';
+import { Metrics } from '../../src/ops/metrics.ts';
+import { Admission } from '../../src/services/admission/admission.ts';
 import { kvService } from '../../src/services/kv.ts';
 import type { Sparse } from '../../src/wire/codec.ts';
 import { bigintOf, numberOf } from '../../src/wire/int64.ts';
@@ -40,7 +42,10 @@ const deleteOp = (name: string, end = ''): Sparse<RequestOp> => ({
 
 describe('what is done', () => {
   test('many writes that answer with values are answered some at a time, and all of them', async () => {
-    const method = kvService(new FakeMember(), () => undefined)['/etcdserverpb.KV/Put'];
+    const member = new FakeMember();
+    const method = kvService(member, new Admission(member, new Metrics().clients), () => undefined)[
+      '/etcdserverpb.KV/Put'
+    ];
     if (method?.kind !== 'unary') throw new Error('Put is a unary call');
     const { signal } = new AbortController();
     const context = { peer: 'one', metadata: { get: () => undefined }, signal, timeoutMs: undefined };

@@ -1,8 +1,8 @@
 /**
  * Puts admission in front of the methods. Every request counts against a shared limit while it is in memory, and writes wait in the fair
- * queue before they are decoded. Reads are interleaved by `wire/read-turns.ts` instead. Keeps V6.
+ * queue before they are decoded. Reads queue only once they turn out to be large. Keeps V6.
  */
-import { onceOver } from '../../wire/call-end.ts';
+import { isOver, onceOver } from '../../wire/call-end.ts';
 import { rpcError, UnavailableError, unknownError } from '../../wire/errors.ts';
 import type { Answer, CallContext, Method, Reply, ServiceTable, Unary } from '../../wire/transport.ts';
 import type { Admission } from './admission.ts';
@@ -69,10 +69,6 @@ export function admitUnary(call: Unary, admission: Admission, writeCost?: Cost):
     if (writeCost === undefined) pending.run();
     else pending.submit(admission.writes, costUs);
   };
-}
-
-function isOver(ctx: CallContext): boolean {
-  return ctx.over ?? ctx.signal.aborted;
 }
 
 function countStream(admission: Admission, ctx: CallContext): Client {

@@ -19,6 +19,7 @@ export class Client {
   readonly address: string;
   readonly writes: Flow;
   readonly renewals: Flow;
+  readonly largeReads: Flow;
   readonly accounts: Readonly<Record<Resource, Account>>;
   streams = 0;
   activity: Activity = { requests: 0, bytes: 0, costUs: 0, refused: 0 };
@@ -29,6 +30,7 @@ export class Client {
     this.address = address;
     this.writes = new Flow(owner);
     this.renewals = new Flow(owner);
+    this.largeReads = new Flow(owner);
     const group = user === '' ? address.replace(/:[^:]*$/, '') : `user ${user}`;
     this.accounts = {
       request_bytes: limits.request_bytes.account(group),
@@ -37,8 +39,16 @@ export class Client {
     };
   }
 
+  get flows(): readonly Flow[] {
+    return [this.writes, this.renewals, this.largeReads];
+  }
+
+  get queued(): number {
+    return this.flows.reduce((total, { waitingCount }) => total + waitingCount, 0);
+  }
+
   get isIdle(): boolean {
-    if (this.streams > 0 || !this.writes.isIdle || !this.renewals.isIdle) return false;
+    if (this.streams > 0 || this.flows.some(({ isIdle }) => !isIdle)) return false;
     return Object.values(this.accounts).every(({ used }) => used === 0);
   }
 
@@ -61,7 +71,6 @@ export class Client {
 
   resetActivity(): void {
     this.activity = { requests: 0, bytes: 0, costUs: 0, refused: 0 };
-    this.writes.longestWaitMs = 0;
-    this.renewals.longestWaitMs = 0;
+    for (const flow of this.flows) flow.longestWaitMs = 0;
   }
 }

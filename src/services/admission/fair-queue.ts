@@ -3,6 +3,7 @@
  * the queues are served by deficit round robin. A connection with little in flight bypasses the window, so it never waits for a heavy one.
  */
 import { type Linked, LinkedQueue } from '../../base/linked-queue.ts';
+import { UnavailableError } from '../../wire/errors.ts';
 import type { HostClock, HostTimer } from '../host-clock.ts';
 import { AdaptiveWindow, type WindowSizes } from './adaptive-window.ts';
 
@@ -18,7 +19,8 @@ const stallCheckMs = 500;
 /** Exactly one of its methods is called, once. Neither may throw. */
 export interface Task {
   start(ticket: Ticket, waitedMs: number): void;
-  timedOut(): void;
+  /** Not needed in a queue without a timeout. */
+  timedOut?(): void;
 }
 
 export interface FairQueueOptions {
@@ -84,6 +86,8 @@ export class FairQueue {
   /** Flows with waiting tasks, in the order in which they are served, and their number by owner. */
   readonly #backlogged = new LinkedQueue<Flow>();
   readonly #backloggedByOwner = new Map<object, number>();
+  /** Backlogged flows whose last task in flight has finished since the last dispatch. */
+  readonly #drained: Flow[] = [];
   /** Flows with work in flight. */
   #activeFlows = 0;
   #iterationUs = 0;
@@ -104,7 +108,7 @@ export class FairQueue {
   /** Starts the task now or later. `costUs` is its estimated CPU time, a positive integer. Returns whether it has started. */
   submit(flow: Flow, costUs: number, task: Task): boolean {
     const ticket = new Ticket(flow, costUs, task, this.#release);
-    if (this.#mayBypass(flow, costUs)) this.#start(ticket, 0);
+    if (flow.waitingCount === 0 && this.#mayBypass(ticket)) this.#start(ticket, 0);
     else if (this.#backlogged.isEmpty && this.#hasRoom()) this.#admit(ticket, 0);
     else {
       this.#enqueue(ticket);
@@ -113,10 +117,24 @@ export class FairQueue {
     return true;
   }
 
-  #mayBypass({ waitingCount, inFlightUs }: Flow, costUs: number): boolean {
-    if (waitingCount > 0) return false;
-    if (inFlightUs === 0 && costUs <= smallTaskUs) return true;
-    return (inFlightUs + costUs) * (this.#activeFlows + 1) <= bypassTotalUs;
+  /** Like `submit`, for work that holds its ticket until it settles. */
+  async run<T>(flow: Flow, costUs: number, work: () => Promise<T>): Promise<T> {
+    const ticket = await new Promise<Ticket>((start, reject) => {
+      this.submit(flow, costUs, { start, timedOut: () => reject(new UnavailableError('timedOut')) });
+    });
+    try {
+      const result = await work();
+      ticket.release(true);
+      return result;
+    } catch (error) {
+      ticket.release(false);
+      throw error;
+    }
+  }
+
+  #mayBypass({ flow: { inFlightUs }, costUs }: Ticket): boolean {
+    if (inFlightUs > 0) return (inFlightUs + costUs) * this.#activeFlows <= bypassTotalUs;
+    return costUs <= smallTaskUs || costUs * (this.#activeFlows + 1) <= bypassTotalUs;
   }
 
   #hasRoom(): boolean {
@@ -140,8 +158,8 @@ export class FairQueue {
     flow.inFlightUs -= costUs;
     if (flow.inFlightUs === 0) this.#activeFlows--;
     if (succeeded) this.#stalledMs = 0;
-    if (sequence === undefined) return;
-    this.#window.remove(costUs, sequence);
+    if (flow.inFlightUs === 0 && flow.waitingCount > 0) this.#drained.push(flow);
+    if (sequence !== undefined) this.#window.remove(costUs, sequence);
     if (!this.#backlogged.isEmpty) this.#schedule();
   };
 
@@ -184,6 +202,15 @@ export class FairQueue {
     this.#isScheduled = false;
     this.#iterationUs = 0;
     const nowMs = this.#options.clock.nowMs();
+    this.#fillWindow(nowMs);
+    for (const flow of this.#drained.splice(0))
+      while (flow.waiting.first !== undefined && this.#mayBypass(flow.waiting.first)) {
+        const ticket = this.#dequeue(flow, nowMs);
+        this.#start(ticket, nowMs - ticket.queuedAtMs);
+      }
+  }
+
+  #fillWindow(nowMs: number): void {
     for (let flow = this.#backlogged.first; flow !== undefined && this.#hasRoom(); flow = this.#backlogged.first) {
       if (flow.creditUs > 0) {
         const ticket = this.#dequeue(flow, nowMs);
@@ -209,6 +236,6 @@ export class FairQueue {
     const nowMs = clock.nowMs();
     for (const flow of this.#backlogged.toArray())
       while (nowMs - (flow.waiting.first?.queuedAtMs ?? nowMs) >= stallTimeoutMs)
-        this.#dequeue(flow, nowMs).task.timedOut();
+        this.#dequeue(flow, nowMs).task.timedOut?.();
   }
 }

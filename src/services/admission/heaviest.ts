@@ -25,7 +25,7 @@ function shareOf(clients: readonly Client[], intervalMs: number): number {
   const sum = sumOver(clients);
   return Math.max(
     sum(({ activity }) => activity.costUs) / (1_000 * intervalMs),
-    sum(({ streams, writes }) => streams + writes.waitingCount) / streamsMax,
+    sum(({ streams, queued }) => streams + queued) / streamsMax,
     sum(({ accounts }) => accounts.watchers.used) / watchersMax,
     sum(({ accounts }) => accounts.lock_waiters.used) / lockWaitersMax,
   );
@@ -35,17 +35,14 @@ function loadOf(clients: readonly Client[], intervalMs: number): ClientLoad {
   const sum = sumOver(clients);
   const perSecond: Sum = (read) => Math.round((1_000 * sum(read)) / intervalMs);
   const { user, address } = clients.reduce((a, b) => (shareOf([b], intervalMs) > shareOf([a], intervalMs) ? b : a));
-  const delayMs = clients.reduce(
-    (ms, { writes, renewals }) => Math.max(ms, writes.longestWaitMs, renewals.longestWaitMs),
-    0,
-  );
+  const delayMs = clients.flatMap(({ flows }) => flows).reduce((ms, flow) => Math.max(ms, flow.longestWaitMs), 0);
   return {
     user,
     address,
     connections: clients.length,
     requestsPerSecond: perSecond(({ activity }) => activity.requests),
     bytesPerSecond: perSecond(({ activity }) => activity.bytes),
-    queued: sum(({ writes, renewals }) => writes.waitingCount + renewals.waitingCount),
+    queued: sum(({ queued }) => queued),
     streams: sum(({ streams }) => streams),
     watchers: sum(({ accounts }) => accounts.watchers.used),
     lockWaiters: sum(({ accounts }) => accounts.lock_waiters.used),
