@@ -7,6 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type ClusterSettings, ProcessCluster } from './cluster.ts';
 import { type Place, peerUrl, placeOf } from './layout.ts';
 import { MemberProcess, metric } from './member-process.ts';
+import { retry } from './poll.ts';
 
 /** A member as the cluster lists it. */
 export interface Listed {
@@ -165,14 +166,8 @@ export async function ended(member: MemberProcess, limitMs = 30_000): Promise<vo
 }
 
 /** Calls `step` until it does not throw, at most `limitMs`. */
-export async function insist<T>(step: () => Promise<T>, limitMs = 60_000): Promise<T> {
-  for (const endMs = performance.now() + limitMs; ; await pause(50)) {
-    try {
-      return await step();
-    } catch (error) {
-      if (performance.now() > endMs) throw error;
-    }
-  }
+export function insist<T>(step: () => Promise<T>, limitMs = 60_000): Promise<T> {
+  return retry(step, limitMs);
 }
 
 function ignore(error: Error, text: string): undefined {

@@ -1,6 +1,7 @@
 /** `npm run members`: changes the members of a real cluster on this machine while clients work, and counts broken promises. */
 import { randomBytes } from 'node:crypto';
 import { parseArgs } from 'node:util';
+import { median, quantile } from '../../src/base/quantile.ts';
 import { runChanges, type Step, steps } from './run.ts';
 
 const help = `Usage: npm run members -- [flags]
@@ -40,9 +41,10 @@ if (!(rounds >= 1 && leases >= 1)) throw new Error('--rounds and --leases must b
 const report = await runChanges({ rounds, leases, seed, say });
 if (values.json === true) process.stdout.write(`${JSON.stringify(report)}\n`);
 for (const step of steps) {
-  const sorted = [...report.pausesMs[step]].sort((a, b) => a - b);
-  const median = sorted[Math.floor(sorted.length / 2)] ?? 0;
-  say(`writes paused: median ${median.toFixed(0)} ms, longest ${(sorted.at(-1) ?? 0).toFixed(0)} ms: ${words[step]}`);
+  const pauses = report.pausesMs[step];
+  say(
+    `writes paused: median ${median(pauses).toFixed(0)} ms, longest ${quantile(pauses, 1).toFixed(0)} ms: ${words[step]}`,
+  );
 }
 say(`${report.putsAcknowledged} puts acknowledged, ${report.putsWatched} watched; ${report.renewals} renewals`);
 for (const violation of report.violations.slice(0, 20)) say(`VIOLATION ${violation}`);

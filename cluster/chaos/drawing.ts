@@ -1,4 +1,6 @@
 /** Draws a chaos run's timeline as an SVG, whose colours come from the page's style (`page.ts`). Pure. */
+
+import { median } from '../../src/base/quantile.ts';
 import { clock, type Role, type Span, type Step, type Timeline } from './timeline.ts';
 
 const gutter = 76;
@@ -125,11 +127,10 @@ function thinned(steps: readonly Step[]): readonly Step[] {
   const size = Math.ceil(steps.length / pointsMax);
   return Array.from({ length: Math.ceil(steps.length / Math.max(1, size)) }, (_, i) => {
     const some = steps.slice(i * size, (i + 1) * size);
-    const medians = some.map(({ median }) => median).sort((a, b) => a - b);
     return {
       atMs: some[0]?.atMs ?? 0,
       count: some.reduce((sum, { count }) => sum + count, 0),
-      median: medians[Math.floor(medians.length / 2)] ?? 0,
+      median: median(some.map((step) => step.median)),
       most: Math.max(...some.map(({ most }) => most)),
     };
   });

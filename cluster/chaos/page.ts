@@ -1,4 +1,6 @@
 /** The report of a chaos run as one HTML file, which needs nothing else. Pure. */
+
+import { median, quantile } from '../../src/base/quantile.ts';
 import { drawing, duration, escaped } from './drawing.ts';
 import type { ChaosReport } from './run.ts';
 import { clock } from './timeline.ts';
@@ -54,9 +56,7 @@ function table({ timeline: { strikes } }: ChaosReport): string {
   const faults = [...new Set(strikes.map(({ fault }) => fault))].sort();
   const rows = faults.map((fault) => {
     const away = strikes.filter((strike) => strike.fault === fault).map(({ awayMs }) => awayMs);
-    away.sort((a, b) => a - b);
-    const median = away[Math.floor(away.length / 2)] ?? 0;
-    const cells = [String(away.length), duration(median), duration(away.at(-1) ?? 0)];
+    const cells = [String(away.length), duration(median(away)), duration(quantile(away, 1))];
     return `<tr><th>${escaped(fault)}</th>${cells.map((cell) => `<td>${cell}</td>`).join('')}</tr>`;
   });
   return `<h2>From the fault to the next acknowledged put</h2>

@@ -1,4 +1,6 @@
 /** What a chaos run sees over time: faults, who leads, how long puts take, how late leases end. Times are ms since its start. */
+
+import { median, quantile } from '../../src/base/quantile.ts';
 import { nowMs, type SilentLease } from './workload.ts';
 
 /** One fault, from the blow to the repair. */
@@ -65,10 +67,9 @@ export class Steps {
   }
 
   #close(): void {
-    const sorted = this.#values.sort((a, b) => a - b);
-    const median = sorted[Math.floor(sorted.length / 2)];
-    if (median !== undefined)
-      this.#steps.push({ atMs: this.#atMs, count: sorted.length, median, most: sorted.at(-1) ?? median });
+    const values = this.#values;
+    if (values.length > 0)
+      this.#steps.push({ atMs: this.#atMs, count: values.length, median: median(values), most: quantile(values, 1) });
     this.#values = [];
   }
 }

@@ -1,3 +1,4 @@
+/** `npm run bench -- waiters`: checks that the calls per hand-off of a lock do not grow with the number of waiters. */
 import { systemClock } from '../../src/client/clock.ts';
 import { grpcConnect } from '../../src/client/transport/grpc-channel.ts';
 import { onLeasehold } from './clusters.ts';

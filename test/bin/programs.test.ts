@@ -4,24 +4,14 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  chmodSync,
-  cpSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, cpSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { freePorts } from '../../cluster/layout.ts';
 import { Fixture, until } from '../services/wire-client.ts';
+import { tempDir } from '../support/temp.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const said = /^leasectl version: \S+\nAPI version: 3\.7\n$/;
@@ -32,7 +22,7 @@ const other = process.getuid?.() === 0 ? { uid: nobody, gid: nobody } : {};
 let home = '';
 let programs = '';
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-programs-'));
+  home = tempDir('leasehold-programs-');
   programs = join(home, 'dist', 'programs');
   for (const folder of ['proto', 'dist/bin']) cpSync(join(root, folder), join(home, folder), { recursive: true });
   for (const file of readdirSync(join(root, 'dist', 'programs')))
@@ -42,7 +32,6 @@ beforeEach(() => {
 });
 afterEach(() => {
   for (const path of [home, programs]) chmodSync(path, 0o755);
-  rmSync(home, { recursive: true });
 });
 
 const run = (node: readonly string[] = [], as: object = {}) =>

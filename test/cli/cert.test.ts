@@ -1,18 +1,17 @@
 /** `leasectl cert`: the files of members and clients, and a real connection with them. */
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
-import { afterAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { newCertificate } from '../../src/tls/authority.ts';
 import { TlsDoor } from '../../src/tls/door.ts';
 import { Fixture } from '../services/wire-client.ts';
+import { tempDir } from '../support/temp.ts';
 import { plainTls } from '../support/tls-settings.ts';
 import { tool } from './run-tool.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'leasehold-cert-'));
-afterAll(() => rmSync(home, { recursive: true, force: true }));
+const home = tempDir('leasehold-cert-');
 const out = join(home, 'certs');
 const file = (name: string): string => join(out, name);
 const cert = (...argv: string[]) => tool(['cert', `--out=${out}`, ...argv]);

@@ -3,16 +3,16 @@
  * @module-tag slow
  */
 import { execFileSync, execSync, spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { tempDir } from '../support/temp.ts';
 import { type ClientTarget, startTarget } from './target.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
-const home = mkdtempSync(join(tmpdir(), 'leasehold-package-'));
+const home = tempDir('leasehold-package-');
 const app = join(home, 'app');
 let target: ClientTarget;
 
@@ -35,7 +35,6 @@ beforeAll(async () => {
 }, 180_000);
 afterAll(async () => {
   await target?.stop();
-  rmSync(home, { recursive: true, force: true });
 });
 
 /** Installs Jest beside the application, where the application cannot resolve its packages. */

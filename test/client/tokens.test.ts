@@ -3,10 +3,10 @@
  * @module-tag slow
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
+import { tempDir } from '../support/temp.ts';
 
 const page = readFileSync(new URL('../../docs/develop/fencing-tokens.md', import.meta.url), 'utf8');
 const blocks = (language: string): readonly string[] =>
@@ -14,9 +14,8 @@ const blocks = (language: string): readonly string[] =>
 
 let directory: string;
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'tokens-'));
+  directory = tempDir('tokens-');
 });
-afterEach(() => rmSync(directory, { recursive: true }));
 
 test('a row and a transaction take no smaller token', (context) => {
   if (spawnSync('sqlite3', ['--version']).status !== 0) context.skip('sqlite3 is not installed (apt: sqlite3)');

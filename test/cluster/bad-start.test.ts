@@ -3,27 +3,26 @@
  * created. And a member that runs out of its quota. Real processes.
  * @module-tag slow
  */
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
+import { tempDir } from '../support/temp.ts';
 import { Caller, type Ended, insist, type Line, lineTo, residentBytes, runProgram } from './wire.ts';
 
 let home = '';
 let taken: Server;
 let takenUrl = '';
 beforeAll(async () => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-start-'));
+  home = tempDir('leasehold-start-');
   taken = createServer();
   await new Promise<void>((resolve) => taken.listen(0, '127.0.0.1', resolve));
   takenUrl = `http://127.0.0.1:${(taken.address() as { port: number }).port}`;
 });
 afterAll(async () => {
   await new Promise((resolve) => taken.close(resolve));
-  rmSync(home, { recursive: true, force: true });
 });
 
 const open: ProcessCluster[] = [];

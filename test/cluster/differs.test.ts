@@ -3,8 +3,7 @@
  * and serves again, through a restart too; keys and leases of the cluster rest until an operator ends the alarm.
  * @module-tag slow
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
@@ -13,6 +12,7 @@ import type { MemberProcess } from '../../cluster/member-process.ts';
 import { wire } from '../../src/wire/messages.ts';
 import { tool } from '../cli/run-tool.ts';
 import { bytes } from '../services/wire-client.ts';
+import { tempDir } from '../support/temp.ts';
 import { Caller, insist, type Line, lineTo, settledDigests } from './wire.ts';
 
 const corrupt = { code: 15, text: 'etcdserver: corrupt cluster' };
@@ -23,7 +23,6 @@ afterEach(async () => {
   for (const line of lines.splice(0)) line.close();
   await cluster?.stop();
   cluster = undefined;
-  if (home !== '') rmSync(home, { recursive: true, force: true });
   home = '';
 });
 
@@ -44,7 +43,7 @@ test.each(['follower', 'leader'])(
   'D6: a %s that differs is found, and comes back with the state of another',
   { timeout: 240_000 },
   async (role) => {
-    home = mkdtempSync(join(tmpdir(), 'leasehold-differs-'));
+    home = tempDir('leasehold-differs-');
     const oddity = join(home, 'put');
     cluster = await ProcessCluster.start({ proxied: false, strange: { STRANGE_PUT: oddity } });
     await cluster.ready(60_000);

@@ -9,7 +9,6 @@ import {
   appendFileSync,
   closeSync,
   mkdirSync,
-  mkdtempSync,
   openSync,
   readdirSync,
   rmSync,
@@ -17,12 +16,12 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type ClusterSettings, ProcessCluster } from '../../cluster/cluster.ts';
 import type { MemberProcess } from '../../cluster/member-process.ts';
+import { tempDir } from '../support/temp.ts';
 import { Caller, disksOf, insist, type Line, lineTo, settledDigests } from './wire.ts';
 
 const mebibyte = 1024 * 1024;
@@ -33,13 +32,12 @@ const open: ProcessCluster[] = [];
 const lines: Line[] = [];
 const mounts: string[] = [];
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-disks-'));
+  home = tempDir('leasehold-disks-');
 });
 afterEach(async () => {
   for (const line of lines.splice(0)) line.close();
   for (const cluster of open.splice(0)) await cluster.stop();
   for (const mount of mounts.splice(0)) execFileSync('umount', [mount]);
-  rmSync(home, { recursive: true, force: true });
 });
 
 async function start(settings: ClusterSettings): Promise<ProcessCluster> {

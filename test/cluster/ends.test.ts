@@ -5,23 +5,22 @@
  */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterEach, beforeAll, expect, test } from 'vitest';
 import { type ClusterSettings, ProcessCluster } from '../../cluster/cluster.ts';
 import type { MemberProcess } from '../../cluster/member-process.ts';
+import { tempDir } from '../support/temp.ts';
 import { Caller, insist, type Line, lineTo, settledDigests } from './wire.ts';
 
 const mebibyte = 1024 * 1024;
 
 let home = '';
 beforeAll(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-ends-'));
+  home = tempDir('leasehold-ends-');
 });
-afterAll(() => rmSync(home, { recursive: true, force: true }));
 
 const open: ProcessCluster[] = [];
 const lines: Line[] = [];

@@ -3,15 +3,15 @@
  * all it needs in etcd's configuration file. Real processes.
  * @module-tag slow
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { request } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { freePorts, placeOf } from '../../cluster/layout.ts';
 import { MemberProcess } from '../../cluster/member-process.ts';
 import { DnsServer } from '../support/dns-server.ts';
+import { tempDir } from '../support/temp.ts';
 import { Caller, insist, type Line, lineTo } from './wire.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
@@ -20,12 +20,11 @@ let home = '';
 const open: MemberProcess[] = [];
 const lines: Line[] = [];
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-first-'));
+  home = tempDir('leasehold-first-');
 });
 afterEach(async () => {
   for (const line of lines.splice(0)) line.close();
   for (const one of open.splice(0)) await one.stop('SIGKILL');
-  rmSync(home, { recursive: true, force: true });
 });
 
 function callerOf({ endpoint }: MemberProcess): Caller {

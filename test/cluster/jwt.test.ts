@@ -4,8 +4,7 @@
  * @module-tag slow
  */
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Sparse, WireType } from '../../src/wire/codec.ts';
@@ -15,9 +14,10 @@ import { startOurs } from '../real-clients/targets.ts';
 import { bytes, type WireClient } from '../services/wire-client.ts';
 import { EtcdCluster, type Target } from '../support/etcd-cluster.ts';
 import { judge } from '../support/etcd-programs.ts';
+import { tempDir } from '../support/temp.ts';
 import { type Line, lineTo } from './wire.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'leasehold-jwt-'));
+const home = tempDir('leasehold-jwt-');
 const lines = new Map<string, Line>();
 let ours: Target;
 let etcd: Target | undefined;
@@ -34,7 +34,6 @@ beforeAll(async () => {
 afterAll(async () => {
   for (const line of lines.values()) line.close();
   await Promise.all([ours?.stop(), etcd?.stop()]);
-  rmSync(home, { recursive: true, force: true });
 });
 
 function clientOf(endpoint: string): WireClient {

@@ -3,14 +3,14 @@
  * stale or wrong, and its address and name may change. Real processes. S6, R10.
  * @module-tag slow
  */
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
 import { freePorts, placeOf } from '../../cluster/layout.ts';
 import { MemberProcess } from '../../cluster/member-process.ts';
+import { tempDir } from '../support/temp.ts';
 import { Caller, disksOf, insist, type Line, lineTo, runProgram, settledDigests } from './wire.ts';
 
 // Up to a dozen starts in a test, on a machine that may have much else to do.
@@ -20,13 +20,12 @@ let home = '';
 const open: { stop(): Promise<void> }[] = [];
 const lines: Line[] = [];
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-later-'));
+  home = tempDir('leasehold-later-');
 });
 afterEach(async () => {
   for (const line of lines.splice(0)) line.close();
   // A later member may run in the folder that an earlier cluster removes.
   for (const one of open.splice(0).reverse()) await one.stop();
-  rmSync(home, { recursive: true, force: true });
 });
 
 function callerOf(member: MemberProcess): Caller {

@@ -4,23 +4,22 @@
  * @module-tag slow
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { freePorts, layout, portMistake } from '../../cluster/layout.ts';
+import { tempDir } from '../support/temp.ts';
 import { Caller, insist, lineTo } from './wire.ts';
 
 const program = fileURLToPath(new URL('../../dist/bin/cluster.js', import.meta.url));
 let home = '';
 const running: ChildProcess[] = [];
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-again-'));
+  home = tempDir('leasehold-again-');
 });
 afterEach(async () => {
   for (const child of running.splice(0)) await ended(child);
-  rmSync(home, { recursive: true, force: true });
 });
 
 async function freeBase(): Promise<number> {

@@ -4,13 +4,13 @@
  * @module-tag slow
  */
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
 import type { MemberProcess } from '../../cluster/member-process.ts';
+import { tempDir } from '../support/temp.ts';
 import { Alone } from './alone.ts';
 import { Caller, insist, type Line, lineTo, residentBytes } from './wire.ts';
 
@@ -21,7 +21,7 @@ const open: ProcessCluster[] = [];
 const alone: Alone[] = [];
 const lines: Line[] = [];
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-log-'));
+  home = tempDir('leasehold-log-');
 });
 afterEach(async () => {
   for (const line of lines.splice(0)) line.close();
@@ -29,7 +29,6 @@ afterEach(async () => {
   for (const member of alone.splice(0)) await member.remove();
   if (mounted !== undefined) execFileSync('umount', [mounted]);
   mounted = undefined;
-  rmSync(home, { recursive: true, force: true });
 });
 
 function callerOf(member: MemberProcess): Caller {

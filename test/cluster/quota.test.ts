@@ -4,8 +4,7 @@
  * @module-tag slow
  */
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
@@ -19,6 +18,7 @@ import { tool } from '../cli/run-tool.ts';
 import { fileBytes } from '../etcd-file/file-of.ts';
 import { bytes } from '../services/wire-client.ts';
 import { etcdInstalled, RealEtcd } from '../support/real-etcd.ts';
+import { tempDir } from '../support/temp.ts';
 import { Caller, insist, type Line, lineTo, settledDigests } from './wire.ts';
 
 const quotaBytes = 100_000;
@@ -28,7 +28,6 @@ let home = '';
 afterEach(async () => {
   for (const line of lines.splice(0)) line.close();
   for (const target of open.splice(0)) await target.stop();
-  if (home !== '') rmSync(home, { recursive: true, force: true });
   home = '';
 });
 
@@ -196,7 +195,7 @@ test('an alarm outlives restarts, and a quota that is switched off is never met'
 test('under load: a snapshot holds all that was acknowledged, hashes agree, and renewals succeed during a defragmentation', {
   timeout: 240_000,
 }, async () => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-snapshot-'));
+  home = tempDir('leasehold-snapshot-');
   const cluster = await start();
   const follower = cluster.members.find((member) => member.endpoint !== undefined) as MemberProcess;
   const caller = callerOf(follower.endpoint);

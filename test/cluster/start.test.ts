@@ -1,8 +1,7 @@
 /** `npm start` with stand-in members: what it says, what it refuses, and that it leaves no process behind. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -10,17 +9,17 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import { layout, memberFlagsOf, type Place, portMistake } from '../../cluster/layout.ts';
 import { start } from '../../cluster/start.ts';
 import { readConfig } from '../../src/ops/config.ts';
+import { tempDir } from '../support/temp.ts';
 
 let dir = '';
 const clusters: Cluster[] = [];
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'local-'));
+  dir = tempDir('local-');
 });
 afterEach(() => {
   delete process.env['FAKE_MEMBER'];
   // A failed test must not leave its members behind.
   for (const cluster of clusters.splice(0)) cluster.kill();
-  rmSync(dir, { recursive: true, force: true });
 });
 
 /** A started `npm start`, its words, and its two Ctrl-Cs. */

@@ -11,6 +11,7 @@ import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
 import { placeOf } from '../../cluster/layout.ts';
 import { MemberProcess } from '../../cluster/member-process.ts';
+import { until } from '../../cluster/poll.ts';
 import { ownFacts, writeHello } from '../../src/peer/hello.ts';
 import { refusal, writeRefusal } from '../../src/peer/refusal.ts';
 import { initialMembership, memberIdOf } from '../../src/raft/membership.ts';
@@ -65,19 +66,13 @@ function foreignMember(dataDir: string, third: MemberProcess, initialCluster: st
   return member;
 }
 
-async function until(what: string, holds: () => boolean): Promise<void> {
-  await insist(async () => {
-    if (!holds()) throw new Error(`never came: ${what}`);
-  });
-}
-
 test('a member of another cluster on a dead member’s address ends nobody, and the cluster goes on', {
   timeout: 180_000,
 }, async () => {
   const { cluster, first, second, third, clusterId, call } = await threeMembers();
   await third.stop('SIGKILL');
   const foreign = foreignMember(join(cluster.directory, 'foreign'), third, `n3=http://127.0.0.1:${third.peerPort}`);
-  await until('both met it', () => [first, second].every((member) => /cluster id mismatch/.test(member.logTail(200))));
+  await until(() => [first, second].every((member) => /cluster id mismatch/.test(member.logTail(200))), 'both met it');
   // Long enough for many attempts.
   await pause(3_000);
   await insist(() => call(first).put('after'));
@@ -99,7 +94,7 @@ test('a member of another cluster on a dead member’s address ends nobody, and 
   const list = cluster.members.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join(',');
   const mistaken = foreignMember(join(cluster.directory, 'mistaken'), third, list);
   const told = /"warn".*another --initial-cluster or --initial-cluster-token \(cluster id mismatch: .*\); give all/;
-  await until('it is told', () => told.test(mistaken.logTail(50)));
+  await until(() => told.test(mistaken.logTail(50)), 'it is told');
   await mistaken.stop('SIGTERM');
   expect(mistaken.exits).toEqual(['0']);
   expect(existsSync(mistaken.dataDir)).toBe(false);

@@ -2,21 +2,20 @@
  * A running cluster moves from plain connections to TLS, between members and for clients, and then to users, as the page for operators says;
  * it loses nothing acknowledged meanwhile, and no lease that is kept. Real processes.
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { freeLayout, freePorts, type Place } from '../../cluster/layout.ts';
 import { MemberProcess, ourProgram } from '../../cluster/member-process.ts';
 import { start } from '../../cluster/start.ts';
 import { Client, type Lease } from '../../src/client/client.ts';
 import { tool } from '../cli/run-tool.ts';
 import { until } from '../services/wire-client.ts';
+import { tempDir } from '../support/temp.ts';
 import { insist } from './wire.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'leasehold-tls-'));
-afterAll(() => rmSync(home, { recursive: true, force: true }));
+const home = tempDir('leasehold-tls-');
 
 type Schemes = 'http' | 'both' | 'https';
 

@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url';
 import * as grpc from '@grpc/grpc-js';
 import type { ProcessCluster } from '../../cluster/cluster.ts';
 import { type MemberProcess, stateOf } from '../../cluster/member-process.ts';
+import { retry as insist } from '../../cluster/poll.ts';
 import { bigintOf, int64Of, numberOf } from '../../src/wire/int64.ts';
 import { wire } from '../../src/wire/messages.ts';
 import { bytes, WireClient } from '../services/wire-client.ts';
@@ -106,19 +107,6 @@ export class Caller {
     const path = '/etcdserverpb.Lease/LeaseLeases';
     const answer = await this.client.call(path, wire.LeaseLeasesRequest, wire.LeaseLeasesResponse, {});
     return answer.leases.map(({ ID }) => bigintOf(ID));
-  }
-}
-
-/** Calls `step` until it does not throw, at most `limitMs`: a cluster without a leader says so, and clients try again. */
-export async function insist<T>(step: () => Promise<T>, limitMs = 30_000): Promise<T> {
-  const endMs = performance.now() + limitMs;
-  for (;;) {
-    try {
-      return await step();
-    } catch (error) {
-      if (performance.now() > endMs) throw error;
-      await pause(50);
-    }
   }
 }
 
@@ -256,3 +244,5 @@ export async function settledDigests(cluster: ProcessCluster, limitMs = 60_000):
     await pause(50);
   }
 }
+
+export { insist };

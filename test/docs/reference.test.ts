@@ -2,12 +2,12 @@
  * The committed reference matches the code, and its API examples return what the page shows.
  * @module-tag slow
  */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
 import { clientApiFolder, generateClientApi, generatePages } from '../../scripts/docs/reference.ts';
+import { tempDir } from '../support/temp.ts';
 
 const remedy = 'is out of date; run `npm run docs`';
 
@@ -17,8 +17,7 @@ test('the generated sections are up to date', { timeout: 180_000 }, async () => 
 });
 
 test('the client API pages are up to date', { timeout: 180_000 }, () => {
-  const fresh = mkdtempSync(join(tmpdir(), 'leasehold-api-'));
-  onTestFinished(() => rmSync(fresh, { recursive: true }));
+  const fresh = tempDir('leasehold-api-');
   generateClientApi(fresh);
   expect(readdirSync(clientApiFolder)).toEqual(readdirSync(fresh));
   for (const name of readdirSync(fresh))

@@ -5,12 +5,12 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
 import { root } from '../../scripts/steps.ts';
+import { tempDir } from '../support/temp.ts';
 
 const page = readFileSync(join(root, 'docs/learn/tutorial.md'), 'utf8');
 
@@ -19,8 +19,7 @@ const normalize = (text: string) => text.replace(/\b[0-9a-f]{16}\b|remaining\(\d
 
 /** A folder in which `dist` and `leasehold/client` resolve as they do in a clone. */
 function createFolder() {
-  const folder = mkdtempSync(join(tmpdir(), 'leasehold-tutorial-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = tempDir('leasehold-tutorial-');
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(root, join(folder, 'node_modules/leasehold'));
   symlinkSync(join(root, 'dist'), join(folder, 'dist'));

@@ -3,8 +3,7 @@
  * @module-tag slow
  */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { keyValueBytes, leaseBytes, revisionKey } from '../../src/etcd-file/records.ts';
@@ -15,6 +14,7 @@ import { Caller, type Line, lineTo } from '../cluster/wire.ts';
 import { bytes } from '../services/wire-client.ts';
 import { judge, judgesTool } from '../support/etcd-programs.ts';
 import { RealEtcd } from '../support/real-etcd.ts';
+import { tempDir } from '../support/temp.ts';
 import { etcdFileOf, type Items } from './file-of.ts';
 
 const keys = 200_000;
@@ -23,11 +23,10 @@ const ttlSeconds = 3_600;
 let home = '';
 const lines: Line[] = [];
 beforeAll(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-etcd-file-'));
+  home = tempDir('leasehold-etcd-file-');
 });
 afterAll(() => {
   for (const line of lines) line.close();
-  rmSync(home, { recursive: true, force: true });
 });
 
 function callerOf(endpoint: string): Caller {

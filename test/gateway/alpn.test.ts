@@ -1,26 +1,25 @@
 /** A TLS client that offers both h2 and http/1.1, as proxies, curl and browsers do, on each kind of listener. */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { connect } from 'node:tls';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { clientPort, pagesPort } from '../../src/gateway/client-port.ts';
 import { Metrics } from '../../src/ops/metrics.ts';
 import { newAuthority, newCertificate } from '../../src/tls/authority.ts';
 import { TlsDoor } from '../../src/tls/door.ts';
 import { FakeMember } from '../services/fake-member.ts';
+import { tempDir } from '../support/temp.ts';
 import { plainTls } from '../support/tls-settings.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'leasehold-alpn-'));
+const folder = tempDir('leasehold-alpn-');
 const ca = newAuthority('CA', 1, Date.now());
 const { cert, key } = newCertificate(ca, { purpose: 'host', name: 'n1', hosts: ['127.0.0.1'], days: 1 }, Date.now());
 const files = { certFile: join(folder, 'cert.pem'), keyFile: join(folder, 'key.pem') };
 writeFileSync(files.certFile, cert);
 writeFileSync(files.keyFile, key);
-afterAll(() => rmSync(folder, { recursive: true }));
 
 async function connectTo(makeListener) {
   const door = await TlsDoor.open({ ...plainTls, ...files, asksForCertificate: false }, { info() {}, warn() {} });

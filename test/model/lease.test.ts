@@ -2,22 +2,19 @@
  * The lease model in small bounds: the rules hold, and the search finds what a missing guard breaks. `npm run model` has the rest.
  * @module-tag slow
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { tempDir } from '../support/temp.ts';
 import { bounds, compile, compiler, guards, search } from './runs.ts';
 
 const name = compiler();
 if (name === undefined) process.stderr.write('the lease model is not run: there is no g++ or clang++ on the PATH\n');
 
 describe.skipIf(name === undefined)('the lease model', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'lease-model-'));
+  const folder = tempDir('lease-model-');
   let program = '';
   beforeAll(() => {
     program = compile(name ?? '', folder);
   });
-  afterAll(() => rmSync(folder, { recursive: true }));
 
   const short = [...bounds, ...guards].filter((run) => run.short);
   it.each(short)('$words: $expected', async ({ words, expected }) => {

@@ -1,18 +1,15 @@
 /** Directories and listeners that cannot be used are refused in one line, and nothing is created. */
 import { spawnSync } from 'node:child_process';
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { dataDirMistake, keptDataDir, listenMistake } from '../../src/ops/config-files.ts';
+import { tempDir } from '../support/temp.ts';
 
 let dir = '';
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'config-files-'));
-});
-afterEach(() => {
-  rmSync(dir, { recursive: true, force: true });
+  dir = tempDir('config-files-');
 });
 
 it('a directory that is there, or can be made, passes and is not made', () => {

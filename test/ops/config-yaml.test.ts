@@ -1,16 +1,15 @@
 /** `--config-file`: what etcd reads from such a file, as people save it; and every mistake with its line. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { type MemberConfig, readConfig } from '../../src/ops/config.ts';
+import { tempDir } from '../support/temp.ts';
 
 let home = '';
 beforeAll(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-yaml-'));
+  home = tempDir('leasehold-yaml-');
 });
-afterAll(() => rmSync(home, { recursive: true, force: true }));
 
 const sample = fileURLToPath(new URL('files/etcd-defaults.conf', import.meta.url));
 

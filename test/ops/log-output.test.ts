@@ -4,11 +4,11 @@
  * @module-tag linux
  */
 import { execFileSync } from 'node:child_process';
-import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, constants, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { LogOutput } from '../../src/ops/log-output.ts';
+import { tempDir } from '../support/temp.ts';
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const gap = (lines: number, why: string): string => `${lines} missing: ${why}\n`;
@@ -16,7 +16,7 @@ const gap = (lines: number, why: string): string => `${lines} missing: ${why}\n`
 let home = '';
 let [reader, writer] = [0, 0];
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-output-'));
+  home = tempDir('leasehold-output-');
   const pipe = join(home, 'pipe');
   execFileSync('mkfifo', [pipe]);
   reader = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);
@@ -24,7 +24,6 @@ beforeEach(() => {
 });
 afterEach(() => {
   for (const fd of [reader, writer]) if (fd !== 0) closeSync(fd);
-  rmSync(home, { recursive: true });
 });
 
 /** What is in the pipe now. */

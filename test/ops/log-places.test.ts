@@ -1,16 +1,15 @@
 /** --log-outputs: files are written behind what they hold, and one that cannot be written is a mistake with a line. */
-import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { openLogPlaces } from '../../src/ops/log-places.ts';
+import { tempDir } from '../support/temp.ts';
 
 const gap = (lines: number): string => `${lines} missing\n`;
 let home = '';
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-log-'));
+  home = tempDir('leasehold-log-');
 });
-afterEach(() => rmSync(home, { recursive: true }));
 
 test('every file has every line, behind what was there, also after it was cut short', { tags: ['posix'] }, () => {
   const files = ['a.log', 'b.log'].map((name) => join(home, name));

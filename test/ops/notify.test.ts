@@ -6,6 +6,7 @@ import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { until } from '../../cluster/poll.ts';
 import { type DatagramSocket, notifier } from '../../src/ops/notify.ts';
 
 const missing = (): DatagramSocket => {
@@ -41,9 +42,6 @@ test('a datagram to the socket, also to an abstract one; one that fails is told 
 
 test('without the package systemd-notify says it; without that the remedy is named', async () => {
   const home = mkdtempSync(join(tmpdir(), 'leasehold-notify-'));
-  const until = async (what: () => boolean): Promise<void> => {
-    while (!what()) await new Promise((resolve) => setTimeout(resolve, 10));
-  };
   const warnings: string[] = [];
   const log = { warn: (line: string) => void warnings.push(line) };
   writeFileSync(

@@ -5,6 +5,7 @@
 
 import { onTestFinished } from 'vitest';
 import { TcpProxy } from '../../cluster/links.ts';
+import { until as poll } from '../../cluster/poll.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
 import type { PeerAddress } from '../../src/peer/address.ts';
 import type { KnownBoots } from '../../src/peer/dial.ts';
@@ -200,16 +201,8 @@ export class TestMember {
 export const nowhere = 'http://127.0.0.1:1';
 
 /** Resolves when `holds` does, looked at every few milliseconds; rejects, saying `what`, after ten seconds. */
-export function until(what: string, holds: () => boolean): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const deadlineMs = performance.now() + 10_000;
-    const look = (): void => {
-      if (holds()) resolve();
-      else if (performance.now() > deadlineMs) reject(new Error(`never came: ${what}`));
-      else setTimeout(look, 2);
-    };
-    look();
-  });
+export async function until(what: string, holds: () => boolean): Promise<void> {
+  await poll(holds, what, 10_000);
 }
 
 /** Two started members that talk through a proxy each; `ab` carries what 1 dials, `ba` what 2 dials. */

@@ -1,22 +1,21 @@
 /** Members that speak TLS: who is let in, and an address that takes both. */
 
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import type { PeerAddress } from '../../src/peer/address.ts';
 import { connectTo } from '../../src/peer/connecting.ts';
 import { type KeyPair, newAuthority, newCertificate } from '../../src/tls/authority.ts';
 import { TlsDoor } from '../../src/tls/door.ts';
 import type { TlsSettings } from '../../src/tls/settings.ts';
 import { revocation } from '../support/revocation.ts';
+import { tempDir } from '../support/temp.ts';
 import { chain, intermediate, issue, loopback } from '../tls/pki.ts';
 import { TestMember, until } from './member.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'leasehold-peer-tls-'));
-afterAll(() => rmSync(home, { recursive: true, force: true }));
+const home = tempDir('leasehold-peer-tls-');
 const ca = newAuthority('members', 10, Date.now());
 const path = (name: string): string => join(home, name);
 writeFileSync(path('ca.pem'), ca.cert);

@@ -3,7 +3,7 @@
  * (`test/mutants`).
  */
 import { connect, createServer, type Socket } from 'node:net';
-import { setTimeout as pause } from 'node:timers/promises';
+import { until as poll } from '../../cluster/poll.ts';
 import { FrameWriter } from '../../src/peer/frame.ts';
 import { type Hello, ownFacts, writeHello } from '../../src/peer/hello.ts';
 import type { MarkBook } from '../../src/peer/marks.ts';
@@ -52,10 +52,7 @@ function frame(...[type, fill]: Parameters<FrameWriter['frame']>): Buffer {
   return Buffer.concat(new FrameWriter().frame(type, fill)?.pieces ?? []);
 }
 
-async function until(holds: () => boolean): Promise<void> {
-  for (const endMs = performance.now() + limitMs; !holds(); await pause(2))
-    if (performance.now() > endMs) throw new Error('what must come did not come');
-}
+const until = (holds: () => boolean) => poll(holds, String(holds), limitMs);
 
 /** Whoever listens at the address of an absent member says that we were removed. */
 export async function saysRemoved(): Promise<void> {

@@ -5,11 +5,10 @@
  * @module-tag slow
  */
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { Target } from '../support/etcd-cluster.ts';
+import { tempDir } from '../support/temp.ts';
 import { buildWithDebian } from './debian-go.ts';
 import { debian, missing, startBoth } from './targets.ts';
 
@@ -21,7 +20,7 @@ let targets: Awaited<ReturnType<typeof startBoth>> | undefined;
 
 beforeAll(async () => {
   if (lacking !== undefined) return;
-  folder = mkdtempSync(join(tmpdir(), 'clientv3-'));
+  folder = tempDir('clientv3-');
   buildWithDebian(new URL('go', import.meta.url), 'acceptance', join(folder, 'acceptance'));
   targets = await startBoth();
 }, 240_000);
@@ -29,7 +28,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await targets?.ours.stop();
   await targets?.etcd.stop();
-  if (folder !== '') rmSync(folder, { recursive: true, force: true });
 });
 
 beforeEach(({ skip }) => {

@@ -3,16 +3,14 @@
  * there, and what only newer ones ask. Skipped where that etcd is not built.
  * @module-tag slow
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { EtcdCluster, type Target } from '../support/etcd-cluster.ts';
 import { judge } from '../support/etcd-programs.ts';
+import { tempDir } from '../support/temp.ts';
 import { told } from './judges-etcdctl.ts';
 import { startOurs } from './targets.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'etcdctl-'));
+const folder = tempDir('etcdctl-');
 let targets: readonly Target[] = [];
 
 beforeAll(async () => {
@@ -20,7 +18,6 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await Promise.all(targets.map((target) => target.stop()));
-  rmSync(folder, { recursive: true, force: true });
 });
 
 test.each([

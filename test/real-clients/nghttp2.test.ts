@@ -4,14 +4,14 @@
  * @module-tag slow
  */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/cluster.ts';
 import { wire } from '../../src/wire/messages.ts';
 import { Caller, insist, type Line, lineTo } from '../cluster/wire.ts';
 import { bytes, framed } from '../services/wire-client.ts';
+import { tempDir } from '../support/temp.ts';
 import { missing } from './targets.ts';
 
 const lacking = missing({ 'nghttp2-client': ['h2load', '--version'] });
@@ -23,7 +23,7 @@ let endpoint = '';
 
 beforeAll(async () => {
   if (lacking !== undefined) return;
-  folder = mkdtempSync(join(tmpdir(), 'nghttp2-'));
+  folder = tempDir('nghttp2-');
   cluster = await ProcessCluster.start({ members: 1, proxied: false });
   await cluster.ready(60_000);
   [endpoint = ''] = cluster.endpoints;
@@ -38,7 +38,6 @@ beforeAll(async () => {
 afterAll(async () => {
   line?.close();
   await cluster?.stop();
-  if (folder !== '') rmSync(folder, { recursive: true, force: true });
 });
 
 beforeEach(({ skip }) => {

@@ -2,19 +2,18 @@
  * Which etcd the benchmark measures, and what it says where there is none. Go is played by a script: a real build takes minutes.
  * @module-tag slow
  */
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { findEtcd, NoEtcd } from '../../scripts/etcd/program.ts';
+import { tempDir } from '../support/temp.ts';
 
 let folder = '';
 let cache = '';
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'bench-etcd-'));
+  folder = tempDir('bench-etcd-');
   cache = join(folder, 'cache');
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 function script(path: string, lines: string): string {
   mkdirSync(join(path, '..'), { recursive: true });

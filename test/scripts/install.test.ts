@@ -4,8 +4,7 @@
  * @module-tag slow
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -13,6 +12,7 @@ import { ProcessCluster } from '../../cluster/cluster.ts';
 import { freePorts } from '../../cluster/layout.ts';
 import { etcdVersion } from '../../src/ops/version.ts';
 import { cloneTo, gitMissing } from '../support/own-copy.ts';
+import { tempDir } from '../support/temp.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string };
@@ -24,7 +24,7 @@ let home = '';
 let clone = '';
 let cluster: ProcessCluster;
 beforeAll(async () => {
-  home = mkdtempSync(join(tmpdir(), 'leasehold-install-'));
+  home = tempDir('leasehold-install-');
   clone = join(home, 'leasehold');
   if (gitMissing === undefined) cloneTo(clone);
   cluster = await ProcessCluster.start({ proxied: false });
@@ -32,7 +32,6 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await cluster?.stop();
-  rmSync(home, { recursive: true, force: true });
 });
 
 /** The block that begins so, with the ports of this test's cluster. */

@@ -1,6 +1,5 @@
 /** Every port for clients, with TLS: none lets in whom another one refuses. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
@@ -12,6 +11,7 @@ import { openDoors } from '../../src/server/doors.ts';
 import { type KeyPair, newAuthority, newCertificate } from '../../src/tls/authority.ts';
 import { FakeMember } from '../services/fake-member.ts';
 import { revocation } from '../support/revocation.ts';
+import { tempDir } from '../support/temp.ts';
 
 const ca = newAuthority('CA', 10, Date.now());
 const make = (purpose: 'host' | 'client', name: string): KeyPair =>
@@ -39,8 +39,7 @@ async function isLetIn(port: number, pair: KeyPair, greeting: string): Promise<b
 
 // etcd looked at the list on one of its ports alone (GHSA-3wh4-j44w-pg92).
 test('a revoked certificate opens no port: gRPC, HTTP or metrics', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'leasehold-ports-'));
-  onTestFinished(() => rmSync(home, { recursive: true, force: true }));
+  const home = tempDir('leasehold-ports-');
   const [host, good, revoked] = [make('host', 'n1'), make('client', 'good'), make('client', 'revoked')];
   const files = { cert: host.cert, key: host.key, ca: ca.cert, crl: revocation(revoked) };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(home, name), text);

@@ -1,8 +1,7 @@
 /** Who a member is: the flags say so at a first start, the data directory ever after; and what is said where they disagree. */
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import type { Booted } from '../../src/disk/boot.ts';
 import { type MemberConfig, readConfig } from '../../src/ops/config.ts';
 import { memberIdOf } from '../../src/raft/membership.ts';
@@ -16,12 +15,12 @@ import {
   peersOf,
   toldMembers,
 } from '../../src/server/membership.ts';
+import { tempDir } from '../support/temp.ts';
 
 let home = '';
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'membership-'));
+  home = tempDir('membership-');
 });
-afterEach(() => rmSync(home, { recursive: true, force: true }));
 
 function config(...argv: string[]): MemberConfig {
   const read = readConfig([`--data-dir=${join(home, 'data')}`, ...argv], {});

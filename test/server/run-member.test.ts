@@ -2,9 +2,6 @@
  * A whole member in this process, to see what stays in its memory and how a start ends.
  * @module-tag slow
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { freePorts } from '../../cluster/layout.ts';
@@ -16,13 +13,13 @@ import { runMember } from '../../src/server/run-member.ts';
 import { Machine } from '../../src/state/machine.ts';
 import { WalRecovery } from '../../src/store/wal-recovery.ts';
 import { collectGarbage } from '../support/collect-garbage.ts';
+import { tempDir } from '../support/temp.ts';
 
 // A stopped member expects its process to exit, and ends it five seconds later otherwise.
 vi.mock('../../src/ops/end-process.ts', () => ({ endAtOnce: vi.fn() }));
 
 async function loneMember(): Promise<MemberConfig> {
-  const home = mkdtempSync(join(tmpdir(), 'leasehold-run-'));
-  onTestFinished(() => rmSync(home, { recursive: true, force: true }));
+  const home = tempDir('leasehold-run-');
   const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
   const urls = [`--listen-client-urls=${client}`, `--advertise-client-urls=${client}`, `--listen-peer-urls=${peer}`];
   const read = readConfig([`--data-dir=${home}`, ...urls, `--initial-advertise-peer-urls=${peer}`], {});

@@ -1,16 +1,15 @@
 /** The key files of --auth-token: which ones a start takes, and what it says of the others. */
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { jwtOf } from '../../src/ops/config-token.ts';
 import { tokenKeysOf } from '../../src/server/token-keys.ts';
 import type { JwtKeys } from '../../src/services/auth/jwt.ts';
 import { newAuthority } from '../../src/tls/authority.ts';
+import { tempDir } from '../support/temp.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'leasehold-keys-'));
-afterAll(() => rmSync(home, { recursive: true, force: true }));
+const home = tempDir('leasehold-keys-');
 
 function pair(name: string, keys: { readonly privateKey: KeyObject; readonly publicKey: KeyObject }): void {
   writeFileSync(join(home, name), keys.privateKey.export({ type: 'pkcs8', format: 'pem' }));

@@ -2,8 +2,7 @@
  * The permission table: every RPC for every kind of caller, over gRPC and JSON (A1, A2). The expectations are written out here and use
  * nothing of the server's own table. An allowed call must get its response; a denied one must get the exact error and change nothing.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { hashSync } from 'bcryptjs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -16,6 +15,7 @@ import { TlsDoor } from '../../src/tls/door.ts';
 import { declaredMethods, httpPaths } from '../../src/wire/codec.ts';
 import { put } from '../state/commands.ts';
 import { probeOnce, type Transport, transports } from '../support/rpc-probe.ts';
+import { tempDir } from '../support/temp.ts';
 import { plainTls } from '../support/tls-settings.ts';
 import { FakeMember, otherMember } from './fake-member.ts';
 import { bytes, Fixture } from './wire-client.ts';
@@ -109,7 +109,7 @@ const table: Record<string, readonly [allowed: string[], request?: object, resul
 
 const ttlMs = 300_000;
 const secret = bytes(hashSync('pw', 4));
-const home = mkdtempSync(join(tmpdir(), 'leasehold-matrix-'));
+const home = tempDir('leasehold-matrix-');
 const ca = newAuthority('CA', 10, Date.now());
 const host = newCertificate(ca, { purpose: 'host', name: 'n1', hosts: ['127.0.0.1', 'n1'], days: 60 }, Date.now());
 const ofWriter = newCertificate(ca, { purpose: 'client', name: 'writer', hosts: ['writer'], days: 60 }, Date.now());
@@ -145,7 +145,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await fixture.stop();
   door.close();
-  rmSync(home, { recursive: true, force: true });
   expect(fixture.bugs).toEqual([]);
 });
 

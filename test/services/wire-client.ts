@@ -1,5 +1,6 @@
 /** A server on a free port with a fake member behind it, and a raw gRPC client that speaks our own codec to it. */
 import * as grpc from '@grpc/grpc-js';
+import { until as poll } from '../../cluster/poll.ts';
 import { asBuffer } from '../../src/base/bytes.ts';
 import { type ClientPortOptions, clientPort } from '../../src/gateway/client-port.ts';
 import type { ClientListener } from '../../src/grpc/accept.ts';
@@ -228,11 +229,6 @@ export class TypedStream<Request, Answer> {
   }
 }
 
-/** Waits until `condition` holds, at most ten seconds if not said; for things that arrive over a socket. */
-export async function until(condition: () => boolean, what: string, msMax = 10_000): Promise<void> {
-  const endMs = performance.now() + msMax;
-  while (!condition()) {
-    if (performance.now() > endMs) throw new Error(`in vain waited until ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
+export async function until(condition: () => boolean, what: string, timeoutMs = 10_000): Promise<void> {
+  await poll(condition, what, timeoutMs);
 }

@@ -1,22 +1,22 @@
 /** The client port behind TLS: who gets in, by which protocol, and what happens when files change. */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { connect as connectPlain, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { connect, type TLSSocket } from 'node:tls';
-import { afterAll, afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { Client } from '../../src/client/client.ts';
 import { type KeyPair, newAuthority, newCertificate, type Purpose } from '../../src/tls/authority.ts';
 import { TlsDoor } from '../../src/tls/door.ts';
 import type { TlsSettings } from '../../src/tls/settings.ts';
 import { Fixture, until } from '../services/wire-client.ts';
 import { revocation } from '../support/revocation.ts';
+import { tempDir } from '../support/temp.ts';
 import { plainTls } from '../support/tls-settings.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'leasehold-tls-'));
+const home = tempDir('leasehold-tls-');
 const ca = newAuthority('CA', 10, Date.now());
 const otherCa = newAuthority('other CA', 10, Date.now());
 const make = (name: string, purpose: Purpose, from = ca, days = 60): KeyPair =>
@@ -55,7 +55,6 @@ afterEach(async () => {
   door.close();
   expect(fixture.bugs).toEqual([]);
 });
-afterAll(() => rmSync(home, { recursive: true, force: true }));
 
 /** A TLS connection, after its handshake and a request for /health; the answer, or '' if it was closed. */
 async function health(pair: KeyPair | undefined, options: object = {}): Promise<string> {

@@ -1,3 +1,4 @@
+/** One measurement: the kind of call, the members, the shape of the load, and the code that runs it. */
 import { Connection } from './connection.ts';
 import type { Load } from './loop.ts';
 import { type Measured, Meter, type Told } from './meter.ts';

@@ -1,3 +1,4 @@
+/** Prepares a load: leases, keys, and its requests as bytes. */
 import type { Connection } from './connection.ts';
 import type { Asked } from './loop.ts';
 import { grantedId, hasKey, hasTimeLeft, paths, requests, succeeded } from './messages.ts';

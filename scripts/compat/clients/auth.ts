@@ -1,6 +1,7 @@
 /** Authentication suites: the token table, long-lived clients, and simultaneous logins. Each starts its own clusters. */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { quantile } from '../../../src/base/quantile.ts';
 import { progress } from '../../bench/report.ts';
 import { type TokenType, tokenTypes, withAuthCluster } from '../auth/cluster.ts';
 import { loginBurst } from '../auth/login-burst.ts';
@@ -85,7 +86,7 @@ const logins: Suite = (server) =>
   });
 
 function percentiles(sortedMs: readonly number[]): string {
-  return [50, 99].map((p) => `p${p} ${sortedMs[Math.floor((sortedMs.length * p) / 100)]?.toFixed(1)} ms`).join(' ');
+  return [50, 99].map((p) => `p${p} ${quantile(sortedMs, p / 100).toFixed(1)} ms`).join(' ');
 }
 
 const lifetimes = 'leases and watches through six token lifetimes, a leader kill and a password change';

@@ -4,8 +4,6 @@
  * @module-tag slow
  */
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import * as grpc from '@grpc/grpc-js';
@@ -13,6 +11,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { buildWithDebian } from '../../real-clients/debian-go.ts';
 import { debian, missing } from '../../real-clients/targets.ts';
+import { tempDir } from '../../support/temp.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 const { 'golang-go': go, 'golang-etcd-server-dev': sources } = debian;
@@ -23,14 +22,13 @@ let target: ClientTarget | undefined;
 
 beforeAll(async () => {
   if (lacking !== undefined) return;
-  folder = mkdtempSync(join(tmpdir(), 'naming-'));
+  folder = tempDir('naming-');
   buildWithDebian(new URL('go', import.meta.url), 'naming', join(folder, 'naming'));
   target = await startTarget();
 }, 240_000);
 
 afterAll(async () => {
   await target?.stop();
-  if (folder !== '') rmSync(folder, { recursive: true, force: true });
 });
 
 beforeEach(({ skip }) => {

@@ -4,6 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { TcpProxy } from '../../../../cluster/links.ts';
+import { until } from '../../../../cluster/poll.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { startOurs } from '../../../real-clients/targets.ts';
@@ -162,12 +163,4 @@ function notInOrder(tokens: Readonly<{ [lock: string]: readonly string[] }>): re
       if (i > 0 && BigInt(token) < BigInt(accepted[i - 1] ?? 0))
         violations.push(`F4: the store took ${token} of ${lock}`);
   return violations;
-}
-
-async function until(holds: () => boolean): Promise<void> {
-  const endMs = performance.now() + 30_000;
-  while (!holds()) {
-    if (performance.now() > endMs) throw new Error('the holders do not begin');
-    await pause(20);
-  }
 }
