@@ -1,6 +1,8 @@
 /**
- * `leasehold/client`: the library with which a Node.js service registers itself, holds locks, leads, and learns in time that it has lost
- * them. `Client` is the entry to all parts; each has its own folder. Keeps V10.
+ * Leases, locks, elections, a service registry and watches for Node.js. Start with {@link Client}.
+ *
+ * @privateRemarks Keeps V10.
+ * @module leasehold/client
  */
 import { type CompactOptions, Kv, type PutSettings } from './kv/kv.ts';
 import type { DeleteOptions, ListOptions, PutOptions, ReadOptions } from './kv/operations.ts';

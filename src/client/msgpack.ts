@@ -6,6 +6,8 @@
  * import { msgpack } from 'leasehold/client/msgpack';
  * await client.put('config/db', { host: 'db-1' }, { codec: msgpack<{ host: string }>() });
  * ```
+ *
+ * @module leasehold/client/msgpack
  */
 import { Packr } from 'msgpackr/pack';
 import type { Codec } from './values.ts';

@@ -15,6 +15,8 @@
  *   (await client.timeToLive(id)).ttl; // -1n: it is gone
  * });
  * ```
+ *
+ * @module leasehold/client/testing
  */
 import { Prng } from '../base/prng.ts';
 import type { Client } from '../client/client.ts';
