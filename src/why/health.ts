@@ -19,6 +19,7 @@ export interface DescribedProblem<Id> {
   readonly text: string;
 }
 
+const diskKinds = ['slow_disk', 'hung_disk'];
 /** The default election timeout. */
 const longPauseMs = 1_000n;
 
@@ -27,15 +28,23 @@ export function describeProblems<Id>(members: readonly ReportingMember<Id>[]): D
   const observed = members.flatMap((observer) =>
     (observer.report?.problems ?? []).flatMap(({ member, kind }) => {
       const subject = members.find(({ id }) => id === member);
-      return subject === undefined ? [] : [describe(kind, subject, observer)];
+      if (subject === undefined) return [];
+      // The other end of a one-way link, which the subject describes more precisely.
+      if (kind === 'unreachable' && observes(subject, observer.id, 'one_way_link')) return [];
+      return [describe(kind, subject, observer)];
     }),
   );
   const distinct = new Map([...observed, ...members.flatMap(longPause)].map((problem) => [problem.text, problem]));
   return [...distinct.values()].sort((a, b) => a.text.localeCompare(b.text, 'en'));
 }
 
+function observes<Id>({ report }: ReportingMember<Id>, subject: Id, ...kinds: readonly string[]): boolean {
+  return report?.problems.some(({ member, kind }) => member === subject && kinds.includes(kind)) ?? false;
+}
+
 function describe<Id>(kind: string, subject: ReportingMember<Id>, observer: ReportingMember<Id>): DescribedProblem<Id> {
-  const topic = kind.endsWith('_disk') ? 'disks' : 'peer links';
+  const isDisk = kind === 'cut_off' ? observes(subject, subject.id, ...diskKinds) : diskKinds.includes(kind);
+  const topic = isDisk ? 'disks' : 'peer links';
   const about = ({ id, name }: ReportingMember<Id>, text: string): DescribedProblem<Id> => ({
     member: id,
     topic,

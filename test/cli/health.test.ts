@@ -20,7 +20,11 @@ const top = (members, rows = 40) => screen({ atMs: 0, members }, undefined, { co
 test.each([
   ['disks', 'n2 has a slow disk', [observes(2n, 'slow_disk'), observes(2n, 'slow_disk')]],
   ['disks', 'n2 has a hung disk: a write has not finished', [observes(2n, 'hung_disk'), undefined]],
-  ['peer links', 'n1 has a one-way link: its messages do not reach n2', [observes(2n, 'one_way_link'), {}]],
+  [
+    'peer links',
+    'n1 has a one-way link: its messages do not reach n2',
+    [observes(2n, 'one_way_link'), observes(1n, 'unreachable')],
+  ],
   ['peer links', 'n1 is unreachable: n2 receives nothing from it', [{}, observes(1n, 'unreachable')]],
   ['peer links', 'n1 has the problem new_kind', [observes(1n, 'new_kind')]],
   ['pauses', 'n2 was paused for 5.0 s in the last ten minutes', [{ longestPauseMs: 900n }, { longestPauseMs: 5_000n }]],
@@ -30,6 +34,19 @@ test.each([
     { check, ok: false, says, fix: expect.stringContaining('troubleshooting.md#') },
   ]);
   expect(top(members).slice(1, 3)).toEqual([says, '']);
+});
+
+test.each([
+  ['hung_disk', 1n, 'disks'],
+  ['unreachable', 2n, 'peer links'],
+])('a member that is cut off with %s gets only that remedy', (kind, member, check) => {
+  const problems = [
+    { member, kind },
+    { member: 1n, kind: 'cut_off' },
+  ];
+  expect(healthFindings(membersWith({ problems }, {}))).toMatchObject([
+    { check, says: expect.stringContaining('n1 is cut off') },
+  ]);
 });
 
 test('healthy members, removed members and idle clients cause no finding', () => {

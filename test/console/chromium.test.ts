@@ -1,3 +1,7 @@
+/**
+ * The console in Chromium, on a three-member cluster. Screenshots are saved in `.cache/console`.
+ * @module-tag slow
+ */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Browser, chromium, type Page } from 'playwright-core';
