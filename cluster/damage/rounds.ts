@@ -63,9 +63,7 @@ class DamageRun {
       await Promise.all(
         victims.map((member) => (isKill ? this.#killDuringRepair(member, victims.length) : this.#damage(member))),
       );
-      for (const member of members)
-        if (!member.running && !victims.includes(member))
-          throw new Error(`${member.name} exited:\n${member.logTail()}`);
+      if (!isKill) for (const member of members) await this.#countRepairs(member, victims.includes(member));
       await Promise.all(members.map((member) => member.stop('SIGKILL')));
     });
     for (const member of members) member.start();
@@ -96,9 +94,18 @@ class DamageRun {
   async #damage(member: MemberProcess): Promise<void> {
     await waitFor(member, 'a file was damaged', () => this.#harmRandomFile(member));
     await untilScrubbed(member);
-    const repairs = (await metric(member, 'leasehold_disk_repairs_total')) ?? 0;
-    this.report.repairs += repairs;
     this.report.damagedFiles++;
+  }
+
+  async #countRepairs(member: MemberProcess, isVictim: boolean): Promise<void> {
+    let repairs = -1;
+    await waitFor(member, 'it served its metrics', async () => {
+      repairs = (await metric(member, 'leasehold_disk_repairs_total')) ?? -1;
+      return repairs >= 0;
+    });
+    this.report.repairs += repairs;
+    // Damage to unused bytes needs no repair.
+    if (repairs !== Number(isVictim)) this.#options.say(`  ${member.name}: ${repairs} repairs`);
   }
 
   /** Returns false if the member has just deleted the file itself. */

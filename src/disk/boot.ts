@@ -170,7 +170,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: Opened
     aside.writtenUpTo(applied.appliedIndex);
     // Kept while the image is lost: the remains of an install may be the last copy of the state.
     for (const path of await removeOtherGenerations(paths.member, identity.generation, guard)) {
-      notice(`${path}: removed, left over from an install of a snapshot`);
+      notice(`${path}: removed, left over from an install of a snapshot or from a repair`);
     }
   }
   const imageFormat = 'format' in choice ? choice.format : IMAGE_FORMAT;

@@ -42,7 +42,6 @@ export class DiskRepair {
   readonly #disks: MemberDisks;
   readonly #paths: DataPaths;
   readonly #smallFiles: readonly SmallFile[];
-  #smallFileDamage: string | undefined;
 
   constructor(disks: MemberDisks, paths: DataPaths, smallFiles: readonly SmallFile[]) {
     this.#disks = disks;
@@ -53,14 +52,15 @@ export class DiskRepair {
 
   /** Describes damage that is not repaired yet. */
   get damage(): string | undefined {
-    return this.#disks.current.damage ?? this.#smallFileDamage;
+    return this.#disks.current.damage ?? this.#disks.smallFileDamage;
   }
 
   /** Verifies all files, and reports damage to the host. Rejects if that was not possible for another reason. */
   async scrub(throttle: ScrubReader['throttle']): Promise<void> {
-    const [first] = await findDamagedFiles(this.#smallFiles);
-    if (first !== undefined && this.#smallFileDamage === undefined) {
-      this.#smallFileDamage = first.what;
+    // During a repair of these files, a finding could be outdated by the time it is reported.
+    const [first] = this.#disks.smallFileDamage === undefined ? await findDamagedFiles(this.#smallFiles) : [];
+    if (first !== undefined) {
+      this.#disks.smallFileDamage = first.what;
       this.host.onDamage(first.what);
     }
     const { current, identity } = this.#disks;
@@ -82,7 +82,7 @@ export class DiskRepair {
     this.writtenBytes = 0;
     await this.#restoreDirectories();
     for (const { file } of await findDamagedFiles(this.#smallFiles)) await file.rewrite();
-    this.#smallFileDamage = undefined;
+    this.#disks.smallFileDamage = undefined;
     if (this.#disks.current.damage === undefined) return;
     const machine = this.#state();
     // The quota size of a state is at least its size on disk.

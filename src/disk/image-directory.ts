@@ -44,8 +44,14 @@ export type FoundImage = GoodImage | LostImage;
 export async function createImage(directory: string, identity: WalIdentity): Promise<DiskImage> {
   await makeDirectory(directory);
   const image = await DiskImage.create(directory);
-  await writeOwner(directory, identity);
-  return image;
+  try {
+    await writeOwner(directory, identity);
+    return image;
+  } catch (error) {
+    // An open store would keep its lock, and so fail every later attempt in this directory.
+    await image.close();
+    throw error;
+  }
 }
 
 /**

@@ -66,6 +66,8 @@ export class MemberDisks {
   /** Receives snapshots for the next generation. */
   readonly stage: SnapshotStage;
   readonly imageWrites = new WriteGate();
+  /** Damage to IDENTITY or another small file that is not repaired yet. */
+  smallFileDamage: string | undefined;
   /** Called once for a generation that is found damaged. */
   onDamage: (what: string) => void = () => undefined;
   /** Called synchronously when a write of the image has started. */
@@ -190,7 +192,8 @@ export class MemberDisks {
   /** Whether the process continues after a failed write. */
   #survives(error: Error): boolean {
     if (this.#ownership.isLost()) return false;
-    if (isCausedByDamage(error)) this.#noteDamage(this.#current, levelTrouble(error).text);
+    if (isCausedByDamage(error) || this.smallFileDamage !== undefined)
+      this.#noteDamage(this.#current, levelTrouble(error).text);
     return this.#current.damage !== undefined;
   }
 

@@ -1,7 +1,6 @@
 /** Presents a snapshot of the state in memory as an image, so that it is verified, sent and saved like the one on disk. */
 import type { StateSnapshot } from '../state/state-snapshot.ts';
 import type { ImagePiece } from '../store/image.ts';
-import { RecordPack } from '../store/record-pack.ts';
 import type { ImageSource } from './snapshot-read.ts';
 import { TimeSlice } from './time-slice.ts';
 
@@ -18,9 +17,7 @@ export function memorySource(snapshot: StateSnapshot, damaged: () => void): Imag
 async function* chunksOf(snapshot: StateSnapshot): AsyncGenerator<ImagePiece[]> {
   const slice = new TimeSlice();
   for (const chunk of snapshot.chunks()) {
-    // Reading `value` computes a record's checksum.
-    if (chunk.length > 0)
-      yield chunk.map((piece) => (piece instanceof RecordPack ? piece : { key: piece.key, value: piece.value }));
+    if (chunk.length > 0) yield chunk;
     if (slice.isOver(Number.POSITIVE_INFINITY)) await slice.next();
   }
 }

@@ -4,7 +4,6 @@
  * leases themselves. Invariant: D3.
  */
 import { assert } from '../base/assert.ts';
-import { Viewed } from '../base/viewed.ts';
 import type { ImageOp, ImageRecord } from '../store/image.ts';
 import { CRC_BYTES } from './image-fields.ts';
 import {
@@ -13,10 +12,10 @@ import {
   LEASE_PAGE_KEY_BYTES,
   LEASES_PER_PAGE,
   leasePageKey,
+  sealed,
   writeChecksum,
   writeLeasePageHead,
 } from './image-records.ts';
-import { UnsealedRecord } from './unsealed-record.ts';
 
 /** Size of a page without leases. */
 const EMPTY_PAGE_BYTES = LEASE_PAGE_HEAD_BYTES + CRC_BYTES;
@@ -24,7 +23,16 @@ const EMPTY_PAGE_BYTES = LEASE_PAGE_HEAD_BYTES + CRC_BYTES;
 /** Writes the lease in a slot, or returns false if there is none. */
 type WriteLease = (slot: number, bytes: Buffer, at: number) => boolean;
 
+/** The pages at one point in time. */
+export interface PagesSnapshot {
+  /** In key order; undefined for a page without leases. */
+  records(): Iterable<ImageRecord | undefined>;
+  close(): void;
+}
+
 export class LeasePages {
+  /** For each open snapshot, a function that saves a page before it changes. */
+  readonly #savers = new Set<(page: number) => void>();
   /** Number of leases in each page. */
   #counts = new Uint8Array(64);
   /** 1 for pages in `#dirty`: changed since the last image batch. */
@@ -37,17 +45,17 @@ export class LeasePages {
     return this.#pendingBytes;
   }
 
-  /** A lease was granted in `slot`. */
+  /** A lease is about to be granted in `slot`. */
   granted(slot: number): void {
     this.#touch(slot, 1);
   }
 
-  /** The lease in `slot` ended. */
+  /** The lease in `slot` is about to end. */
   ended(slot: number): void {
     this.#touch(slot, -1);
   }
 
-  /** The lease in `slot` changed. */
+  /** The lease in `slot` is about to change. */
   changed(slot: number): void {
     this.#touch(slot, 0);
   }
@@ -80,16 +88,27 @@ export class LeasePages {
     return ops;
   }
 
-  /** Copies all pages that hold leases, in key order. Checksums are computed when the records are read. */
-  copyAll(write: WriteLease): ImageRecord[] {
-    const pages = [...this.#counts.keys()].filter((page) => this.#counts[page] !== 0);
-    const buffer = new Viewed(Buffer.allocUnsafeSlow(pages.reduce((sum, page) => sum + this.#bytesOf(page), 0)));
-    let end = 0;
-    return pages.map((page) => {
-      const start = end;
-      end = this.#writePage(page, write, buffer.bytes, start);
-      return new UnsealedRecord(buffer, start, LEASE_PAGE_KEY_BYTES, end);
-    });
+  /** Copies only the pages that change while it is open. */
+  snapshot(write: WriteLease): PagesSnapshot {
+    const pageCount = this.#counts.length;
+    const saved = new Map<number, ImageRecord | undefined>();
+    const read = (page: number): ImageRecord | undefined =>
+      saved.has(page) ? saved.get(page) : this.#recordOf(page, write);
+    const save = (page: number): void => void saved.set(page, read(page));
+    this.#savers.add(save);
+    return {
+      *records() {
+        for (let page = 0; page < pageCount; page++) yield read(page);
+      },
+      close: () => this.#savers.delete(save),
+    };
+  }
+
+  #recordOf(page: number, write: WriteLease): ImageRecord | undefined {
+    if ((this.#counts[page] ?? 0) === 0) return undefined;
+    const bytes = Buffer.allocUnsafe(this.#bytesOf(page));
+    this.#writePage(page, write, bytes, 0);
+    return sealed({ bytes, keyLength: LEASE_PAGE_KEY_BYTES });
   }
 
   /** Writes a page except for its checksum, and returns its end. */
@@ -109,6 +128,7 @@ export class LeasePages {
 
   #touch(slot: number, added: -1 | 0 | 1): void {
     const page = pageOf(slot);
+    for (const save of this.#savers) save(page);
     this.#count(page, added);
     if (this.#isDirty[page] === 1) {
       this.#pendingBytes += added * LEASE_BYTES;

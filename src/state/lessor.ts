@@ -10,7 +10,7 @@ import { Float64Column } from '../base/columns.ts';
 import { IdTable, NO_SLOT } from '../base/id-table.ts';
 import type { Sequence } from '../base/pages.ts';
 import { finish, type Steps } from '../base/steps.ts';
-import type { ImageOp, ImageRecord } from '../store/image.ts';
+import type { ImageOp } from '../store/image.ts';
 import type { LeaseId } from './command.ts';
 import { RecordSum } from './digest.ts';
 import { leaseQuotaBytes } from './growth.ts';
@@ -27,7 +27,7 @@ import {
 import { KeyTable } from './key-table.ts';
 import type { KeySlot, KeyVersion } from './key-version.ts';
 import { LeaseKeys } from './lease-keys.ts';
-import { LeasePages } from './lease-pages.ts';
+import { LeasePages, type PagesSnapshot } from './lease-pages.ts';
 
 export class Lessor {
   readonly #ids: IdTable;
@@ -138,9 +138,9 @@ export class Lessor {
     this.#stampsGiven += 1;
     this.changes++;
     const slot = this.#ids.add(id);
+    this.#pages.granted(slot);
     this.#fill(slot, this.#stampsGiven, grantedMs, 0);
     this.#record(slot);
-    this.#pages.granted(slot);
     return slot;
   }
 
@@ -148,12 +148,12 @@ export class Lessor {
   end(slot: number): void {
     assert(this.isLive(slot), 'L2: only a live lease ends');
     assert(this.keyCountAt(slot) === 0, 'L5: a lease ends with its keys');
+    this.#pages.ended(slot);
     this.#unrecord(slot);
     this.changes++;
     this.#stamps.set(slot, 0);
     if (this.remainingMsAt(slot) !== 0) this.#remainingMs.set(slot, 0);
     this.#ids.remove(slot);
-    this.#pages.ended(slot);
   }
 
   /** Records the remaining time of a lease, within 1 … granted (L6). */
@@ -219,9 +219,9 @@ export class Lessor {
     return this.#pages.drain(this.#writeLiveAt);
   }
 
-  /** A copy of all leases as image records, in key order. */
-  allRecords(): ImageRecord[] {
-    return this.#pages.copyAll(this.#writeLiveAt);
+  /** The image records of all current leases. Close it. */
+  snapshot(): PagesSnapshot {
+    return this.#pages.snapshot(this.#writeLiveAt);
   }
 
   /** Restores a page of an image, in ascending order. Returns false if a lease is out of bounds or exists. `restored` sets the sum. */
@@ -275,11 +275,11 @@ export class Lessor {
   }
 
   #rerecord(slot: number, stamp: number, remainingMs: number): void {
+    this.#pages.changed(slot);
     this.#unrecord(slot);
     this.#stamps.set(slot, stamp);
     this.#remainingMs.set(slot, remainingMs);
     this.#record(slot);
-    this.#pages.changed(slot);
   }
 
   #write(slot: number, bytes: Buffer, at: number): void {
@@ -287,7 +287,7 @@ export class Lessor {
     writeLease(bytes, at, hi, lo, this.stampAt(slot), this.#grantedMs.get(slot), this.remainingMsAt(slot));
   }
 
-  /** For `LeasePages.drain`. */
+  /** For `LeasePages`. */
   readonly #writeLiveAt = (slot: number, bytes: Buffer, at: number): boolean => {
     if (slot >= this.slotCount || !this.isLive(slot)) return false;
     this.#write(slot, bytes, at);

@@ -244,13 +244,13 @@ export class Machine {
     return { ops, appliedIndex, newFrom };
   }
 
-  /** The complete image of the current state. Copies leases, but not keys or values. Close it. */
+  /** The complete image of the current state, without a copy of keys or leases. Close it. */
   snapshot(): StateSnapshot {
     assert(this.isWhole, 'D3: a snapshot holds whole entries');
     const { appliedIndex, appliedTerm, lessor } = this;
     const meta = metaRecord({ ...this.#counters(), appliedIndex, appliedTerm, digest: this.digest() });
     const others = [this.published, this.alarms, this.users, this.numbers].flatMap((part) => part.allRecords());
-    return new StateSnapshot([sealed(meta), ...lessor.allRecords()], lessor.keys.blocks, others.map(sealed));
+    return new StateSnapshot(sealed(meta), lessor.snapshot(), lessor.keys.blocks, others.map(sealed));
   }
 
   /** Restores the meta record's values; false if the sweep's position is impossible. For `MachineLoader`, like the next method. */

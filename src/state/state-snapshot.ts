@@ -9,20 +9,23 @@ import { RecordPack, SIZE_BYTES } from '../store/record-pack.ts';
 import type { Blocks } from './blocks.ts';
 import { BlocksSnapshot } from './blocks-snapshot.ts';
 import { versionRecordBytes, writeVersionRecord } from './image-records.ts';
+import type { PagesSnapshot } from './lease-pages.ts';
 
 /** A larger version gets a pack of its own. */
 const packBytes = 64 * 1024;
 const recordsPerChunk = 64;
 
 export class StateSnapshot {
-  readonly #leading: readonly ImageRecord[];
+  readonly #meta: ImageRecord;
+  readonly #leases: PagesSnapshot;
   readonly #blocks: Blocks;
   readonly #versions: BlocksSnapshot;
   readonly #trailing: readonly ImageRecord[];
 
-  /** `leading`: the records that precede the key versions, in key order. `trailing`: those that follow them, in any order. */
-  constructor(leading: readonly ImageRecord[], blocks: Blocks, trailing: readonly ImageRecord[]) {
-    this.#leading = leading;
+  /** `trailing`: the records that follow the key versions, in any order. */
+  constructor(meta: ImageRecord, leases: PagesSnapshot, blocks: Blocks, trailing: readonly ImageRecord[]) {
+    this.#meta = meta;
+    this.#leases = leases;
     this.#blocks = blocks;
     this.#versions = new BlocksSnapshot(blocks.all());
     this.#trailing = trailing.toSorted((a, b) => compareBytes(a.key, b.key));
@@ -31,12 +34,14 @@ export class StateSnapshot {
 
   /** All records in key order. Each chunk is a short step of work, and may be empty. The caller may keep them. */
   *chunks(): Generator<ImagePiece[]> {
-    yield* chunksOf(this.#leading);
+    yield [this.#meta];
+    yield* chunksOf(this.#leases.records());
     yield* this.#packs();
     yield* chunksOf(this.#trailing);
   }
 
   close(): void {
+    this.#leases.close();
     this.#blocks.snapshots.delete(this.#versions);
   }
 
@@ -62,6 +67,14 @@ export class StateSnapshot {
   }
 }
 
-function* chunksOf(records: readonly ImageRecord[]): Generator<ImageRecord[]> {
-  for (let at = 0; at < records.length; at += recordsPerChunk) yield records.slice(at, at + recordsPerChunk);
+function* chunksOf(records: Iterable<ImageRecord | undefined>): Generator<ImageRecord[]> {
+  let chunk: ImageRecord[] = [];
+  let count = 0;
+  for (const record of records) {
+    if (record !== undefined) chunk.push(record);
+    if (++count % recordsPerChunk !== 0) continue;
+    yield chunk;
+    chunk = [];
+  }
+  yield chunk;
 }

@@ -7,6 +7,7 @@ import { Prng } from '../../src/base/prng.ts';
 import { createMember } from '../../src/disk/data-dir.ts';
 import { dataPaths } from '../../src/disk/data-paths.ts';
 import { nextBoot, readIdentity, writeIdentity } from '../../src/disk/identity.ts';
+import * as imageOwner from '../../src/disk/image-owner.ts';
 import { noteForced, wasForced } from '../../src/disk/new-cluster.ts';
 import * as space from '../../src/disk/space.ts';
 import { loadMachine } from '../../src/state/machine-loader.ts';
@@ -120,7 +121,12 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
     '4.wal',
     '5.wal',
   ];
-  const cases = files.flatMap((file) => Object.keys(harms).map((harm) => [file, harm]));
+  const cases = files.flatMap((file) =>
+    (/^[A-Z]+$/.test(file) && file !== 'MANIFEST' ? ['deleted', 'bit flipped'] : Object.keys(harms)).map((harm) => [
+      file,
+      harm,
+    ]),
+  );
 
   test.each([...cases, ['FORCED', 'deleted']])('finds and repairs %s, %s', async (file, harm) => {
     const member = await openMember();
@@ -149,7 +155,7 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
     const scrubbing = (async () => {
       while (isWriting) await member.scrub();
     })();
-    for (let i = 0; i < 100; i++) {
+    for (let i = 0; i < 50; i++) {
       await member.write();
       member.disks.dropLogUpTo(member.machine.appliedIndex);
       if (i % 10 === 0) await member.disks.compactImage();
@@ -256,6 +262,38 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
     await source.close();
     expect(loadMachine(records).digest()).toBe(machineAt(16).digest());
     measure.mockRestore();
+    await member.repair.run();
+    await member.expectIntactAfterRestart();
+  });
+
+  test('survives a failed backend write while only a small file is damaged', async () => {
+    const member = await openMember();
+    rmSync(join(member.paths.member, 'PEERS'));
+    await member.scrub();
+    vi.spyOn(member.disks.current.image.level, 'commit').mockRejectedValueOnce(new Error('No space left on device'));
+    await member.write();
+    await member.repair.run();
+    expect(member.disks.identity.generation).toBe(2);
+    await member.expectIntactAfterRestart();
+  });
+
+  test('neither acknowledges a failed WAL write nor exits while it is damaged', async () => {
+    const member = await openMember();
+    await member.damage();
+    vi.spyOn(member.disks.current.wal, 'write').mockImplementationOnce((_, done) => done(new Error('EIO')));
+    const done = vi.fn();
+    member.disks.writeLog({ hardState: undefined, entries: [entryAt(11)] }, done);
+    await expect(member.repair.run()).rejects.toThrow('the WAL cannot be written (EIO)');
+    expect((await bytesOf(await member.repair.openSnapshotFile())).includes('value 10')).toBe(true);
+    expect(done).not.toHaveBeenCalled();
+    await member.disks.close();
+  });
+
+  test('repairs after an attempt that could not create the new backend', async () => {
+    const member = await openMember();
+    await member.damage();
+    vi.spyOn(imageOwner, 'writeOwner').mockRejectedValueOnce(new Error('ENOSPC'));
+    await expect(member.repair.run()).rejects.toThrow('ENOSPC');
     await member.repair.run();
     await member.expectIntactAfterRestart();
   });

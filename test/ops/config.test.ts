@@ -56,6 +56,7 @@ describe('what is read', () => {
       watchProgressMs: 600_000,
       slowTurnMs: 100,
       slowCallMs: 300,
+      scrubIntervalMs: 86_400_000,
       jsonGateway: true,
       console: true,
       tokenTtlMs: 300_000,
@@ -124,6 +125,7 @@ describe('what is read', () => {
   });
 
   it('numbers and durations', () => {
+    expect(config(['--scrub-interval=0']).scrubIntervalMs).toBe(0);
     const read = config('--quota-backend-bytes=0 --request-timeout=2500ms --max-txn-ops=5'.split(' '));
     expect(read).toMatchObject({
       quotaBytes: 2 * 1024 * 1024 * 1024,
@@ -337,6 +339,7 @@ describe('mistakes are one line that names the flag and the fix', () => {
     ],
     ['--warning-apply-duration=x', '--warning-apply-duration: "x" is no duration from 1ms to 1440m'],
     ['--request-timeout=5', '--request-timeout: "5" is no duration from 1ms to 10m; write it as 7s or 500ms'],
+    ['--scrub-interval=daily', '--scrub-interval: "daily" is no duration'],
     ['--log-level=loud', '--log-level: "loud" is not one of debug, info, warn, error, panic, fatal'],
     ['--log-format=xml', '--log-format: "xml" is not one of json, console'],
     ['--cert-file=x', '--key-file: is missing beside --cert-file'],
