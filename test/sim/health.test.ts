@@ -26,10 +26,14 @@ test('a leader with slow links hands over', () => {
   expect(problemsAt(followers[0])).toEqual([`${leader.name} slow_link`]);
 });
 
-test('a leader that lacks CPU hands over', () => {
+test('a leader that runs for 50 ms of every 500 hands over', () => {
   const { world, leader } = writingWorld(5);
-  inject(world, 'stutter', leader, { onMs: 500, times: 20 }, 15_000);
-  expectElections(world, 1, () => world.run(15_000));
+  expectElections(world, 1, () => {
+    for (let round = 0; round < 30; round++) {
+      inject(world, 'stall', leader, { order: round }, 450);
+      world.run(500);
+    }
+  });
 });
 
 test.each(['stall', 'diskStall'])('a %s of 800 ms every five seconds causes no election', (kind) => {
