@@ -137,17 +137,8 @@ export function grantedId(message: Buffer, from: number, to: number): Buffer | u
 
 /** The term in an answer's header. */
 export function termOf(message: Buffer): number {
-  return inHeader(message, 4);
-}
-
-/** The revision in an answer's header. */
-export function revisionOf(message: Buffer): number {
-  return inHeader(message, 3);
-}
-
-function inHeader(message: Buffer, field: number): number {
   if (!walk.over(message, 0, message.length).find(1)) return 0;
-  return inner.over(message, walk.from, walk.to).find(field) ? inner.varint() : 0;
+  return inner.over(message, walk.from, walk.to).find(4) ? inner.varint() : 0;
 }
 
 /** The contents of an answer to `status`. */
