@@ -11,13 +11,29 @@ import {
   writingWorld,
 } from './health-scripts.ts';
 import { runSchedule } from './run.ts';
-import { ask, rangeOf, renewal } from './script-steps.ts';
+import { ask, ledWorld, put, rangeOf, renewal } from './script-steps.ts';
 
 const problemsAt = (member) => member.node.health.problems().map(({ member: id, kind }) => `n${id} ${kind}`);
 
 test('a leader with a slow disk hands over once', () => slowLeaderHandsOver(1));
 test('the leader stays if all disks are slow', () => leaderStaysIfAllAreSlow(2));
 test('leadership does not flap when the slowness follows it', () => slownessFollowsTheLeader(3));
+
+test('a few slow writes followed by none cause no election, but rare writes that stay slow do', () => {
+  const { world, leader } = ledWorld(11);
+  slowDisk(world, leader, 250);
+  const write = (count, pauseMs) => {
+    for (let i = 0; i < count; i++) {
+      ask(world, leader, put('key'));
+      world.run(pauseMs);
+    }
+  };
+  expectElections(world, 0, () => {
+    write(3, 0);
+    world.run(10_000);
+  });
+  expectElections(world, 1, () => write(10, 2_000));
+});
 
 test('a leader with slow links hands over', () => {
   const { world, leader, followers } = writingWorld(4);

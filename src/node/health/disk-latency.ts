@@ -32,7 +32,12 @@ export class DiskLatency {
     return nowMs - (this.#startedMs ?? nowMs);
   }
 
-  /** Returns the highest latency since the previous sample. */
+  /** Whether nothing was written since the previous sample. */
+  get isIdle(): boolean {
+    return this.#startedMs === undefined && this.#longestMs === 0;
+  }
+
+  /** Returns the highest latency since the previous sample, or the latency of the last writes if all were slower. */
   sample(nowMs: number): number {
     const sustainedMs = nowMs - this.#finishedMs < forgetAfterMs ? Math.min(...this.#recentMs) : 0;
     const latencyMs = Math.max(this.#longestMs, this.pendingMs(nowMs), sustainedMs);

@@ -78,9 +78,10 @@ export class Health {
     this.#intervalEndMs = Math.max(this.#intervalEndMs, hostMs - intervalMs / 4) + intervalMs;
     this.#followConfiguration();
     for (const peer of this.#peers.values()) peer.endInterval();
+    const { isIdle } = this.disk;
     this.#latency = { diskMs: Math.round(this.disk.sample(this.#clock.nowMs)), linkMs: this.#majorityRoundTripMs() };
     this.#diskSlowness.add(this.#latency.diskMs);
-    if (!isApplying) this.slowLeader.check(this.#latency, this.#peers);
+    if (!isApplying) this.slowLeader.check(this.#latency, isIdle, this.#peers);
     this.#leaderMonitor.check(this.#peers);
     this.#updateCutOff();
     for (const [member, peer] of this.#peers) this.#send(member, peer, !peer.isReachable);
@@ -141,9 +142,10 @@ export class Health {
   }
 
   #followConfiguration(): void {
-    const { id, configuration } = this.#raft;
-    const members = [...configuration.voters, ...configuration.learners].filter(
-      (member) => member !== id && this.#ports.peers.reportsHealth?.(member) === true,
+    const { id, leader, configuration } = this.#raft;
+    // A member that lags may not have the entry that added its leader.
+    const members = [leader, ...configuration.voters, ...configuration.learners].filter(
+      (member) => member !== id && member !== NO_MEMBER && this.#ports.peers.reportsHealth?.(member) === true,
     );
     for (const member of this.#peers.keys()) if (!members.includes(member)) this.#peers.delete(member);
     for (const member of members)

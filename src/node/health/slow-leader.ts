@@ -42,7 +42,7 @@ export class SlowLeader {
   }
 
   /** Call once per report interval. */
-  check(own: Latency, peers: ReadonlyMap<MemberId, PeerHealth>): void {
+  check(own: Latency, isDiskIdle: boolean, peers: ReadonlyMap<MemberId, PeerHealth>): void {
     const raft = this.#raft;
     if (this.#cooldown > 0) this.#cooldown--;
     if (raft.role !== 'leader') {
@@ -56,7 +56,10 @@ export class SlowLeader {
       const peer = peers.get(voter);
       return peer?.report !== undefined && peer.isSending && peer.peakLatencyMs * muchSlower < latencyMs;
     });
-    this.#slowness.add(isOutperformed ? latencyMs : 0, this.#thresholdMs(peers));
+    const thresholdMs = this.#thresholdMs(peers);
+    // A disk that was slow and is now idle may have recovered. Only its next write tells.
+    if (isDiskIdle && own.diskMs > thresholdMs && own.linkMs <= thresholdMs) return;
+    this.#slowness.add(isOutperformed ? latencyMs : 0, thresholdMs);
     if (this.#slowness.isSlow && raft.transferTarget === NO_MEMBER) this.#giveUp(own);
   }
 
