@@ -187,9 +187,10 @@ export class ClientListener {
     const account = this.#limit.account(host);
     if (!account.acquire()) {
       const { used, capacity } = this.#limit;
+      const allows = capacity === clientConnectionsRoom() ? 'may open files for' : 'takes';
       const reserved = used < capacity ? ', and the last ones are reserved for other addresses' : '';
       this.#options.onRefused?.(host);
-      this.#turnedAway.take(socket, `this member takes ${capacity} connections${reserved}`);
+      this.#turnedAway.take(socket, `this member ${allows} ${capacity} connections${reserved}`);
       return;
     }
     const connection = new Connection(socket, this.#sendBudget);

@@ -61,8 +61,6 @@ export interface QueueHall {
   readonly member: Member;
   /** By key and create revision. */
   readonly sharers: PartedMap<Sharers>;
-  /** Runs a write once the fair queue admits it. */
-  admit<T>(work: () => Promise<T>): Promise<T>;
   /** Removes a key in the background. `command` makes the command when it is due. */
   leave(command: () => Command): void;
 }
@@ -99,7 +97,7 @@ export class QueueCall {
   }
 
   /** Enters the queue. If that fails it rejects, and calls neither `done` nor `failed`. */
-  async start(): Promise<void> {
+  async start(onJoined: () => void): Promise<void> {
     if (this.#isOver()) throw rpcError('callOver');
     const { name, lease, value, bytes } = this.#request;
     const prefix = queuePrefix(name);
@@ -107,6 +105,7 @@ export class QueueCall {
     const revisionBefore = member.state.revision;
     try {
       const { result, revision } = await write(member, joinCommand(prefix, lease, value), 'txn', this.#ctx, bytes);
+      onJoined();
       this.#joined(joinedOf(prefix, lease, result, revision), revision);
     } catch (error) {
       // The join may still happen, or have happened. Its key is then newer than this member's state was.

@@ -3,6 +3,8 @@
  * and the cleanup. A call that ends before its turn removes its key, unless another call of this member shares it, and revokes a lease that
  * was granted for it. A member that stops leaves the keys, so that callers can ask another one and keep their place.
  */
+
+import { byteString } from '../base/bytes.ts';
 import { queueLeaveAttemptsMax } from '../base/limits.ts';
 import { PartedMap } from '../base/parted-map.ts';
 import { memberItself } from '../state/auth/caller.ts';
@@ -12,6 +14,7 @@ import type { CallContext } from '../wire/transport.ts';
 import type { Admission } from './admission/admission.ts';
 import { lockCostUs, lockWaiterWeight } from './admission/costs.ts';
 import type { LeaseObserver } from './lease-wire.ts';
+import { LockKeyOrder } from './lock-key-order.ts';
 import type { Member, Patience } from './member.ts';
 import { QueueCall, type QueueHall, type QueueRequest, type Turn } from './queue-call.ts';
 import { write } from './write.ts';
@@ -19,13 +22,13 @@ import { write } from './write.ts';
 /** TTL of a session that the server grants, as in etcd. It is never renewed. */
 const sessionTtlSeconds = 60;
 
-/** Of members that leave a queue. */
-const neverOver = new AbortController().signal;
+const asMember: Patience = { caller: memberItself, timeoutMs: undefined, signal: new AbortController().signal };
 
 export class Queues {
   readonly #member: Member;
   readonly #observer: LeaseObserver;
   readonly #admission: Admission;
+  readonly #order = new LockKeyOrder();
   readonly #sharers: QueueHall['sharers'] = new PartedMap();
 
   constructor(member: Member, observer: LeaseObserver, admission: Admission) {
@@ -41,16 +44,25 @@ export class Queues {
     client.record(1, request.bytes, costUs);
     if (!client.acquire('lock_waiters', weight)) return Promise.reject(rpcError('tooManyRequests'));
     let cleanup: Promise<void> | undefined;
+    const { writes } = this.#admission;
+    const hasLease = request.lease !== NO_LEASE;
+    const key = hasLease ? `${request.lease} ${byteString(request.name)}` : Symbol('key of a new lease');
     const hall: QueueHall = {
       member: this.#member,
       sharers: this.#sharers,
-      admit: (work) => this.#admission.writes.run(client.writes, costUs, work),
       leave: (command) => {
-        cleanup = leaveInTheEnd(hall, command);
+        const propose = (): Promise<unknown> =>
+          writes.run(client.lockCleanups, costUs, () => this.#member.propose(command(), asMember));
+        cleanup = this.#order.leave(key, () => leaveInTheEnd(this.#member, propose));
       },
     };
-    const turn =
-      request.lease === NO_LEASE ? this.#turnOfOwnSession(hall, request, ctx) : join(hall, request, ctx, true);
+    const join = (lease: LeaseId): Promise<Turn | 'gone'> =>
+      new Promise((done, failed) => {
+        const call = new QueueCall(hall, { ...request, lease }, ctx, hasLease, done, failed);
+        this.#order.join(key, (joined) => writes.run(client.writes, costUs, () => call.start(joined))).catch(failed);
+      });
+    const grant = (): Promise<LeaseId> => writes.run(client.writes, costUs, () => this.grant(ctx));
+    const turn = hasLease ? join(request.lease) : grant().then((lease) => revokeUnlessFirst(hall, lease, join(lease)));
     // A call counts until its key is removed, which limits pending cleanups too.
     const release = (): void => client.release('lock_waiters', weight);
     const ended = (): void => (cleanup === undefined ? release() : void cleanup.then(release, release));
@@ -67,32 +79,28 @@ export class Queues {
     this.#observer.leaseGranted(ttlSeconds);
     return result.id;
   }
+}
 
-  /** Only this call uses the lease, so revoking it removes the key, whatever happened to it. */
-  async #turnOfOwnSession(hall: QueueHall, request: QueueRequest, ctx: CallContext): Promise<Turn | 'gone'> {
-    const lease = await hall.admit(() => this.grant(ctx));
-    let turn: Turn | 'gone' = 'gone';
-    try {
-      turn = await join(hall, { ...request, lease }, ctx, false);
-      return turn;
-    } finally {
-      if (turn === 'gone') hall.leave(() => ({ type: 'revoke', id: lease }));
-    }
+/** Only this call uses the lease, so revoking it removes the key, whatever happened to it. */
+async function revokeUnlessFirst(
+  hall: QueueHall,
+  lease: LeaseId,
+  waiting: Promise<Turn | 'gone'>,
+): Promise<Turn | 'gone'> {
+  let turn: Turn | 'gone' = 'gone';
+  try {
+    turn = await waiting;
+    return turn;
+  } finally {
+    if (turn === 'gone') hall.leave(() => ({ type: 'revoke', id: lease }));
   }
 }
 
-function join(hall: QueueHall, request: QueueRequest, ctx: CallContext, leaves: boolean): Promise<Turn | 'gone'> {
-  return new Promise((done, failed) => {
-    hall.admit(() => new QueueCall(hall, request, ctx, leaves, done, failed).start()).catch(failed);
-  });
-}
-
 /** Tries a few times. If all fail, the key ends with its lease. */
-async function leaveInTheEnd({ member, admit }: QueueHall, command: () => Command): Promise<void> {
-  const patience: Patience = { caller: memberItself, timeoutMs: undefined, signal: neverOver };
+async function leaveInTheEnd(member: Member, propose: () => Promise<unknown>): Promise<void> {
   for (let attempt = 1; attempt <= queueLeaveAttemptsMax; attempt++) {
     try {
-      await admit(() => member.propose(command(), patience));
+      await propose();
       return;
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error;

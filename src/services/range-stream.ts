@@ -59,6 +59,8 @@ async function streamed(
     throw rpcError('filteredStream');
   await mayRead(member, ctx, message.serializable);
   const { result, revision } = await steppedRead(member, admission, ctx, (state) => openFor(state, ctx, range));
+  // The client may consume this stream only after other reads have finished.
+  ctx.ticket?.release(true);
   if (result.type === 'refused') throw refusalError(result.refusal);
   const header = headers.field(revision).bytes;
   const versions = versionsOf(result);

@@ -46,7 +46,7 @@ export interface CallContext {
   whenOver?(listener: (why: unknown) => void): void;
   /** Milliseconds allowed by the caller when the call was admitted; undefined without a deadline. */
   timeoutMs: number | undefined;
-  /** Its place among the admitted writes. A method that turns out not to write releases it early. */
+  /** Its admission as a write or as a large read, which the method may release early. */
   ticket?: { release(succeeded: boolean): void };
   /** Common name of the client's certificate, where that may stand for a user. */
   readonly certificateName?: string | undefined;

@@ -113,5 +113,5 @@ test('few open files: idle connections are capped, told why, and the member serv
   );
   for (const socket of idle) socket.destroy();
   await insist(async () => expect(await metric(member, 'client_connections_refused_total')).toBeGreaterThan(200));
-  expect(member.said.split('connections of clients are turned away').length - 1).toBe(1);
+  expect(member.said.split('a shared limit is nearly reached').length - 1).toBe(1);
 });

@@ -5,6 +5,7 @@ import { Metrics } from '../../src/ops/metrics.ts';
 import { Admission } from '../../src/services/admission/admission.ts';
 import { hostClock } from '../../src/services/host-clock.ts';
 import { services } from '../../src/services/services.ts';
+import { rangeOf } from '../../src/state/range.ts';
 import { methodTypes, wireType } from '../../src/wire/codec.ts';
 import { UnavailableError } from '../../src/wire/errors.ts';
 import { answerOf } from '../../src/wire/transport.ts';
@@ -52,7 +53,7 @@ function start(capacities = {}) {
       () => 'ok',
       ({ message }) => message,
     );
-  const open = (path, peer, request) => {
+  const open = (path, peer, request, overrides) => {
     const abort = new AbortController();
     const stream = { responses: [], paused: false, close: () => abort.abort() };
     const end = (error) => {
@@ -64,7 +65,7 @@ function start(capacities = {}) {
       pause: () => (stream.paused = true),
       resume: () => (stream.paused = false),
     };
-    const outgoing = { write: (bytes) => stream.responses.push(decode(path, bytes)) > 0, end, fail: end };
+    const outgoing = { write: (bytes) => stream.responses.push(decode(path, bytes)) > 0, end, fail: end, ...overrides };
     table[path].call(request ? encode(path, request) : incoming, outgoing, context(peer, { signal: abort.signal }));
     return stream;
   };
@@ -221,6 +222,43 @@ test('a connection with too many lock waiters is refused, and another one gets i
   const ends = times(10, (n) => call(lock, { name: Buffer.from(`${n}`) }, n < 9 ? heavy : light));
   member.resume();
   expect(await Promise.all(ends)).toEqual([...times(8, () => 'ok'), refused, 'ok']);
+});
+
+test.each(['before', 'after'])(
+  'F3: a lock retried on another connection %s its first call is canceled keeps its key',
+  async (when) => {
+    const { member, metrics, call } = start();
+    member.resume();
+    for (const id of [1n, 2n]) member.apply({ type: 'grant', id, ttlMs: 60_000 });
+    const names = times(100, (n) => Buffer.from(`${n}`));
+    await Promise.all(names.map((name) => call(lock, { name, lease: 1 }, light)));
+    const aborts = names.map(() => new AbortController());
+    const abandoned = names.map((name, n) => call(lock, { name, lease: 2 }, heavy, { signal: aborts[n].signal }));
+    await until(() => member.hub.count === 200, 'all wait');
+    member.quorum = new Promise((resolve) => (member.resume = resolve));
+    const retry = () => call(lock, { name: names[99], lease: 2 }, light);
+    const early = when === 'before' ? retry() : undefined;
+    for (const each of aborts) each.abort();
+    await Promise.all(abandoned);
+    member.apply({ type: 'revoke', id: 1n });
+    const retried = early ?? retry();
+    member.resume();
+    expect(await retried).toBe('ok');
+    await until(() => metrics.clients.queued() === 0, 'all cleanups have started');
+    await nextIteration();
+    const { kvs } = member.state.range(rangeOf(Buffer.of(0), Buffer.of(0)));
+    expect(kvs.map((kv) => Buffer.from(kv.key).toString())).toEqual(['99/2']);
+  },
+);
+
+test('range streams that are not consumed do not block further ones', async () => {
+  const { member, open } = start();
+  member.resume();
+  times(1_500, (n) => member.put(`k${n}`, ''));
+  const unread = { whenWritable: () => new Promise(() => {}), write: () => ++started < 0 };
+  let started = 0;
+  times(30, () => open('/etcdserverpb.KV/RangeStream', heavy, { key, rangeEnd: Buffer.of(0) }, unread));
+  await expect.poll(() => started, { timeout: 10_000 }).toBe(30);
 });
 
 test('the report has five clients at most, sums the connections of a user, and logs long delays', async () => {

@@ -78,6 +78,7 @@ export class Admission {
     const start = (ticket: Ticket): void => {
       if (isOver(ctx)) ticket.release(false);
       else onceOver(ctx, () => ticket.release(true));
+      ctx.ticket = ticket;
       wake();
     };
     if (this.#largeReads.submit(this.clientOf(ctx).largeReads, largeReadUs, { start })) return undefined;

@@ -18,6 +18,8 @@ export class Client {
   /** `host:port`. */
   readonly address: string;
   readonly writes: Flow;
+  /** Also in the queue of writes, but not behind them: the client may retry its lock on another member. */
+  readonly lockCleanups: Flow;
   readonly renewals: Flow;
   readonly largeReads: Flow;
   readonly accounts: Readonly<Record<Resource, Account>>;
@@ -29,6 +31,7 @@ export class Client {
     this.user = user;
     this.address = address;
     this.writes = new Flow(owner);
+    this.lockCleanups = new Flow(owner);
     this.renewals = new Flow(owner);
     this.largeReads = new Flow(owner);
     const group = user === '' ? address.replace(/:[^:]*$/, '') : `user ${user}`;
@@ -40,7 +43,7 @@ export class Client {
   }
 
   get flows(): readonly Flow[] {
-    return [this.writes, this.renewals, this.largeReads];
+    return [this.writes, this.lockCleanups, this.renewals, this.largeReads];
   }
 
   get queued(): number {
