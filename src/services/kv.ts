@@ -112,8 +112,7 @@ export function kvService(member: Member, admission: Admission, onBug: (error: u
       return answerTxn({ result, revision }, ctx);
     }
     const whole = leases.length === 0 ? txn : withLeases(txn, leases);
-    const command =
-      requestBytes < largeTxnBytes ? whole : await inSteps(preparing(whole, requestBytes, member.state), ctx);
+    const command = requestBytes < largeTxnBytes ? whole : await inSteps(preparing(whole, member.state), ctx);
     return promised((reply) => writeFor(reply, member, command, 'txn', ctx, requestBytes, answerTxn));
   };
   return {
@@ -197,8 +196,8 @@ function described(txn: Txn, message: TxnRequest): ReadTxn {
 }
 
 /** Does ahead, in steps, what the node would do with a large txn in one go. */
-function* preparing(txn: Txn, bytes: number, state: MemberState): Steps<Txn> {
-  return yield* measuringGrowth(yield* encodingAhead(txn, bytes), (key) => state.valueBytes(key));
+function* preparing(txn: Txn, state: MemberState): Steps<Txn> {
+  return yield* measuringGrowth(yield* encodingAhead(txn), (key) => state.valueBytes(key));
 }
 
 /**

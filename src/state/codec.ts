@@ -29,12 +29,12 @@ export function encodeCommand(command: OriginatedCommand): Uint8Array {
 
 /**
  * Encodes most of a large txn's command ahead, in steps, unless it takes only one: the command copies those bytes, and both wait for its
- * answer. `bytes`: about its size.
+ * answer.
  */
-export function* encodingAhead(txn: Txn, bytes = 0): Steps<Txn> {
+export function* encodingAhead(txn: Txn): Steps<Txn> {
   const { compares, success, failure } = txn;
   const isShort = compares.length + success.length + failure.length <= readsPerStep;
-  if (isShort && ![...success, ...failure].some(({ type }) => type === 'txn')) return { ...txn, aboutBytes: bytes };
+  if (isShort && ![...success, ...failure].some(({ type }) => type === 'txn')) return txn;
   return yield* encodingTxn(txn, new Pauses(readsPerStep));
 }
 

@@ -95,8 +95,6 @@ export interface Txn {
   readonly leases?: readonly NewLease[];
   /** Its fields as in the log, if they are encoded already. */
   readonly encoded?: Uint8Array;
-  /** Else about their size, if it is a large one. */
-  readonly aboutBytes?: number;
   /** What it may add to the state, if that is measured already. */
   readonly growth?: Growth;
 }

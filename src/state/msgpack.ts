@@ -1,6 +1,6 @@
 /**
  * Encodes tuples with msgpackr, and normalizes their values so that `codec-fields.ts` accepts whatever is encoded. The bytes are stored and
- * hashed, so they must not change with the library's version; the tests hold golden copies.
+ * hashed, so the library's version is pinned and the tests hold golden copies.
  */
 import { Packr } from 'msgpackr/pack';
 

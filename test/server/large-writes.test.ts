@@ -29,7 +29,7 @@ function put(key: string, bytes: number): Extract<Command, { type: 'put' }> {
 
 /** A large txn as the services hand it on. */
 function measured(operation: TxnOp): Txn {
-  const txn = finish(encodingAhead({ type: 'txn', compares: [], success: [operation], failure: [] }, lotBytes / 2));
+  const txn = finish(encodingAhead({ type: 'txn', compares: [], success: [operation], failure: [] }));
   return finish(measuringGrowth(txn, () => 0));
 }
 

@@ -141,11 +141,9 @@ describe('encodeCommand', () => {
     ['a txn in it', txn([], [], [txn([], puts(1))]), true],
   ])('writes the same bytes for a txn with %s, whatever was done ahead', (_, command, isAhead) => {
     const wanted = Buffer.from(encodeCommand({ origin, command }));
-    for (const aboutBytes of [0, wanted.length - 100, 3 * wanted.length]) {
-      const prepared = finish(encodingAhead(command, aboutBytes));
-      expect(prepared.encoded !== undefined).toBe(isAhead);
-      expect(wanted.equals(encodeCommand({ origin, command: prepared }))).toBe(true);
-    }
+    const prepared = finish(encodingAhead(command));
+    expect(prepared.encoded !== undefined).toBe(isAhead);
+    expect(wanted.equals(encodeCommand({ origin, command: prepared }))).toBe(true);
   });
 
   it('reads back every random command', () => {
