@@ -65,7 +65,12 @@ func runSessions(endpoints []string, count int, settings settings) {
 	awaitLine()
 	log.Print("the fault starts")
 	termsBefore := 0
-	observe(func() { observed.latenciesMs, termsBefore = []float64{}, len(observed.leaderTerms) })
+	observe(func() {
+		if observed.lost > 0 {
+			log.Fatalf("%d sessions were lost before the fault; run the row on a less busy host", observed.lost)
+		}
+		observed.latenciesMs, termsBefore = []float64{}, len(observed.leaderTerms)
+	})
 
 	awaitLine()
 	observe(func() {
