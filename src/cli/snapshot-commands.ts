@@ -1,14 +1,16 @@
 /**
- * `leasectl snapshot save` and `snapshot status`. A snapshot is written under a temporary name, and renamed once it is synced and its hash
+ * The `leasectl snapshot` commands. A snapshot is written under a temporary name, and renamed once it is synced and its hash
  * is correct, so that the final name always stands for a complete file.
  */
 import { open, rm } from 'node:fs/promises';
 import { LeaseError } from '../client/errors.ts';
 import { answersOf } from '../client/transport/server-stream.ts';
 import { renamePath } from '../platform/files.ts';
+import { addBackup } from './backup-directory.ts';
 import { type Command, type Context, onlyArgument } from './context.ts';
 import { errorText, tooLate } from './errors.ts';
-import { Exit, exitCodes } from './exit.ts';
+import { badArgs, Exit, exitCodes } from './exit.ts';
+import { valueFlag } from './flags.ts';
 import { bytesText } from './go-text.ts';
 import { table } from './output/table.ts';
 import { checkHash, contentsOf, failure } from './snapshot-contents.ts';
@@ -21,27 +23,48 @@ const save: Command = {
   examples: ['snapshot save backup.db --endpoints=10.0.0.1:2379'],
   flags: [],
   prints: 'anything',
+  run: async (context) => saveTo(context, onlyArgument(context, 'snapshot save expects one argument')),
+};
+
+const backup: Command = {
+  name: 'snapshot backup',
+  usage: '<directory>',
+  summary: 'Save a timestamped snapshot in a directory and delete the oldest ones',
+  about:
+    'For scheduled backups. Fails without deleting a backup if the member has no quorum or the snapshot cannot be saved.',
+  examples: ['snapshot backup /var/backups/leasehold --keep=24'],
+  flags: [valueFlag('keep', '24', 'Number of backups to keep', 'number')],
+  prints: 'anything',
   async run(context) {
-    const file = onlyArgument(context, 'snapshot save expects one argument');
-    void context.output;
-    const endpoints = await context.endpoints();
-    if (endpoints.length !== 1)
-      throw failure(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
-    const part = `${file}.part`;
-    let version: string;
-    try {
-      version = await receive(context, part);
-      checkHash(part, file);
-      await renamePath(part, file);
-    } catch (error) {
-      await rm(part, { force: true });
-      if (error instanceof Exit) throw error;
-      throw failure(error instanceof LeaseError ? errorText(error) : String((error as Error).message));
-    }
-    // The same in every format, as in etcdctl.
-    context.sink.out(`Snapshot saved at ${file}\n${version === '' ? '' : `Server version ${version}\n`}`);
+    const directory = onlyArgument(context, 'snapshot backup expects one argument');
+    const keep = Number(context.values.number('keep'));
+    if (keep < 1) throw badArgs('--keep must be at least 1');
+    // A linearizable read, so that an isolated member's stale snapshots do not replace good ones.
+    await context.call('range', { key: Buffer.from('health') }, 'read');
+    const deleted = await addBackup(directory, keep, (file) => saveTo(context, file));
+    for (const file of deleted) context.sink.out(`Deleted ${file}\n`);
   },
 };
+
+async function saveTo(context: Context, file: string): Promise<void> {
+  void context.output;
+  const endpoints = await context.endpoints();
+  if (endpoints.length !== 1)
+    throw failure(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
+  const part = `${file}.part`;
+  let version: string;
+  try {
+    version = await receive(context, part);
+    checkHash(part, file);
+    await renamePath(part, file);
+  } catch (error) {
+    await rm(part, { force: true });
+    if (error instanceof Exit) throw error;
+    throw failure(error instanceof LeaseError ? errorText(error) : String((error as Error).message));
+  }
+  // The same in every format, as in etcdctl.
+  context.sink.out(`Snapshot saved at ${file}\n${version === '' ? '' : `Server version ${version}\n`}`);
+}
 
 /** Resolves to the server's version, or an empty text if it sends none. */
 async function receive(context: Context, part: string): Promise<string> {
@@ -101,4 +124,4 @@ const restore: Command = {
 };
 
 /** All commands about snapshot files. */
-export const snapshotCommands: readonly Command[] = [save, status, restore];
+export const snapshotCommands: readonly Command[] = [save, backup, status, restore];

@@ -3,7 +3,7 @@
  * @module-tag slow
  */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -176,6 +176,38 @@ describe('snapshot', () => {
     const { code, err } = await run('snapshot', 'save', file, '--command-timeout=2s');
     expect([code, existsSync(file), existsSync(`${file}.part`)]).toEqual([5, false, false]);
     expect(err).toMatch(/^Error: context deadline exceeded: .*--command-timeout.*\n$/);
+  });
+
+  const backupOf = (year) => `leasehold-${year}0101T000000Z.db`;
+  const healthy = { Range: () => ({ header }), Snapshot: () => ({ messages }) };
+
+  it.each([2001, 2901])('backup keeps the new file, the newest from after %i, and unrelated files', async (year) => {
+    const kept = [backupOf(year + 2), 'manual.db'];
+    for (const name of [backupOf(year), backupOf(year + 1), `${backupOf(year + 3)}.part`, ...kept])
+      writeFileSync(join(home, name), '');
+    const { code, out } = await (await serve(healthy))('snapshot', 'backup', home, '--keep=2');
+    const [saved] = /leasehold-\w+\.db/.exec(out);
+    expect([code, readdirSync(home).sort()]).toEqual([0, [...kept, saved].sort()]);
+    expect(readFileSync(join(home, saved)).equals(whole)).toBe(true);
+  });
+
+  it.each([
+    [
+      'the member has no leader',
+      { Range: () => ({ code: 14, details: 'etcdserver: no leader' }) },
+      1,
+      /no leader|deadline/,
+    ],
+    ['the snapshot is truncated', { Snapshot: () => ({ messages: messages.slice(0, -1) }) }, 1, /20480 bytes/],
+    ['--keep is 0', {}, 0, /--keep must be at least 1/],
+  ])('backup fails and deletes nothing if %s', async (_, script, keep, error) => {
+    const names = [backupOf(2001), backupOf(2002)];
+    for (const name of names) writeFileSync(join(home, name), '');
+    const run = await serve({ ...healthy, ...script });
+    const timeout = 'Range' in script ? '300ms' : '30s';
+    const { code, err } = await run('snapshot', 'backup', home, `--keep=${keep}`, `--command-timeout=${timeout}`);
+    expect(err).toMatch(error);
+    expect([code === 0, readdirSync(home).sort()]).toEqual([false, names]);
   });
 
   it('status says what is in a file, in every format', async () => {
