@@ -1,4 +1,4 @@
-# Reads the members of cluster/three-nodes, with a certificate for Prometheus.
+# Scrapes the members of cluster/three-nodes with a client certificate.
 scrape_configs:
   - job_name: leasehold
     scheme: https
