@@ -1,4 +1,4 @@
-# A member and its tool, from a clone: docker build -f cluster/containers/Dockerfile -t leasehold:0.3.0 .
+# The server and leasectl. Build it in a clone: docker build -f cluster/containers/Dockerfile -t leasehold:0.3.0 .
 FROM node:26-slim AS package
 WORKDIR /clone
 COPY . .
@@ -9,7 +9,7 @@ COPY --from=package /opt/leasehold /opt/leasehold
 ENV PATH=/opt/leasehold/bin:$PATH
 # Volumes that are mounted here belong to the member's user.
 RUN install -d -o node -g node -m 700 /var/lib/leasehold /etc/leasehold
-# By its number, so that Kubernetes knows that this is not root.
+# A numeric id lets Kubernetes verify that the user is not root.
 USER 1000
 WORKDIR /var/lib/leasehold
 EXPOSE 2379 2380

@@ -1,9 +1,9 @@
 # Three members with TLS on one machine. README.md has the commands.
 x-member: &member
   image: leasehold:0.3.0
-  build:
-    context: ../..
-    dockerfile: cluster/containers/Dockerfile
+  pull_policy: never
+  # A member that hangs while exiting kills itself, which is impossible as process 1.
+  init: true
   read_only: true
   cap_drop: [ALL]
   security_opt: [no-new-privileges]
@@ -29,6 +29,8 @@ x-variables: &variables
 x-running: &running
   <<: *member
   restart: unless-stopped
+  # A member finishes a repair of its data directory before it exits.
+  stop_grace_period: 2m
   healthcheck:
     test: [CMD, leasectl, endpoint, health]
     interval: 20s
@@ -44,6 +46,10 @@ services:
     volumes: ["certificates:/etc/leasehold"]
   n1:
     <<: *running
+    # Only one service builds the image, because concurrent builds of one tag can collide.
+    build:
+      context: ../..
+      dockerfile: cluster/containers/Dockerfile
     environment:
       <<: *variables
       LEASEHOLD_NAME: n1

@@ -1,6 +1,6 @@
 # Made from cluster/helm/leasehold by `npm run chart`.
 ---
-# Nodes are emptied one member at a time.
+# Node drains evict one member at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -15,7 +15,7 @@ spec:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: leasehold
 ---
-# For clients, at port 2379 of the members that are ready.
+# Routes clients to the members that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -31,7 +31,7 @@ spec:
     - name: client
       port: 2379
 ---
-# Gives each member a name of its own. Members need the others before they are ready.
+# Gives each member a DNS name. Members must reach each other before they can become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -63,22 +63,26 @@ metadata:
 spec:
   replicas: 3
   serviceName: leasehold-members
-  # A member is ready once a majority runs, so none waits for the one before it.
+  # No member is ready until a majority runs, so pods must start in parallel.
   podManagementPolicy: Parallel
+  # A rollout must not stop the next member while DNS caches still have the previous pod's old address.
+  minReadySeconds: 35
   selector:
     matchLabels:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: leasehold
   template:
     metadata:
+      annotations:
+        kubectl.kubernetes.io/default-container: leasehold
       labels:
         app.kubernetes.io/name: leasehold
         app.kubernetes.io/instance: leasehold
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # On SIGTERM a member hands over the leadership, finishes its calls and ends, in 5 seconds at most.
-      terminationGracePeriodSeconds: 10
+      # After the preStop delay, a member exits within 5 seconds, unless it must first finish repairing its data directory.
+      terminationGracePeriodSeconds: 155
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -95,6 +99,54 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
+      initContainers:
+        # Exits at once, unless the ConfigMap below exists. Then it keeps the member from starting, so that a backup can be restored.
+        - name: maintenance
+          image: leasehold:0.3.0
+          command: [sh, -c, 'test -z "$HOLD" || exec sleep infinity']
+          env:
+            - name: HOLD
+              valueFrom:
+                configMapKeyRef:
+                  name: leasehold-maintenance
+                  key: hold
+                  optional: true
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: DOMAIN
+              value: leasehold-members.$(POD_NAMESPACE).svc
+            - name: LEASEHOLD_NAME
+              value: $(POD_NAME)
+            - name: LEASEHOLD_DATA_DIR
+              value: /var/lib/leasehold/data
+            - name: LEASEHOLD_INITIAL_ADVERTISE_PEER_URLS
+              value: https://$(POD_NAME).$(DOMAIN):2380
+            - name: LEASEHOLD_INITIAL_CLUSTER
+              value: leasehold-0=https://leasehold-0.$(DOMAIN):2380,leasehold-1=https://leasehold-1.$(DOMAIN):2380,leasehold-2=https://leasehold-2.$(DOMAIN):2380
+            - name: LEASEHOLD_INITIAL_CLUSTER_TOKEN
+              value: leasehold
+            - name: LEASEHOLD_QUOTA_BACKEND_BYTES
+              value: "805306368"
+          resources:
+            requests:
+              cpu: 500m
+              memory: 1536Mi
+            limits:
+              memory: 1536Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - name: data
+              mountPath: /var/lib/leasehold
       containers:
         - name: leasehold
           image: leasehold:0.3.0
@@ -113,19 +165,21 @@ spec:
               value: $(POD_NAME)
             - name: LEASEHOLD_DATA_DIR
               value: /var/lib/leasehold/data
-            - name: LEASEHOLD_LISTEN_CLIENT_URLS
-              value: https://0.0.0.0:2379
-            - name: LEASEHOLD_ADVERTISE_CLIENT_URLS
-              value: https://$(POD_NAME).$(DOMAIN):2379
-            - name: LEASEHOLD_LISTEN_PEER_URLS
-              value: https://0.0.0.0:2380
             - name: LEASEHOLD_INITIAL_ADVERTISE_PEER_URLS
               value: https://$(POD_NAME).$(DOMAIN):2380
             - name: LEASEHOLD_INITIAL_CLUSTER
               value: leasehold-0=https://leasehold-0.$(DOMAIN):2380,leasehold-1=https://leasehold-1.$(DOMAIN):2380,leasehold-2=https://leasehold-2.$(DOMAIN):2380
             - name: LEASEHOLD_INITIAL_CLUSTER_TOKEN
               value: leasehold
-            # Pages for probes and Prometheus, without TLS.
+            - name: LEASEHOLD_QUOTA_BACKEND_BYTES
+              value: "805306368"
+            - name: LEASEHOLD_LISTEN_CLIENT_URLS
+              value: https://0.0.0.0:2379
+            - name: LEASEHOLD_ADVERTISE_CLIENT_URLS
+              value: https://$(POD_NAME).$(DOMAIN):2379
+            - name: LEASEHOLD_LISTEN_PEER_URLS
+              value: https://0.0.0.0:2380
+            # For probes and Prometheus, without TLS.
             - name: LEASEHOLD_LISTEN_METRICS_URLS
               value: http://0.0.0.0:2381
             - name: LEASEHOLD_CERT_FILE
@@ -140,8 +194,6 @@ spec:
               value: /etc/leasehold/tls/peer.key
             - name: LEASEHOLD_PEER_TRUSTED_CA_FILE
               value: /etc/leasehold/tls/members-ca.crt
-            - name: LEASEHOLD_QUOTA_BACKEND_BYTES
-              value: "805306368"
           ports:
             - name: client
               containerPort: 2379
@@ -149,7 +201,12 @@ spec:
               containerPort: 2380
             - name: metrics
               containerPort: 2381
-          # Its ports open once it has loaded its data, at the first start once a majority is there.
+          # Node drains ignore minReadySeconds, so an evicted member stays in the quorum for that time.
+          lifecycle:
+            preStop:
+              exec:
+                command: [sleep, "35"]
+          # The ports open after the data is loaded. A new or restored member also waits for a majority.
           startupProbe:
             httpGet:
               path: /livez
@@ -164,9 +221,11 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
+            terminationGracePeriodSeconds: 10
+          # A CORRUPT alarm is cluster-wide and would empty the Service. The corrupt member itself fails the read check.
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz?exclude=data_corruption
               port: metrics
             periodSeconds: 5
             timeoutSeconds: 6

@@ -38,7 +38,7 @@ ssh root@10.0.0.${i + 1} "
   echo '${hosts}' >>/etc/hosts
   install -d -o 1000 -g 1000 /var/lib/leasehold
   mkdir -p ${to} && cp -r $(basename ${from})/* ${to} && chgrp -R 1000 ${to} && chmod -R g+rX ${to}
-  container variables leasehold >journal 2>&1 </dev/null &"`;
+  container variables leasehold >journal 2>&1 </dev/null & echo \\$! >pid"`;
   });
   const script = ['PACKAGE=$(npm pack --silent)', certificates, ...starts, 'echo ---', after].join('\n');
   return onEmptyHosts(script).stdout.split('---\n')[1] ?? '';
@@ -51,6 +51,8 @@ test('compose.yaml starts three members', { timeout }, ({ skip }) => {
     readonly services: Record<string, { readonly environment: Record<string, string>; readonly entrypoint: string[] }>;
   };
   const containers = ['n1', 'n2', 'n3'].map((host) => ({ host, variables: services[host]?.environment ?? {} }));
+  expect(Object.values(services).filter((service) => 'build' in service)).toHaveLength(1);
+  expect(services).toMatchObject({ n1: { init: true }, n2: { init: true }, n3: { init: true } });
   const [, ...made] = services['certificates']?.entrypoint ?? [];
   const certificates = `node dist/bin/leasectl.js ${made.join(' ').replace('/etc/leasehold', 'certs')}`;
   const health = /n1 (leasectl endpoint health.*)/.exec(blocksOf('cluster/containers/README.md').join(''))?.[1];
@@ -69,18 +71,7 @@ test('compose.yaml starts three members', { timeout }, ({ skip }) => {
 interface Variable {
   readonly name: string;
   readonly value?: string;
-  readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } };
-}
-
-interface StatefulSet {
-  readonly kind: string;
-  readonly spec: {
-    readonly template: {
-      readonly spec: {
-        readonly containers: readonly [{ readonly env: readonly Variable[]; readonly readinessProbe: object }];
-      };
-    };
-  };
+  readonly valueFrom?: { readonly fieldRef?: { readonly fieldPath: string } };
 }
 
 /** As Kubernetes does: a value may name variables above it. */
@@ -88,28 +79,69 @@ function variablesOf(env: readonly Variable[], host: string): Record<string, str
   const fields: Record<string, string> = { 'metadata.name': host, 'metadata.namespace': 'default' };
   const known: Record<string, string> = {};
   for (const { name, value, valueFrom } of env) {
-    const text = value ?? fields[valueFrom?.fieldRef.fieldPath ?? ''] ?? '';
+    const text = value ?? fields[valueFrom?.fieldRef?.fieldPath ?? ''] ?? '';
     known[name] = text.replace(/\$\((\w+)\)/g, (same, other: string) => known[other] ?? same);
   }
   return known;
 }
 
-test('the pods of leasehold.yaml are three members, and ready', { timeout }, ({ skip }) => {
+/** The CronJob's command, with the default values. It is read from the template, so that this needs no Helm. */
+function backupCommand() {
+  const template = readFileSync(join(root, 'cluster/helm/leasehold/templates/backup.yaml'), 'utf8');
+  const [list] = /(?<=command:\n)( +- .*\n)+/.exec(template);
+  return parse(list.replace('{{ .Release.Name }}', 'leasehold').replace(/\{\{.* default (\d+) \}\}/, '$1')).join(' ');
+}
+
+/** Stops the member on machine `n`, runs the README's restore script in the init container, and then that container's own command. */
+function restoreOn(n, { env, command }) {
+  const [, script] = /sh -ec '([^']*)' <backup.db/.exec(blocksOf('cluster/kubernetes/README.md').join(''));
+  const variables = Object.entries(variablesOf(env, `leasehold-${n - 1}`)).map((pair) => pair.join('='));
+  return `
+    echo '${variables.join('\n')}' >init-variables; echo '${script}' >restore; echo '${command.at(-1)}' >init
+    scp init-variables restore init root@10.0.0.${n}:
+    ssh root@10.0.0.${n} 'kill -9 $(cat pid); container init-variables sh -ec "$(cat restore)"' <backup.db >&2
+    ssh root@10.0.0.${n} 'container init-variables sh -c "$(cat init)"'`;
+}
+
+test('the pods of leasehold.yaml stay ready during an alarm, and can be backed up and restored', { timeout }, ({
+  skip,
+}) => {
   const missing = hostsMissing();
   if (missing !== undefined) return skip(missing);
-  const all = parseAllDocuments(readFileSync(manifests, 'utf8')).map((document) => document.toJS() as StatefulSet);
-  const [container] = all.find(({ kind }) => kind === 'StatefulSet')?.spec.template.spec.containers ?? [];
-  const containers = [0, 1, 2].map((i) => {
-    const name = `leasehold-${i}`;
-    const domain = 'leasehold-members.default.svc';
-    return { host: `${name}.${domain}`, variables: variablesOf(container?.env ?? [], name) };
-  });
+  const all = parseAllDocuments(readFileSync(manifests, 'utf8')).map((document) => document.toJS());
+  const pod = all.find(({ kind }) => kind === 'StatefulSet').spec.template.spec;
+  const [{ env, readinessProbe }] = pod.containers;
+  const containers = [0, 1, 2].map((i) => ({
+    host: `leasehold-${i}.leasehold-members.default.svc`,
+    variables: variablesOf(env, `leasehold-${i}`),
+  }));
   const [certificates = ''] = blocksOf('cluster/kubernetes/README.md')[0]?.split('\n') ?? [];
-  const probes = [1, 2, 3].map(
-    (n) => `curl --silent --retry 60 --retry-delay 1 --retry-all-errors --fail http://10.0.0.${n}:2381/readyz`,
-  );
-  const said = start(containers, certificates, 'certs/members', '/etc/leasehold/tls', probes.join('\n'));
-  expect(said).toBe('ok\nok\nok\n');
+  const curl = 'curl --silent --retry 60 --retry-delay 1 --retry-all-errors --fail';
+  const probes = `for n in 1 2 3; do ${curl} "http://10.0.0.$n:2381${readinessProbe.httpGet.path}"; done`;
+  const script = `
+    post() {
+      ${curl} --noproxy '*' --resolve leasehold:2379:10.0.0.1 --cacert certs/client/ca.crt \\
+        --cert certs/client/client.crt --key certs/client/client.key https://leasehold:2379/v3/$1 -d "$2"
+    }
+    ${probes}
+    post kv/put '{"key":"AAAA","value":"kept"}' >&2
+    scp -r certs/client root@10.0.0.1:/etc/leasehold/backup
+    ssh root@10.0.0.1 'echo 10.0.0.2 leasehold >>/etc/hosts; chown -R 1000 /etc/leasehold/backup
+      install -d -o 1000 /var/lib/leasehold-backups
+      container /dev/null ${backupCommand()} >&2 && cat /var/lib/leasehold-backups/*.db' >backup.db
+    post kv/put '{"key":"AAAA","value":"lost"}' >&2
+    post maintenance/alarm '{"action":"ACTIVATE","memberID":"1","alarm":"CORRUPT"}' >&2
+    curl --silent http://10.0.0.1:2381/readyz | grep -o CORRUPT
+    ${probes}
+    ${[1, 2, 3].map((n) => restoreOn(n, pod.initContainers[0])).join('')}
+    for n in 1 2 3; do
+      ssh root@10.0.0.$n 'container variables leasehold --initial-cluster-state=existing >journal 2>&1 </dev/null &'
+    done
+    ${probes}
+    post kv/range '{"key":"AAAA"}' | grep -o '"value":"[a-z]*"'`;
+  const ready = 'ok\nok\nok\n';
+  const output = start(containers, certificates, 'certs/members', '/etc/leasehold/tls', script);
+  expect(output).toBe(`${ready}CORRUPT\n${ready}${ready}"value":"kept"\n`);
 });
 
 test('leasehold.yaml is what the chart makes', ({ skip }) => {

@@ -61,7 +61,7 @@ test("the page's commands make a cluster of three empty machines, a backup comes
     curl --silent --cacert certs/client/ca.crt https://10.0.0.1:2379/health || echo refused without a certificate
     ssh root@10.0.0.1 'stat -c "%U %a" /var/lib/leasehold/data /etc/leasehold/tls/peer.key; tail -n 1 /etc/leasehold.env
       systemd-analyze --version >/dev/null || exit 0
-      systemd-analyze verify leasehold.service
+      systemd-analyze verify leasehold.service leasehold-backup.service leasehold-backup.timer
       systemd-analyze security --offline=true --threshold=20 --no-pager leasehold.service >/dev/null && echo well confined'`;
   const [first, ...then] = (blocksOf('docs/BACKUPS.md').find((block) => block.startsWith('systemctl')) ?? '')
     .replaceAll('/tmp/', '/opt/')
@@ -71,8 +71,8 @@ test("the page's commands make a cluster of three empty machines, a backup comes
   const restored = `
     echo ---
     node dist/bin/leasectl.js put kept yes
-    node dist/bin/leasectl.js --endpoints=https://10.0.0.2:2379 snapshot save backup.db
-    chmod 644 backup.db
+    ssh root@10.0.0.2 'systemctl start leasehold-backup && cat $(ls /var/lib/leasehold-backups/* | tail -n 1)' >backup.db
+    chmod 600 backup.db
     for n in 1 2 3; do scp backup.db root@10.0.0.$n:/opt; done
     node dist/bin/leasectl.js put later yes
     ${onAll(first ?? '')}
@@ -92,16 +92,23 @@ test("the page's commands make a cluster of three empty machines, a backup comes
     for renewal in 1 2; do read -t 20 -u 3 said; done
     echo $said | cut -d' ' -f3-
     leasectl get worker/7`;
+  // Replaces the system's node, for one command, with one that reports a path in a home directory.
+  const nodeInHome = `
+    scp -r cluster/three-nodes root@10.0.0.1:
+    ssh root@10.0.0.1 'mount -t tmpfs tmpfs /usr/local/sbin
+      echo "echo /root/.nvm/bin/node" >/usr/local/sbin/node && chmod +x /usr/local/sbin/node
+      ! sh three-nodes/install.sh n1'`;
   const { stdout, stderr } = onEmptyHosts(
-    [...blocksOf('cluster/three-nodes/README.md'), after, restored, leaderLost].join('\n'),
+    [nodeInHome, ...blocksOf('cluster/three-nodes/README.md'), after, restored, leaderLost].join('\n'),
   );
   const [page = '', rest, back, kept] = stdout.split('---\n');
   expect(page.match(/10\.0\.0\.[123]:2379 is healthy/g)).toHaveLength(3);
+  expect(stderr).toContain('the service cannot read /root/.nvm/bin/node');
   const confined = stderr.includes('systemd-analyze') ? '' : 'well confined\n';
   expect(rest).toBe(
     `refused without a certificate\nleasehold 700\nroot 640\nLEASEHOLD_INITIAL_CLUSTER_STATE=existing\n${confined}`,
   );
-  expect(stderr).not.toContain('leasehold.service');
+  expect(stderr).not.toMatch(/leasehold(-backup)?\.(service|timer)/);
   expect(back).toMatch(/\nOK\nkept\nyes\n$/);
   expect(kept).toBe('OK\nkeepalived with TTL(9)\nworker/7\nalive\n');
 });

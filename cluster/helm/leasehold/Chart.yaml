@@ -1,6 +1,6 @@
 apiVersion: v2
 name: leasehold
-description: A Raft-replicated lease cluster that speaks etcd's wire.
+description: A Raft-replicated lease cluster that speaks etcd's protocol.
 type: application
 version: 0.3.0
 appVersion: 0.3.0

@@ -1,4 +1,7 @@
-# For clients, at port 2379 of the members that are ready.
+{{- /* The default is repeated here because `helm upgrade --reuse-values` ignores new entries in values.yaml. */}}
+{{- $delay := .Values.AsMap | dig "dnsDelaySeconds" 35 | int }}
+{{- if eq (int .Values.members) 1 }}{{ $delay = 0 }}{{ end -}}
+# Routes clients to the members that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -14,7 +17,7 @@ spec:
     - name: client
       port: 2379
 ---
-# Gives each member a name of its own. Members need the others before they are ready.
+# Gives each member a DNS name. Members must reach each other before they can become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -36,7 +39,7 @@ spec:
     - name: metrics
       port: 2381
 ---
-# Nodes are emptied one member at a time.
+# Node drains evict one member at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -61,22 +64,26 @@ metadata:
 spec:
   replicas: {{ .Values.members }}
   serviceName: {{ .Release.Name }}-members
-  # A member is ready once a majority runs, so none waits for the one before it.
+  # No member is ready until a majority runs, so pods must start in parallel.
   podManagementPolicy: Parallel
+  # A rollout must not stop the next member while DNS caches still have the previous pod's old address.
+  minReadySeconds: {{ $delay }}
   selector:
     matchLabels:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: {{ .Release.Name }}
   template:
     metadata:
+      annotations:
+        kubectl.kubernetes.io/default-container: leasehold
       labels:
         app.kubernetes.io/name: leasehold
         app.kubernetes.io/instance: {{ .Release.Name }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # On SIGTERM a member hands over the leadership, finishes its calls and ends, in 5 seconds at most.
-      terminationGracePeriodSeconds: 10
+      # After the preStop delay, a member exits within 5 seconds, unless it must first finish repairing its data directory.
+      terminationGracePeriodSeconds: {{ add $delay 120 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -85,51 +92,41 @@ spec:
             matchLabels:
               app.kubernetes.io/name: leasehold
               app.kubernetes.io/instance: {{ .Release.Name }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+      {{- include "leasehold.podSecurity" . | nindent 6 }}
+      initContainers:
+        # Exits at once, unless the ConfigMap below exists. Then it keeps the member from starting, so that a backup can be restored.
+        - name: maintenance
+          image: {{ .Values.image }}
+          command: [sh, -c, 'test -z "$HOLD" || exec sleep infinity']
+          env:
+            - name: HOLD
+              valueFrom:
+                configMapKeyRef:
+                  name: {{ .Release.Name }}-maintenance
+                  key: hold
+                  optional: true
+            {{- include "leasehold.memberEnv" . | nindent 12 }}
+          {{- include "leasehold.memberResources" . | nindent 10 }}
+          {{- include "leasehold.containerSecurity" . | nindent 10 }}
+          volumeMounts:
+            - name: data
+              mountPath: /var/lib/leasehold
       containers:
         - name: leasehold
           image: {{ .Values.image }}
           env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: POD_NAMESPACE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.namespace
-            - name: DOMAIN
-              value: {{ .Release.Name }}-members.$(POD_NAMESPACE).svc
-            - name: LEASEHOLD_NAME
-              value: $(POD_NAME)
-            - name: LEASEHOLD_DATA_DIR
-              value: /var/lib/leasehold/data
+            {{- include "leasehold.memberEnv" . | nindent 12 }}
             - name: LEASEHOLD_LISTEN_CLIENT_URLS
               value: https://0.0.0.0:2379
             - name: LEASEHOLD_ADVERTISE_CLIENT_URLS
               value: https://$(POD_NAME).$(DOMAIN):2379
             - name: LEASEHOLD_LISTEN_PEER_URLS
               value: https://0.0.0.0:2380
-            - name: LEASEHOLD_INITIAL_ADVERTISE_PEER_URLS
-              value: https://$(POD_NAME).$(DOMAIN):2380
-            - name: LEASEHOLD_INITIAL_CLUSTER
-              value: {{ range $i := until (int .Values.members) -}}
-                {{ if $i }},{{ end }}{{ $.Release.Name }}-{{ $i }}=https://{{ $.Release.Name }}-{{ $i }}.$(DOMAIN):2380
-                {{- end }}
-            - name: LEASEHOLD_INITIAL_CLUSTER_TOKEN
-              value: {{ .Release.Name }}
             {{- if .Values.existing }}
             - name: LEASEHOLD_INITIAL_CLUSTER_STATE
               value: existing
             {{- end }}
-            # Pages for probes and Prometheus, without TLS.
+            # For probes and Prometheus, without TLS.
             - name: LEASEHOLD_LISTEN_METRICS_URLS
               value: http://0.0.0.0:2381
             - name: LEASEHOLD_CERT_FILE
@@ -144,8 +141,6 @@ spec:
               value: /etc/leasehold/tls/peer.key
             - name: LEASEHOLD_PEER_TRUSTED_CA_FILE
               value: /etc/leasehold/tls/members-ca.crt
-            - name: LEASEHOLD_QUOTA_BACKEND_BYTES
-              value: {{ .Values.quotaBytes | int64 | quote }}
           ports:
             - name: client
               containerPort: 2379
@@ -153,7 +148,12 @@ spec:
               containerPort: 2380
             - name: metrics
               containerPort: 2381
-          # Its ports open once it has loaded its data, at the first start once a majority is there.
+          # Node drains ignore minReadySeconds, so an evicted member stays in the quorum for that time.
+          lifecycle:
+            preStop:
+              exec:
+                command: [sleep, "{{ $delay }}"]
+          # The ports open after the data is loaded. A new or restored member also waits for a majority.
           startupProbe:
             httpGet:
               path: /livez
@@ -168,24 +168,17 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
+            terminationGracePeriodSeconds: 10
+          # A CORRUPT alarm is cluster-wide and would empty the Service. The corrupt member itself fails the read check.
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz?exclude=data_corruption
               port: metrics
             periodSeconds: 5
             timeoutSeconds: 6
             failureThreshold: 2
-          resources:
-            requests:
-              cpu: {{ .Values.cpu }}
-              memory: {{ .Values.memory }}
-            limits:
-              memory: {{ .Values.memory }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+          {{- include "leasehold.memberResources" . | nindent 10 }}
+          {{- include "leasehold.containerSecurity" . | nindent 10 }}
           volumeMounts:
             - name: data
               mountPath: /var/lib/leasehold

@@ -1,0 +1,12 @@
+#!/bin/sh
+# Schedules backups of this machine's member. Run it as root in the directory that has this directory and the client certificate `backup`.
+set -eu
+install -d -m 750 -g leasehold /etc/leasehold/backup
+install -m 640 -g leasehold backup/ca.crt backup/client.crt backup/client.key /etc/leasehold/backup
+install -m 644 three-nodes/leasehold-backup.service three-nodes/leasehold-backup.timer /etc/systemd/system
+rm backup/ca.crt backup/client.crt backup/client.key
+
+systemctl daemon-reload
+systemctl enable --now leasehold-backup.timer
+# Takes the first backup now, so that a configuration error shows at once.
+systemctl start leasehold-backup
