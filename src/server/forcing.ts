@@ -45,7 +45,7 @@ export async function forceNewCluster(
     });
     if (!config.bumpRevisionOnStart) {
       const risk = 'if this member lagged behind, fencing tokens repeat and watchers miss events';
-      log.warn(`--force-new-cluster: ${risk}; restart once with --bump-revision-on-start to prevent that`);
+      log.warn(`--force-new-cluster: ${risk}; keep clients away, and restart it with --bump-revision-on-start too`);
     }
     return await residentOf(paths);
   } finally {

@@ -48,7 +48,8 @@ async function attempt(member: Proposer, onlyIfPending: boolean, log: Log): Prom
   const revision = isClockUsable ? nowUs : previous + fixedBump;
   if (revision > bumpedRevisionMax) throw new Error(`revision ${previous} is too high to bump; remove the flag`);
   const outcome = await member.propose({ type: 'bump', revision, onlyIfPending }, { timeoutMs: undefined, signal });
-  if (!outcome.ok || outcome.result.type !== 'done' || outcome.result.touched === 0) return false;
+  if (!outcome.ok) throw new Error(`the bump was refused: ${outcome.refusal}`);
+  if (outcome.result.type !== 'done' || outcome.result.touched === 0) return false;
   log.info('bumped the revision', { previous, revision });
   if (!isClockUsable) {
     const cause = `the system clock is behind the revision or far in the future, so the revision was bumped by ${fixedBump}`;
