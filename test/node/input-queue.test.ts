@@ -67,6 +67,16 @@ test('forwarded commands count like a member’s own', () => {
   expect([queue.take().length, queue.take().length]).toEqual([2, 1]);
 });
 
+test('L19: renewals overtake queued writes, also during a long command', () => {
+  const queue = new InputQueue(10);
+  for (let n = 0; n < 50; n++)
+    queue.push({ type: 'propose', command: put('a', 'v'), timeoutMs: 1_000, reply: () => {} });
+  const batches = [leaseQueries(10), leaseQueries(11)];
+  for (const batch of batches) queue.push(batch);
+  expect(queue.takeStateless().map((input) => input === batches[0])).toEqual([true]);
+  expect(queue.take()).toContain(batches[1]);
+});
+
 test('V6: large puts of many connections leave no backlog before a renewal', () => {
   const queue = new InputQueue();
   const command = put('a', 'v'.repeat(60_000));

@@ -98,7 +98,8 @@ export class TurnWait {
 
   /** V3: whoever sleeps has something older before it, in the very state of its member. */
   #isAsleepForAReason(): void {
-    if (!this.#sleeps) return;
+    // Waiters are woken in the last steps of an entry.
+    if (!this.#sleeps || !this.#node.machine.isWhole || this.#member.applyStepMs > 0) return;
     const look = new QueueWait(this.#node.hub, this.#candidate, () => {});
     const place: Place = look.look(this.#node.machine);
     look.end();

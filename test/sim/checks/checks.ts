@@ -50,6 +50,8 @@ export class Checks implements Observer {
   readonly #locks: LockChecks;
   readonly #notes = new NoteChecks();
   readonly #records: CallRecord[] = [];
+  /** Responses to lease queries that are not checked yet, each with the highest commit index at its time. */
+  readonly #unchecked: { readonly record: CallRecord; readonly committed: number }[] = [];
   readonly #watches = new Set<WatchRecord>();
 
   constructor(context: RunContext) {
@@ -213,12 +215,13 @@ export class Checks implements Observer {
     const events = this.lives.applied(place);
     this.#known.recorded(entry.index, events.checkpointed);
     this.#reigns.applied(entry.index, entry.term);
-    this.leases.applied(events, entry.index, nowMs);
+    this.leases.applied(events, nowMs);
     this.#notes.applied(entry.index, events.ended);
     this.#duty.applied(place, events);
     const wasFrozen = this.#freeze.isFrozen;
     this.#freeze.applied(place);
     if (wasFrozen || this.#freeze.isFrozen) this.#reigns.frozenAt(entry.index, entry.term);
+    this.#checkLeaseResponses();
   }
 
   #bornOn(term: number, entry: Entry, commands: readonly AppliedCommand[]): void {
@@ -261,8 +264,18 @@ export class Checks implements Observer {
 
   answered(record: CallRecord): void {
     this.#calls.answered(record, this.#context.members[record.member] as Watched);
-    const life = this.leases.answered(record, this.raft.committed);
-    if (record.call.type === 'keepAlive') this.#duty.keepAliveEnded(record.number, record.call.id, life);
+    if (record.call.type !== 'keepAlive' && record.call.type !== 'timeToLive') return;
+    this.#unchecked.push({ record, committed: this.raft.committed });
+    this.#checkLeaseResponses();
+  }
+
+  /** A response may rest on a committed clear, or on an entry that is applied in part (L19). The checks learn of both only later. */
+  #checkLeaseResponses(): void {
+    const count = this.#unchecked.findLastIndex(({ committed }) => committed <= this.state.applied) + 1;
+    for (const { record } of this.#unchecked.splice(0, count)) {
+      const life = this.leases.answered(record);
+      if (record.call.type === 'keepAlive') this.#duty.keepAliveEnded(record.number, record.call.id, life);
+    }
   }
 
   watchOpened(watch: WatchRecord): void {

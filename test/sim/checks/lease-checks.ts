@@ -6,7 +6,6 @@
  */
 import type { ClientLeaseReply } from '../../../src/node/answer.ts';
 import type { LeaseId } from '../../../src/state/command.ts';
-import type { Index } from '../../../src/store/entry.ts';
 import type { CallRecord } from '../history.ts';
 import { fail } from './fail.ts';
 import type { Life, LifeEvents, Lives } from './lives.ts';
@@ -28,11 +27,6 @@ export class LeaseChecks {
   /** TTL questions under way: until when which life was promised when they were sent. */
   readonly #asked = new Map<number, { readonly life: Life; readonly floorMs: number }>();
   readonly #chosenIds = new Set<LeaseId>();
-  /** L6: renewals that were acknowledged while entries up to `committed` were applied nowhere. Those may hold a clear. */
-  readonly #unchecked: { life: Life; floorMs: number; atMs: number; committed: Index }[] = [];
-  /** The floors that checkpoints must respect: those of all other renewals. */
-  readonly #checkedFloorMs = new WeakMap<Life, number>();
-  #applied: Index = 0;
   acks = 0;
   expiries = 0;
   revokes = 0;
@@ -43,15 +37,13 @@ export class LeaseChecks {
   }
 
   /** The log went on. */
-  applied({ ended, checkpointed }: LifeEvents, index: Index, nowMs: number): void {
-    this.#applied = index;
+  applied({ ended, checkpointed }: LifeEvents, nowMs: number): void {
     for (const life of ended) {
       if (life.cause === 'revoke') this.revokes++;
       else if (life.cause === 'expire') this.#expired(life);
     }
     if (!this.#options.clocksInSpec) return;
     for (const life of checkpointed) this.#keepsPromise(life, life.remainingMs, 'is recorded', nowMs);
-    this.#checkRenewals();
   }
 
   called({ number, call }: CallRecord): void {
@@ -66,8 +58,8 @@ export class LeaseChecks {
     if (life !== undefined) this.#asked.set(number, { life, floorMs: life.floorMs });
   }
 
-  /** Returns the life that a keep-alive certainly renewed. `committed`: the highest commit index of any member. */
-  answered(record: CallRecord, committed: Index): Life | undefined {
+  /** Returns the life that a keep-alive certainly renewed. */
+  answered(record: CallRecord): Life | undefined {
     const { call, result, number } = record;
     const asked = this.#asked.get(number);
     this.#asked.delete(number);
@@ -75,7 +67,7 @@ export class LeaseChecks {
     const fromMs = record.receivedMs ?? record.sentMs;
     const toMs = record.endedMs as number;
     if (result.answer.type === 'gone') this.#gone(call.id, fromMs, toMs);
-    else if (call.type === 'keepAlive') return this.#renewed(call.id, result.answer, fromMs, toMs, committed);
+    else if (call.type === 'keepAlive') return this.#renewed(call.id, result.answer, fromMs, toMs);
     else this.#told(call.id, result.answer, fromMs, toMs, asked);
     return undefined;
   }
@@ -93,7 +85,7 @@ export class LeaseChecks {
   }
 
   /** A keep-alive that its member took in at `fromMs` was answered OK. */
-  #renewed(id: LeaseId, { grantedMs }: Alive, fromMs: number, toMs: number, committed: Index): Life | undefined {
+  #renewed(id: LeaseId, { grantedMs }: Alive, fromMs: number, toMs: number): Life | undefined {
     this.acks++;
     const lives = this.#candidates(id, grantedMs, fromMs, toMs, 'L2');
     const floorMs = fromMs + grantedMs;
@@ -103,26 +95,16 @@ export class LeaseChecks {
     if (lives.length > 1) return undefined;
     const life = lives[0] as Life;
     life.floorMs = Math.max(life.floorMs, floorMs);
-    if (this.#options.clocksInSpec) this.#unchecked.push({ life, floorMs, atMs: toMs, committed });
-    this.#checkRenewals();
+    // L6: what an older checkpoint left in force would give the next leader must not fall short of the promise.
+    if (this.#options.clocksInSpec && life.endedMs === undefined && life.remainingMs > 0)
+      this.#keepsPromise(life, life.remainingMs, 'is in force after a keep-alive', toMs);
     return life;
-  }
-
-  /** L6: a checkpoint that was in force in the committed log when a renewal was acknowledged must not fall short of the promise. */
-  #checkRenewals(): void {
-    const count = this.#unchecked.findLastIndex(({ committed }) => committed <= this.#applied) + 1;
-    for (const { life, floorMs, atMs } of this.#unchecked.splice(0, count)) {
-      this.#checkedFloorMs.set(life, Math.max(floorMs, this.#checkedFloorMs.get(life) ?? 0));
-      if (life.endedMs === undefined && life.remainingMs > 0)
-        this.#keepsPromise(life, life.remainingMs, 'is in force after a keep-alive', atMs);
-    }
   }
 
   /** L6. A leader promoted now, or later, ends the lease `remainingMs` later at the earliest. */
   #keepsPromise(life: Life, remainingMs: number, how: string, sinceMs: number): void {
-    const floorMs = this.#checkedFloorMs.get(life) ?? 0;
-    if (sinceMs + remainingMs < floorMs - roundMs)
-      fail('L6', `${remainingMs} ms of lease ${life.id} ${how} at ${sinceMs}, which is promised until ${floorMs}`);
+    if (sinceMs + remainingMs < life.floorMs - roundMs)
+      fail('L6', `${remainingMs} ms of lease ${life.id} ${how} at ${sinceMs}, which is promised until ${life.floorMs}`);
   }
 
   // ── L2 and its mirror ────────────────────────────────────────────────────────────────────────────────────────────────
@@ -144,7 +126,7 @@ export class LeaseChecks {
   #gone(id: LeaseId, fromMs: number, toMs: number): void {
     const alive = this.#lives
       .overlapping(id, fromMs, toMs)
-      .find((life) => life.bornMs < fromMs && (life.endedMs === undefined || life.endedMs > toMs));
+      .find((life) => life.bornMs < fromMs && life.endedFromMs > toMs);
     if (alive !== undefined)
       fail(
         'L2-mirror',

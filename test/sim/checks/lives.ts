@@ -18,6 +18,9 @@ export interface Life {
   readonly bornTerm: Term;
   readonly grantedMs: number;
   endedMs: number | undefined;
+  /** When the entries of its grant and its end began to be applied. A response may show their effect from then on. */
+  readonly bornFromMs: number;
+  endedFromMs: number;
   endedIndex: Index | undefined;
   cause: EndCause | undefined;
   /** The latest time until which a delivered answer promised it. */
@@ -80,7 +83,7 @@ export class Lives {
   /** Lives of an id that were there at some moment between the two times. */
   overlapping(id: LeaseId, fromMs: number, toMs: number): Life[] {
     const lives = this.#lives.get(id) ?? [];
-    return lives.filter((life) => life.bornMs <= toMs && (life.endedMs === undefined || life.endedMs >= fromMs));
+    return lives.filter((life) => life.bornFromMs <= toMs && (life.endedMs === undefined || life.endedMs >= fromMs));
   }
 
   /** The life that a command of the entry at `index` began, the one at place `among`. */
@@ -98,6 +101,8 @@ export class Lives {
       bornTerm: entry.term,
       grantedMs,
       endedMs: undefined,
+      bornFromMs: place.beganMs,
+      endedFromMs: Number.POSITIVE_INFINITY,
       endedIndex: undefined,
       cause: undefined,
       floorMs: 0,
@@ -111,10 +116,11 @@ export class Lives {
     return life;
   }
 
-  #end(id: LeaseId, cause: EndCause, { atMs, entry }: Place, ended: Life[]): void {
+  #end(id: LeaseId, cause: EndCause, { atMs, beganMs, entry }: Place, ended: Life[]): void {
     const life = this.#alive.get(id);
     if (life === undefined) return;
     life.endedMs = atMs;
+    life.endedFromMs = beganMs;
     life.endedIndex = entry.index;
     life.cause = cause;
     this.#alive.delete(id);

@@ -91,6 +91,11 @@ class Reigned {
     this.log({ type: 'expire', term: this.story.term, leases });
   }
 
+  /** The member ends a turn in the middle of the next entry. */
+  applying(id: MemberId): void {
+    this.#known.applying(id);
+  }
+
   /** A keep-alive reaches the leader of `term`. */
   touch(id: LeaseId, term: number): void {
     this.#duty.touched(id, term);
@@ -117,6 +122,18 @@ function overtaken(reigned: Reigned, term: number): void {
   reigned.expire(8n, 7n);
 }
 
+/** A checkpoint of 30 s is applied from 31,000 to 31,100 ms. With the margin for clock drift, the lease is due at 61,060 ms or later. */
+function checkpointedInSteps(reigned: Reigned, expiredMs: number): void {
+  reigned.grant(7n, 60_000);
+  reigned.runTo(31_000);
+  reigned.applying(1n);
+  reigned.runTo(31_100);
+  reigned.checkpoint(7n, 30_000);
+  reigned.promoted(1n, 2);
+  reigned.runTo(expiredMs);
+  reigned.expire(7n);
+}
+
 function row(name: string, expected: string, tell: (reigned: Reigned) => void): Row {
   return {
     name,
@@ -131,6 +148,7 @@ function row(name: string, expected: string, tell: (reigned: Reigned) => void): 
 }
 
 export const badDutyHistories: readonly Row[] = [
+  row('a checkpoint is counted from before its entry began', 'L3', (reigned) => checkpointedInSteps(reigned, 61_059)),
   row('a follower is on duty', 'L3', (reigned) => reigned.turned(2n, 'follower', 1, 1)),
   row('on duty before an entry of the own term is applied', 'L3', (reigned) => {
     reigned.story.term = 2;
@@ -187,6 +205,9 @@ export const badDutyHistories: readonly Row[] = [
 ];
 
 export const legalDutyHistories: readonly Row[] = [
+  row('a checkpoint is counted from the first step of its entry', 'legal', (reigned) =>
+    checkpointedInSteps(reigned, 61_060),
+  ),
   row('a renewal that waits for a promotion changes the order', 'legal', (reigned) => overtaken(reigned, 2)),
   row('each leader gives what was recorded, and the lease ends a little late', 'legal', (reigned) => {
     reigned.grant(7n, 60_000);

@@ -75,7 +75,7 @@ export class Story {
     if (result === undefined) record.outcome = 'unknown';
     else if (result.type === 'unavailable') record.outcome = 'notDone';
     else record.outcome = refused ? 'refused' : 'ok';
-    this.leases.answered(record, this.machine.appliedIndex);
+    this.leases.answered(record);
   }
 
   /** Its client gives up. */
@@ -144,7 +144,7 @@ export class Story {
   /** Tells the checks of an entry, or what the story says of it. */
   take(atMs: number, entry: Entry, applied: readonly AppliedCommand[], machine = this.machine): void {
     const place = this.state.appliedOn({ id: leader, machine }, entry, applied, atMs, leader);
-    if (place !== undefined) this.leases.applied(this.lives.applied(place), place.entry.index, atMs);
+    if (place !== undefined) this.leases.applied(this.lives.applied(place), atMs);
   }
 
   stampOf(id: LeaseId): number {
