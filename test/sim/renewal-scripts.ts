@@ -1,11 +1,13 @@
 /** Scripted runs in which members apply slowly while clients renew leases: L19, without a breach of L1 or L2. */
-import { type Command, withLeases } from '../../src/state/command.ts';
+import { withLeases } from '../../src/state/command.ts';
 import { del, put, txn } from '../state/commands.ts';
-import type { CallRecord } from './history.ts';
+import type { CallRecord, ClientCall } from './history.ts';
 import type { SimMember } from './member.ts';
 import { ask, grant, isAlive, ledWorld, renewal } from './script-steps.ts';
 import { Violation } from './violation.ts';
 import type { World } from './world.ts';
+
+type Command = Extract<ClientCall, { type: 'command' }>['command'];
 
 const ttlMs = 5_000;
 const renewalMsMax = 250;
