@@ -1,6 +1,6 @@
 /**
  * What one step of a large request may do, counted in looks at versions: each is a miss of the processor's cache, and a thousand take about
- * a millisecond. The figures do not grow with the store. `npm run bench -- steps` measures the time itself.
+ * a millisecond. The figures do not grow with the store.
  * @module-tag slow
  */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
