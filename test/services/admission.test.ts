@@ -236,6 +236,8 @@ test.each(['before', 'after'])(
     const abandoned = names.map((name, n) => call(lock, { name, lease: 2 }, heavy, { signal: aborts[n].signal }));
     await until(() => member.hub.count === 200, 'all wait');
     member.quorum = new Promise((resolve) => (member.resume = resolve));
+    // After a pause the window is too small for all cleanups.
+    member.nowMs += 2_000;
     const retry = () => call(lock, { name: names[99], lease: 2 }, light);
     const early = when === 'before' ? retry() : undefined;
     for (const each of aborts) each.abort();
