@@ -200,9 +200,6 @@ export class DiskRepair {
   }
 
   #assertStillValid(machine: Machine): void {
-    const { logFailure } = this.#disks.current;
-    if (logFailure !== undefined)
-      throw new Error(`the WAL cannot be written (${logFailure.message}); replace the disk`);
     if (this.#state() !== machine) throw new Error('a snapshot has replaced the state');
   }
 }

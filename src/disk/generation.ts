@@ -12,6 +12,6 @@ export interface Generation {
   damage?: string;
   /** The damaged image accepts no more writes, so the log is the only record of later changes. */
   isImageAbandoned?: boolean;
-  /** A write of the log failed while there was damage. It is never acknowledged (S4). */
-  logFailure?: Error;
+  /** Repeats a write of the log that failed while there was damage. It is acknowledged only once the next generation has it (S4). */
+  repeatLogWrite?: () => void;
 }

@@ -144,10 +144,10 @@ export class MemberDisks {
     const written: DiskDone = (error) => {
       const current = this.#current;
       if (error === undefined) current.suffix.append(group);
-      else current.logFailure = error;
       this.#logWrites.finished();
       if (error === undefined) done();
-      else if (!this.#survives(error)) done(this.#ownership.causeOf(error));
+      else if (this.#survives(error)) current.repeatLogWrite = () => this.writeLog(group, done, dataFormat);
+      else done(this.#ownership.causeOf(error));
     };
     // A write that was suspended may have gone to a file that another process has fenced off.
     const synced: DiskDone = (error) =>
@@ -302,7 +302,8 @@ export class MemberDisks {
    */
   async replaceDamaged(head: SnapshotHead, stage: SnapshotStage, check: () => void): Promise<void> {
     const { paths, logs, seam } = this.#parts;
-    const { suffix, image: oldImage } = this.#current;
+    const old = this.#current;
+    const { suffix } = old;
     const base = { index: head.meta.index, term: head.meta.term };
     assert(base.index === suffix.base, 'S10: the new log begins where the new image ends');
     const next = this.#next();
@@ -321,13 +322,15 @@ export class MemberDisks {
       const identity = this.#identityWith(stage.staged, []);
       await this.#commitRepair(identity, () => stage.takeStaged(head));
       const removeOld = this.#switchTo(identity, { wal, suffix, image, imageFormat: format });
-      this.#removed = Promise.allSettled([this.#removed, this.#untilUnread(oldImage).then(removeOld)]);
+      this.#removed = Promise.allSettled([this.#removed, this.#untilUnread(old.image).then(removeOld)]);
     } catch (error) {
       await wal.close();
       throw error;
     } finally {
       this.#logWrites.open();
     }
+    this.#sealing = this.#sealing.catch(() => undefined);
+    old.repeatLogWrite?.();
   }
 
   /**
@@ -418,7 +421,8 @@ export class MemberDisks {
     wal.setOwner({
       guard,
       damaged: (what) => this.#noteDamage(generation, what),
-      retries: (error) => generation === this.#current && this.#survives(error),
+      // A repair that waits for this write lets it fail, and repeats it in the new log.
+      retries: (error) => generation === this.#current && !this.#logWrites.isClosed && this.#survives(error),
     });
     image.owner = { guard, damaged: (what) => this.#noteDamage(generation, `${image.directory}: ${what}`) };
     return generation;

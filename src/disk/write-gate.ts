@@ -7,6 +7,10 @@ export class WriteGate {
   #held: (() => void) | undefined;
   #onIdle: (() => void) | undefined;
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   get isIdle(): boolean {
     return !this.#isWriting && this.#held === undefined;
   }

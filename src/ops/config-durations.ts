@@ -20,7 +20,7 @@ export function watchProgressOf(textOf: TextOf): number {
   return Math.max(watchProgressMsMin, duration(textOf, flag, dayMs) ?? watchProgressMsDefault);
 }
 
-/** 0 turns scrubbing off. */
+/** 0 turns periodic scrubbing off. */
 export function scrubIntervalOf(textOf: TextOf): number {
   const flag = 'scrub-interval';
   return parseDurationMs(textOf(flag)) === 0 ? 0 : (duration(textOf, flag, 21 * dayMs) ?? dayMs);

@@ -96,10 +96,15 @@ const usedFlags: readonly MemberFlag[] = [
       experimental: true,
     },
   ),
-  used('scrub-interval', '24h', 'How often all stored data is verified in the background; 0 turns this off', {
-    kind: 'duration',
-    own: true,
-  }),
+  used(
+    'scrub-interval',
+    '24h',
+    'How often all stored data is verified in the background; 0 means only after damage is found',
+    {
+      kind: 'duration',
+      own: true,
+    },
+  ),
   used('enable-grpc-gateway', 'true', 'Serve the JSON API', { kind: 'switch' }),
   used('enable-console', 'true', 'Serve the web console at /console; requires --enable-grpc-gateway', {
     kind: 'switch',

@@ -62,7 +62,7 @@ export interface MemberConfig extends Addresses {
   /** Thresholds above which a turn of the node or a unary call is logged as slow. */
   readonly slowTurnMs: number;
   readonly slowCallMs: number;
-  /** 0 if the data directory is not scrubbed. */
+  /** 0 if the data directory is not scrubbed periodically. */
   readonly scrubIntervalMs: number;
   /** Whether /v3/ is served. */
   readonly jsonGateway: boolean;

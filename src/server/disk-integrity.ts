@@ -1,4 +1,6 @@
 /** Connects scrubbing and self-repair to a running member: its state, its peers, its metrics and its shutdown. */
+
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { BootedRest } from '../disk/boot.ts';
 import type { Node } from '../node/node.ts';
 import type { IntegrityFigures } from '../ops/disk-metrics.ts';
@@ -10,6 +12,8 @@ import { numberOf } from '../wire/int64.ts';
 import { Scrubber } from './scrubber.ts';
 import { SelfRepair } from './self-repair.ts';
 import type { ServedMember } from './served-member.ts';
+
+const pollMs = 20;
 
 export interface DiskIntegrityParts {
   readonly booted: Pick<BootedRest, 'disks' | 'repair'>;
@@ -68,13 +72,30 @@ export class DiskIntegrity {
   }
 
   /** Resolves when the member may exit without losing the only intact copy of its data. */
-  untilSafeToStop(member: ServedMember): Promise<void> {
-    return this.repair.stop(
-      async () => member.isRemoved || member.withheld !== undefined || this.#hasHealthyPeer(member),
-    );
+  async untilSafeToStop(member: ServedMember): Promise<void> {
+    if (this.scrubber.hasOpenRequest) this.#parts.log.warn('shutdown waits for a scrub, because damage was found');
+    while (this.scrubber.hasOpenRequest) await sleep(pollMs);
+    let reported: Promise<void> | undefined;
+    await this.repair.untilSafe(async () => {
+      if (member.isRemoved || member.withheld !== undefined) return true;
+      // Makes each peer verify its files before it counts as healthy.
+      reported ??= this.#parts.peers.reportDiskDamage();
+      await reported;
+      return this.#hasHealthyPeer(member);
+    });
   }
 
-  /** Whether another member has all that is committed, and knows of no damage or alarm. */
+  /** Ends scrubbing and repairs, so that the disks can be closed. */
+  async stop(): Promise<void> {
+    await Promise.all([this.scrubber.stop(), this.repair.stop()]);
+  }
+
+  /** Further errors for this member's report to its peers. */
+  get reportErrors(): readonly string[] {
+    return this.scrubber.hasOpenRequest ? ['leasehold: this member is verifying its data directory'] : [];
+  }
+
+  /** Whether another member has all that is committed, and reports no error. */
   async #hasHealthyPeer(member: ServedMember): Promise<boolean> {
     const { id: self, commit, configuration } = this.#parts.node.raft;
     const reports = await Promise.all(

@@ -171,7 +171,7 @@ export class RunningMember {
         membersForJoiner: () => new Promise((resolve) => tellMembers(this.#node, config.electionMs, resolve)),
         listNumber: () =>
           Math.max(listNumberOf(decodeMembership(this.#node.machine.configuration)), listNumberOf(booted.membership)),
-        report: () => ownReport(this.#member, metrics, this.#logins.tokenActivity()),
+        report: () => ownReport(this.#member, metrics, this.#logins.tokenActivity(), this.#integrity.reportErrors),
         removed: () => {
           if (!this.#stopping) log.warn(`this member was removed from its cluster; its data stay in ${config.dataDir}`);
           this.#member.isRemoved = true;
@@ -278,7 +278,6 @@ export class RunningMember {
     const { log, booted, peerPort } = this.#parts;
     log.info('stopping');
     await this.#integrity.untilSafeToStop(this.#member);
-    const scrubbed = this.#integrity.scrubber.stop();
     const ending = new Ending(log);
     await ending.waitFor('another member to lead', handOver(this.#node, this.#member, log));
     const drained = Promise.all(this.#listeners.map(({ listener }) => listener.close(drainMsMax)));
@@ -286,11 +285,14 @@ export class RunningMember {
     this.#node.enqueue({ type: 'stop' });
     await ending.waitFor('the calls of clients', drained);
     this.#listeners.length = 0;
+    // The last requests and writes may have found damage.
+    if (booted.repair.damage !== undefined) await ending.withoutDeadline(this.#integrity.untilSafeToStop(this.#member));
+    const idle = this.#integrity.stop();
     this.#loop.stop();
     await ending.waitFor('the other members', peerPort.peers.close());
     await ending.waitFor(
       'the disk of --data-dir',
-      scrubbed.then(() => booted.disks.close()),
+      idle.then(() => booted.disks.close()),
     );
     log.info('stopped');
   }

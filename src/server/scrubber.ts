@@ -10,7 +10,7 @@ const delayMsMin = 5;
 const retryMs = 60_000;
 
 export interface ScrubberParts {
-  /** Time between the starts of two passes; 0 turns scrubbing off. */
+  /** Time between the starts of two passes; with 0, only requested passes run. */
   readonly intervalMs: number;
   readonly log: Pick<Log, 'debug' | 'warn'>;
   /** Runs one pass, and awaits `throttle` after each read. */
@@ -29,6 +29,7 @@ export class Scrubber {
   #pass: Promise<void> | undefined;
   #isFast = false;
   #isRequested = false;
+  #servesRequest = false;
   #isStopped = false;
   #delayMs = 0;
   #resume: (() => void) | undefined;
@@ -39,8 +40,7 @@ export class Scrubber {
 
   /** The first pass begins at a random time, so that members that start together do not scrub together. */
   start(): void {
-    if (this.#pass === undefined && !this.#isRequested)
-      this.#schedule((this.#parts.intervalMs * (1 + Math.random())) / 2);
+    if (this.#pass === undefined) this.#schedule((this.#parts.intervalMs * (1 + Math.random())) / 2);
   }
 
   /** Starts a fast pass now. One in progress is finished first, and does not count: it has read some files too early. */
@@ -48,6 +48,11 @@ export class Scrubber {
     this.#isRequested = true;
     if (this.#pass === undefined) this.#schedule(0);
     else void this.finishPass();
+  }
+
+  /** Whether a requested pass has yet to end. Until then, there is reason to suspect unknown damage. */
+  get hasOpenRequest(): boolean {
+    return !this.#isStopped && (this.#isRequested || this.#servesRequest);
   }
 
   /** Speeds up the pass in progress, if there is one, and waits for it. */
@@ -66,8 +71,8 @@ export class Scrubber {
 
   #schedule(delayMs: number): void {
     clearTimeout(this.#timer);
-    if (this.#isStopped || this.#parts.intervalMs === 0) return;
-    this.#timer = setTimeout(() => (this.#pass = this.#run()), delayMs).unref();
+    if (this.#isStopped || (this.#parts.intervalMs === 0 && !this.#isRequested)) return;
+    this.#timer = setTimeout(() => (this.#pass = this.#run()), this.#isRequested ? 0 : delayMs).unref();
   }
 
   async #run(): Promise<void> {
@@ -75,6 +80,7 @@ export class Scrubber {
     const startMs = performance.now();
     let nextInMs = Math.min(retryMs, intervalMs);
     this.#isFast = this.#isRequested;
+    this.#servesRequest = this.#isRequested;
     this.#isRequested = false;
     try {
       await this.#parts.scrub((bytes) => this.#throttle(bytes));
@@ -86,14 +92,15 @@ export class Scrubber {
       if (!this.#isStopped) log.warn('could not scrub the data directory; will retry', { error });
     }
     this.#pass = undefined;
-    this.#schedule(this.#isRequested ? 0 : nextInMs);
+    this.#servesRequest = false;
+    this.#schedule(nextInMs);
   }
 
   async #throttle(bytes: number): Promise<void> {
     if (this.#isStopped) throw new Error('the member is stopping');
     const { intervalMs, sizeBytes, isUrgent } = this.#parts;
     const bytesPerMs = this.#isFast || isUrgent() ? fastBytesPerMs : slowBytesPerMs;
-    this.#delayMs += bytes / Math.max(bytesPerMs, (2 * sizeBytes()) / intervalMs);
+    this.#delayMs += bytes / Math.max(bytesPerMs, intervalMs === 0 ? 0 : (2 * sizeBytes()) / intervalMs);
     if (this.#delayMs < delayMsMin) return;
     await new Promise<void>((resolve) => {
       this.#resume = resolve;

@@ -40,6 +40,12 @@ export class SelfRepair {
   }
 
   found(damage: string): void {
+    if (this.#isStopped) {
+      this.#log.error('the data directory is damaged; this was found too late in the shutdown for a repair', {
+        damage,
+      });
+      return;
+    }
     this.#log.error('the data directory is damaged; repairing it from memory, so do not restart this member', {
       damage,
     });
@@ -57,7 +63,7 @@ export class SelfRepair {
    * Resolves when the member may exit: the damage is repaired, or an attempt has failed and `isDispensable` says that its memory is not
    * the only intact copy.
    */
-  async stop(isDispensable: () => Promise<boolean>): Promise<void> {
+  async untilSafe(isDispensable: () => Promise<boolean>): Promise<void> {
     if (this.#disk.damage !== undefined) this.#log.warn('shutdown waits for the repair of the data directory');
     await this.attempt();
     for (let checks = 0; this.#disk.damage !== undefined && !(await isDispensable()); checks++) {
@@ -67,6 +73,10 @@ export class SelfRepair {
         );
       await sleep(retryMsMin);
     }
+  }
+
+  /** Starts no more attempts, and waits for the one in progress. */
+  async stop(): Promise<void> {
     this.#isStopped = true;
     clearTimeout(this.#timer);
     await this.#attempt;

@@ -100,10 +100,13 @@ export async function ownReport(
   member: Member,
   metrics: Metrics,
   tokenActivity: Uint8Array = emptyBytes,
+  moreErrors: readonly string[] = [],
 ): Promise<Uint8Array> {
   const hasMany = member.status().isLeader && member.state.lessor.count > candidatesMax;
   const soonest = hasMany ? await readTurns.work(member.readingSoonest(soonestMax), 'members') : [];
-  return lookWire.MemberReport.encode({ ...reportOf(member, metrics), soonest: soonest.map(int64Of), tokenActivity });
+  const report = reportOf(member, metrics);
+  const errors = [...(report.errors ?? []), ...moreErrors];
+  return lookWire.MemberReport.encode({ ...report, errors, soonest: soonest.map(int64Of), tokenActivity });
 }
 
 function looks(member: Member, metrics: Metrics): Promise<readonly Sparse<MemberLook>[]> {

@@ -34,11 +34,13 @@ test('no acknowledged write is lost to random damage, or to a kill during a repa
   expect(report.repairs).toBeGreaterThan(0);
 });
 
-test('members scrub as soon as another one reports damage', options, async () => {
+test('members scrub as soon as another one reports damage, and repair before they stop', options, async () => {
   const { members } = await start(3);
   for (const member of members) rmSync(join((await generationOf(member)).image, 'CURRENT'));
   expect(await leasectl(members[0], 'defrag')).toMatchObject({ code: 0 });
-  for (const member of members) await untilLogged(member, 'repaired the data directory');
+  for (const member of members.slice(1)) await untilLogged(member, 'another member found damage');
+  await Promise.all(members.map((member) => member.stop('SIGTERM')));
+  for (const member of members) expect(member.logTail(200)).toContain('repaired the data directory');
 });
 
 test(

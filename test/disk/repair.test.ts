@@ -277,16 +277,30 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
     await member.expectIntactAfterRestart();
   });
 
-  test('neither acknowledges a failed WAL write nor exits while it is damaged', async () => {
+  test('acknowledges a failed WAL write only once the new generation has it', async () => {
     const member = await openMember();
     await member.damage();
     vi.spyOn(member.disks.current.wal, 'write').mockImplementationOnce((_, done) => done(new Error('EIO')));
     const done = vi.fn();
     member.disks.writeLog({ hardState: undefined, entries: [entryAt(11)] }, done);
-    await expect(member.repair.run()).rejects.toThrow('the WAL cannot be written (EIO)');
     expect((await bytesOf(await member.repair.openSnapshotFile())).includes('value 10')).toBe(true);
     expect(done).not.toHaveBeenCalled();
-    await member.disks.close();
+    await member.repair.run();
+    await expect.poll(() => done.mock.calls, { timeout: 20_000 }).toEqual([[]]);
+    member.machine.apply(entryAt(11));
+    await member.expectIntactAfterRestart();
+  });
+
+  test('completes a repair while the old WAL cannot create its next segment', async () => {
+    const member = await openMember();
+    await member.damage();
+    mkdirSync(join(generationOf(member.paths).log, '000000000006.wal.new'));
+    // Fills segment 5.
+    while (member.machine.appliedIndex < 15) await member.write();
+    const blocked = member.write();
+    await member.repair.run();
+    await blocked;
+    await member.expectIntactAfterRestart();
   });
 
   test('repairs after an attempt that could not create the new backend', async () => {

@@ -46,6 +46,16 @@ test('a request starts a fast pass, and requests during a pass cause one more', 
   expect(scrubber.completedAtMs).toBeLessThan(2_100);
 });
 
+test('with an interval of 0, only a request starts a pass, and stays open until its end', async () => {
+  const { scrubber, durationsMs } = start(0);
+  await vi.advanceTimersByTimeAsync(hourMs);
+  scrubber.request();
+  await vi.advanceTimersByTimeAsync(900);
+  expect(scrubber.hasOpenRequest).toBe(true);
+  await vi.advanceTimersByTimeAsync(hourMs);
+  expect([scrubber.hasOpenRequest, durationsMs]).toEqual([false, [1_000]]);
+});
+
 test('a failed pass does not count, and is retried after a minute', async () => {
   const { scrubber, scrub, log } = start(24 * hourMs);
   scrub.mockRejectedValueOnce(new Error('EMFILE'));
@@ -62,6 +72,6 @@ test.each([0, hourMs])('with an interval of %i ms, a stop leaves no pass running
   await vi.advanceTimersByTimeAsync(100);
   await scrubber.stop();
   await vi.advanceTimersByTimeAsync(2 * hourMs);
-  expect(scrub).toHaveBeenCalledTimes(intervalMs === 0 ? 0 : 1);
+  expect(scrub).toHaveBeenCalledTimes(1);
   expect(durationsMs).toEqual([]);
 });
