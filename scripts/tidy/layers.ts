@@ -23,7 +23,7 @@ export const layers: ReadonlyMap<string, Layer> = new Map([
   ['store', pure(['base'])],
   ['raft', pure(['base', 'store'])],
   ['state', pure(['base', 'store'])],
-  ['primary', pure(['base', 'store'], ['state'])],
+  ['primary', pure(['base', 'store', 'state'])],
   ['watch', pure(['base', 'store'], ['state'])],
   ['lock', pure(['base', 'state', 'watch'])],
   ['node', pure(['base', 'store', 'raft', 'state', 'primary', 'watch'])],

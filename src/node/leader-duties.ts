@@ -114,10 +114,10 @@ export class LeaderDuties {
 
   /** Work is left over from this turn: the next one should follow at once. */
   get pressed(): boolean {
-    return this.#slicesLeft || this.primary.pressed || (this.primary.hasAnswers && !this.#isPaused);
+    return this.#slicesLeft || this.primary.pressed || (this.primary.hasAnswers && !this.#isPaused());
   }
 
-  get #isPaused(): boolean {
+  #isPaused(): boolean {
     return this.#toldAt !== undefined && this.#raft.commit <= this.#toldAt;
   }
 
@@ -286,7 +286,7 @@ export class LeaderDuties {
   /** All replies possible now, in order. */
   takeAnswers(): ReturnType<Primary<QueryKey>['takeAnswers']> {
     if (this.primary.term === undefined || this.primary.term !== this.leading) return [];
-    if (this.#isPaused) return [];
+    if (this.#isPaused()) return [];
     this.primary.committed(this.#raft.commit);
     return this.primary.takeAnswers(this.#clock.leaseMs);
   }

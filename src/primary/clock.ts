@@ -27,8 +27,8 @@ export class LessorClock {
   #frozenAtMs = 0;
 
   /**
-   * Takes a reading of the monotonic clock, in milliseconds with fractions. Returns `nowMs`. `waits`: a long command is applied, for which some
-   * renewals wait, so no deadline comes, as in a stall. `frozenMs`: what the state says is left of a freeze.
+   * Takes a reading of the monotonic clock, in milliseconds with fractions. Returns `nowMs`. `waits`: a long command is applied, for
+   * which some renewals wait, so no deadline comes, as in a stall. `frozenMs`: what the state says is left of a freeze.
    */
   advance(monoMs: number, waits = false, frozenMs = 0): number {
     // A clock that goes back (it must not) only delays deadlines.

@@ -51,7 +51,7 @@ function hasFastSuccessor(core: Core, leading: Leading): boolean {
   return leading.followers.get(furthest(core, leading) ?? NO_MEMBER)?.isSlow === false;
 }
 
-/** The best follower that can take over: preferably one with a working connection, then one that is not slow, then the one with the longest log. */
+/** The best follower that can take over. Prefers a working connection, then a follower that is not slow, then the longest log. */
 export function furthest(core: Core, leading: Leading): MemberId | undefined {
   let best: MemberId | undefined;
   let bestRank = -1;

@@ -9,7 +9,7 @@ export const timeLeftMutants: readonly Mutant[] = [
   {
     id: 'T1',
     what: 'a leader that told a successor what is left of leases goes on answering renewals',
-    edits: [edit(duty, '    if (this.#isPaused) return [];\n', '')],
+    edits: [edit(duty, '    if (this.#isPaused()) return [];\n', '')],
     caughtBy: ['L1', 'L6', 'L3'],
     hunts: ['sim:leases', 'sim:usual'],
   },
