@@ -2,7 +2,6 @@
 import { closeSync, openSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Prng } from '../../src/base/prng.ts';
-import { endOfBytes } from '../../src/store/wal-format.ts';
 
 const sectorBytes = 512;
 
@@ -31,7 +30,9 @@ export function filesIn(directory: string): string[] {
 
 /** The offset of a random byte other than zero: most zeros are padding. */
 function offsetIn(bytes: Buffer, prng: Prng): number {
-  let at = prng.below(Math.max(1, endOfBytes(bytes, 0)));
+  let end = bytes.length;
+  while (end > 0 && bytes[end - 1] === 0) end--;
+  let at = prng.below(Math.max(1, end));
   while (bytes[at] === 0) at++;
   return at;
 }

@@ -12,13 +12,14 @@ import type { Log } from '../ops/log.ts';
 import type { MemberSnapshot } from '../services/member.ts';
 import type { Index } from '../store/entry.ts';
 import { type RpcError, rpcError, UnavailableError } from '../wire/errors.ts';
-import type { DiskIntegrity } from './disk-integrity.ts';
+import type { Scrubber } from './scrubber.ts';
+import type { SelfRepair } from './self-repair.ts';
 
 /** Interval between checks of the applied index. */
 const lookEveryMs = 20;
 
 interface Storage extends Pick<BootedRest, 'disks' | 'repair'> {
-  readonly integrity: DiskIntegrity;
+  readonly integrity: { readonly repair: SelfRepair; readonly scrubber: Scrubber };
 }
 
 export class Upkeep {

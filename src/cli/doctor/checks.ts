@@ -177,7 +177,7 @@ function diskDamage(members: readonly Examined[]): Finding | undefined {
     check: 'disk damage',
     ok: false,
     says: damaged.map(({ name }) => `the data directory of ${name} is damaged`).join('; '),
-    fix: 'do not restart the member: it repairs itself from memory. If this lasts, save a snapshot and free disk space; leasectl endpoint status shows the cause',
+    fix: 'do not restart it while it repairs itself; if this lasts, save a snapshot and see leasectl endpoint status for the cause',
   };
 }
 

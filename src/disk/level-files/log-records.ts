@@ -5,8 +5,8 @@ const blockBytes = 32 * 1024;
 const fragmentHeadBytes = 7;
 
 /**
- * Complete records of one of LevelDB's logs: in one piece (kind 1), or in a first, middle and last one (2, 3, 4). Throws if a requested check fails.
- * Only `everything` rejects an incomplete last record, which may still be on its way to the disk.
+ * Complete records of one of LevelDB's logs: in one piece (kind 1), or in a first, middle and last one (2, 3, 4).
+ * Throws if a requested check fails. Only `everything` rejects an incomplete last record, which may still be on its way to the disk.
  */
 export function* recordsOf(
   file: Buffer,
