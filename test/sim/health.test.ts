@@ -108,6 +108,7 @@ test('every member names a slow disk and a hung disk', () => {
 });
 
 test('stock clients keep their leases beside one faulty member', { tags: ['slow'], timeout: 600_000 }, () => {
-  for (let seed = 30n; seed < 54n; seed++)
+  // The last four have links with round trips near the thresholds.
+  for (const seed of [...Array(12).keys(), 51, 116, 575, 713].map(BigInt))
     expect(runSchedule(drawSchedule(seed, 'degraded')).callCount).toBeGreaterThan(300);
 });

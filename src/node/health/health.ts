@@ -28,6 +28,8 @@ export interface Problem {
 
 /** A follower applies nothing while its disk hangs. After this many election timeouts it counts as cut off. */
 const hungFollowerTimeouts = 3;
+/** A member whose links work again, but slowly, stays cut off this many election timeouts. Clients must not return to a marginal link. */
+const recoveryTimeouts = 3;
 /** A backend write can be large or wait for a repair, so it counts as hung only after this time. */
 const backendWriteMsMax = 60_000;
 
@@ -48,6 +50,7 @@ export class Health {
   #intervalEndMs = 0;
   #latency: Latency = { diskMs: 0, linkMs: 0 };
   #cutOffSinceMs: number | undefined;
+  #recoveredAtMs = 0;
 
   constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock) {
     this.#raft = raft;
@@ -100,13 +103,14 @@ export class Health {
   /** Call for every message from a peer. Returns false if it must be dropped. */
   accepts(message: PeerMessage): boolean {
     if (this.isCutOff) this.#probe(message.from);
+    if (message.type === 'preVote') this.#leaderMonitor.preVoteReceived(this.#peers);
     return !this.#leaderMonitor.ignores(message);
   }
 
   /** Requests a report at once, so that this member serves again one round trip after its links work. */
   #probe(member: MemberId): void {
     const peer = this.#peers.get(member);
-    if (peer === undefined || peer.isReachable || peer.isProbed) return;
+    if (peer === undefined || peer.isFast || peer.isProbed) return;
     peer.isProbed = true;
     this.#send(member, peer, true);
   }
@@ -159,8 +163,19 @@ export class Health {
   }
 
   #updateCutOff(): void {
-    if (this.#lacksLinks() || this.#lacksDisk()) this.#cutOffSinceMs ??= this.#clock.nowMs;
-    else this.#cutOffSinceMs = undefined;
+    const { nowMs } = this.#clock;
+    if (this.#lacksLinks() || this.#lacksDisk()) {
+      this.#cutOffSinceMs ??= nowMs;
+      this.#recoveredAtMs = nowMs + recoveryTimeouts * this.#timeoutMs;
+    } else if (nowMs >= this.#recoveredAtMs || this.#hasFastLinks()) this.#cutOffSinceMs = undefined;
+  }
+
+  /** Whether the link to the leader is fast or, if no other member leads, the links to a majority. */
+  #hasFastLinks(): boolean {
+    const { leader, configuration } = this.#raft;
+    return (
+      this.#peers.get(leader)?.isFast ?? hasQuorum(configuration, (voter) => this.#peers.get(voter)?.isFast ?? true)
+    );
   }
 
   /** Whether this member can reach neither its leader nor a majority, or cannot reach a leader that serves another member. */

@@ -9,9 +9,9 @@ import { type MemberId, NO_MEMBER } from '../../store/entry.ts';
 import type { HealthReport, PeerMessage } from '../peer-message.ts';
 import { type PeerHealth, reportsPerTimeout } from './peer-health.ts';
 
-/** If no election succeeds within this many intervals, the followers accept the leader again for `retryIntervals`. */
-const ignoreIntervals = reportsPerTimeout;
-const retryIntervals = 4 * reportsPerTimeout;
+/** Unless an election succeeds within this many intervals, a follower accepts the leader again, before its clients' requests fail. */
+const ignoreIntervals = 3;
+const retryIntervals = reportsPerTimeout;
 
 export class LeaderMonitor {
   readonly #raft: Raft;
@@ -34,11 +34,20 @@ export class LeaderMonitor {
     if (from === this.#raft.leader && term === this.#raft.term && leader !== from) this.#raft.linkLost(from);
   }
 
+  /** Followers time out at different moments. One that is about to joins the attempt of another, so that the attempts overlap. */
+  preVoteReceived(peers: ReadonlyMap<MemberId, PeerHealth>): void {
+    if (peers.get(this.#raft.leader)?.isTimely === false) this.#attemptIfAgreed(peers);
+  }
+
   /** Call once per report interval. */
   check(peers: ReadonlyMap<MemberId, PeerHealth>): void {
+    const mayRetry =
+      ++this.#attempt.intervals >= ignoreIntervals + retryIntervals || this.#raft.term !== this.#attempt.term;
+    if (mayRetry && peers.get(this.#raft.leader)?.hasTimedOut === true) this.#attemptIfAgreed(peers);
+  }
+
+  #attemptIfAgreed(peers: ReadonlyMap<MemberId, PeerHealth>): void {
     const { id, leader, term, configuration } = this.#raft;
-    if (++this.#attempt.intervals < ignoreIntervals + retryIntervals && term === this.#attempt.term) return;
-    if (peers.get(leader)?.hasTimedOut !== true) return;
     const agrees = (peer: PeerHealth | undefined): boolean =>
       peer?.isResponsive === true && peer.report?.leader !== leader;
     if (!hasQuorum(configuration, (voter) => voter === id || agrees(peers.get(voter)))) return;

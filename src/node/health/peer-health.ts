@@ -6,7 +6,7 @@
  * Silence is counted in this member's report intervals, so that a pause of this process is not held against the peer.
  */
 import type { HealthReport } from '../peer-message.ts';
-import { Slowness } from './slowness.ts';
+import { Slowness, slowThresholdMs } from './slowness.ts';
 
 /** Reports that each member sends to each peer in one election timeout. */
 export const reportsPerTimeout = 5;
@@ -26,6 +26,7 @@ export class PeerHealth {
   #intervalsWithoutUsableEcho = 0;
   /** It is timely within a third of that, which a leader needs: one renewal can take five of its round trips. */
   #intervalsWithoutTimelyEcho = 0;
+  #wasLastEchoFast = true;
   #lastRoundTripMs = 0;
   #longestRoundTripMs = 0;
   /** The peer's latest report. */
@@ -70,6 +71,11 @@ export class PeerHealth {
     return this.#intervalsWithoutTimelyEcho <= normalSilence;
   }
 
+  /** Whether the link shows no sign of a fault. */
+  get isFast(): boolean {
+    return this.isResponsive && this.#wasLastEchoFast;
+  }
+
   /** Whether the peer has failed to respond in time for at least a whole election timeout. */
   get hasTimedOut(): boolean {
     return this.#intervalsWithoutTimelyEcho >= reportsPerTimeout + normalSilence;
@@ -85,6 +91,7 @@ export class PeerHealth {
       const usualMs = muchSlower * Math.min(ownLinkMs, report.linkMs);
       if (this.#lastRoundTripMs < Math.max(usualMs, this.#timeoutMs)) this.#intervalsWithoutUsableEcho = 0;
       if (this.#lastRoundTripMs < Math.max(usualMs, this.#timeoutMs / 3)) this.#intervalsWithoutTimelyEcho = 0;
+      this.#wasLastEchoFast = this.#lastRoundTripMs < Math.max(usualMs, slowThresholdMs(this.#timeoutMs));
     }
     this.report = report;
     this.#receivedMs = hostMs;
