@@ -251,7 +251,7 @@ test(`${inProcess} messages and frames, in process`, { timeout: limitMs }, () =>
     if (sent % 1_000 === 999) node = new FuzzedNode(random);
   }
   expect(taken).toBeGreaterThan(inProcess / 3);
-  expect(tally.size).toBe(19);
+  expect(tally.size).toBe(20);
 });
 
 /** A stream of frames, bent and cut at random places, into the parser. */

@@ -43,6 +43,15 @@ async function restart(cluster: ProcessCluster, program: string): Promise<void> 
   await cluster.ready(60_000);
 }
 
+/** A cluster uses data format 6 only after a revision bump. */
+async function bumpRevision(cluster: ProcessCluster): Promise<void> {
+  const [member] = cluster.members;
+  member.flags.push('--bump-revision-on-start');
+  await restart(cluster, member.program);
+  member.flags.pop();
+  expect(readFileSync(join(member.dataDir, 'member', 'IDENTITY'), 'latin1')).toContain('format 6');
+}
+
 describe.skipIf(historyMissing !== undefined)('old releases', () => {
   const known = thorough ? [...oldReleases, ...formatCommits] : oldReleases;
   const theirs = thorough ? known : oldReleases.filter(({ besideOurs }) => !besideOurs);
@@ -51,6 +60,7 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
     { timeout },
     async (old) => {
       const cluster = await started(programOf(old), thorough ? 3 : 1);
+      if (old.data >= 6) await bumpRevision(cluster);
       await fill(cluster.endpoints, 110);
       const before = await contentsOf(cluster.endpoints);
       expect(before.keys.length).toBeGreaterThan(30);

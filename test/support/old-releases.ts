@@ -30,4 +30,5 @@ export const oldReleases: readonly OldRelease[] = [
 export const formatCommits: readonly OldRelease[] = [
   { release: 'before 0.2.0', commit: '2e6029a148ab2544556d4eba90ca0fca90bc8676', image: 3, data: 4, besideOurs: true },
   { release: 'before 0.2.0', commit: '5853c0dccf43e055498232ae0ac4de39b722649f', image: 3, data: 5, besideOurs: true },
+  { release: 'before 0.3.0', commit: 'dedff5ff96f496464b9ca51dca8d5dba386dc1d2', image: 3, data: 6, besideOurs: true },
 ];
