@@ -39,14 +39,15 @@ const names = readdirSync(fileURLToPath(new URL('../../examples', import.meta.ur
   .filter((file) => file.endsWith('.ts'))
   .map((file) => file.slice(0, -3));
 
-test('each tells how it is run, on the sources and on the built package', async () => {
+test('each tells how it is run, on the sources and on the built package', { timeout: 300_000 }, async () => {
   expect(names).toEqual(['cron-leader', 'fenced-lock', 'graceful-shutdown', 'service-discovery', 'three-workers']);
   const told = async (name: string, library: Library): Promise<void> => {
     const example = run(name, ['--help'], library);
     expect(await example.ended(), example.lines.join('\n')).toBe(0);
     expect(example.lines[0]).toMatch(`node --import tsx examples/${name}.ts`);
   };
-  await Promise.all(names.flatMap((name) => (['sources', 'built'] as const).map((library) => told(name, library))));
+  // One at a time: ten simultaneous compilations starve each other, and the tests that run beside this one.
+  for (const name of names) for (const library of ['sources', 'built'] as const) await told(name, library);
 });
 
 test('service-discovery: the client finds servers as they come, and loses them as they go or die', async () => {
