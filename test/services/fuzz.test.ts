@@ -21,7 +21,7 @@ import { bytes, Fixture } from './wire-client.ts';
 const seed = Number(process.env['SEED'] ?? 20_261_122);
 const count = Number(process.env['COUNT'] ?? 80_000);
 
-/** A call without a socket; `hangUp` ends it as a cancel would. */
+/** A call without a socket; `hangUp` ends it, as a cancellation or the end of its response does. */
 class Call implements CallContext {
   readonly #abort = new AbortController();
   readonly peer = 'fuzz';
@@ -76,6 +76,7 @@ test(`${count} requests to all methods, in process`, { timeout: 300_000 }, async
     if (method.kind === 'unary') {
       if (queues.test(name)) setImmediate(() => call.hangUp());
       const answer = await answerOf(method.call, request, call).catch((error: unknown) => error);
+      call.hangUp();
       if (answer instanceof Uint8Array || answer instanceof LongAnswer) {
         wireType(types.answer).decode(answer instanceof Uint8Array ? answer : answer.whole());
         ended = 'OK';
