@@ -154,11 +154,12 @@ export class LeaseQueries {
 
   /**
    * This member is cut off: fails the queries that get no prompt response, so that their clients try another member (V13). Like etcd, it
-   * says "no leader" only after three election timeouts, because that error ends the sessions of Go clients that require a leader.
+   * tells renewals "no leader" only after three election timeouts, as that ends the sessions of Go clients that require a leader.
    */
   abandon(cutOffMs: number, nowMs: number): void {
     const why = cutOffMs < 3 * this.#holdMs ? 'timedOut' : 'noLeader';
-    for (const query of this.#open.values()) if (nowMs - query.sinceMs >= this.#holdMs / 10) this.#fail(query, why);
+    for (const query of this.#open.values())
+      if (nowMs - query.sinceMs >= this.#holdMs / 10) this.#fail(query, query.kind === 'keepAlive' ? why : 'noLeader');
     this.#held = this.#held.filter((query) => !query.over);
   }
 

@@ -21,6 +21,7 @@ import type { Task, Ticket } from './admission/fair-queue.ts';
 import { RenewalPermit } from './admission/renewal-permit.ts';
 import { authErrorOf } from './callers.ts';
 import type { HeaderField, Headers } from './header.ts';
+import { cutOffError } from './leader-guard.ts';
 import { type LeaseCaller, leaseCallerOf } from './lease-callers.ts';
 import type { LeaseObserver } from './lease-wire.ts';
 import type { Member } from './member.ts';
@@ -236,7 +237,8 @@ class KeepAliveStream implements QuerySource, Sink, IdTaker, Flushed, Task {
       taken = this.#shared.messages.send(renewals, this.#outgoing);
     }
     if (this.#unavailable !== undefined) {
-      this.#outgoing.fail(unavailableError(this.#unavailable));
+      const isCutOff = this.#unavailable === 'timedOut' && this.#shared.member.isCutOff;
+      this.#outgoing.fail(isCutOff ? cutOffError(this.#ctx) : unavailableError(this.#unavailable));
       return;
     }
     if (!taken && !this.#blocked) {

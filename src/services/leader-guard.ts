@@ -38,7 +38,7 @@ export function guardLeader(table: ServiceTable, member: Member): ServiceTable {
   };
   const redirecting: Guard = {
     ...guard,
-    refusal: (ctx) => (member.isCutOff ? redirect(lenient.refusal(ctx) ?? rpcError('timedOut')) : lenient.refusal(ctx)),
+    refusal: (ctx) => (member.isCutOff ? redirect(lenient.refusal(ctx) ?? cutOffError(ctx)) : lenient.refusal(ctx)),
   };
   return Object.fromEntries(
     Object.entries(table).map(([name, method]) => {
@@ -61,6 +61,11 @@ function lostLeaderRecently({ notes, options }: Member): boolean {
 /** After an ordinary error, Go's client waits half a second and may pick this member again, until its leases have expired (V13). */
 function redirect({ code, message }: RpcError): RpcError {
   return new TryAnotherMember(code, message);
+}
+
+/** The error of a keep-alive stream on a member that is cut off. "No leader" would end the sessions of Go clients that require one. */
+export function cutOffError(ctx: CallContext): RpcError {
+  return rpcError(asksForLeader(ctx) ? 'timedOut' : 'noLeader');
 }
 
 function asksForLeader(ctx: CallContext): boolean {

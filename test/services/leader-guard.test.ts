@@ -34,6 +34,7 @@ test('V13: a member that is cut off makes gRPC retry a keep-alive stream, and gi
   const headers = {
     ':method': 'POST',
     ':path': '/etcdserverpb.Lease/LeaseKeepAlive',
+    hasleader: 'true',
     'content-type': 'application/grpc',
   };
   const [first, retry] = [session.request(headers), session.request(headers)];

@@ -59,6 +59,18 @@ async function renewed(leases: readonly Lease[]): Promise<void> {
   for (const lease of leases) if (!lease.held()) throw new Error(`lease ${lease.id} is lost: ${lease.lost}`);
 }
 
+// First, because a write can time out while the cluster recovers from the faults of the other tests.
+test('10,000 leases on one stream, in the dialect that the members have', async () => {
+  const leases: Lease[] = [];
+  for (let made = 0; made < 10_000; made += 500)
+    leases.push(...(await Promise.all(Array.from({ length: 500 }, () => client.lease({ ttl: '20s' })))));
+  await renewed(leases);
+  const paths = streams.map(({ path }) => path);
+  expect(paths).toEqual(target.kind === 'etcd' ? [calls.keepAlive[0], calls.leaseKeepAlive[0]] : [calls.keepAlive[0]]);
+  await Promise.all(leases.slice(0, 500).map((lease) => lease.close()));
+  expect(leases.slice(500).every((lease) => lease.held())).toBe(true);
+});
+
 test('every member is killed once, the leader among them; no lease is lost', async () => {
   const leases = await Promise.all(Array.from({ length: 20 }, () => client.lease({ ttl: '8s' })));
   await renewed(leases);
@@ -97,15 +109,4 @@ test('no member is left: the signal aborts before the lease can have ended', asy
   } finally {
     for (const member of [0, 1, 2]) target.thaw(member);
   }
-});
-
-test('10,000 leases on one stream, in the dialect that the members have', async () => {
-  const leases: Lease[] = [];
-  for (let made = 0; made < 10_000; made += 500)
-    leases.push(...(await Promise.all(Array.from({ length: 500 }, () => client.lease({ ttl: '20s' })))));
-  await renewed(leases);
-  const paths = streams.map(({ path }) => path);
-  expect(paths).toEqual(target.kind === 'etcd' ? [calls.keepAlive[0], calls.leaseKeepAlive[0]] : [calls.keepAlive[0]]);
-  await Promise.all(leases.slice(0, 500).map((lease) => lease.close()));
-  expect(leases.slice(500).every((lease) => lease.held())).toBe(true);
 });
