@@ -52,10 +52,6 @@ export async function converse(protocol: 'http1' | 'http2', chunks: readonly Buf
   });
   if (bugs.length > 0) throw bugs.splice(0)[0];
   if (protocol === 'http2')
-    assert.deepEqual(
-      [server.room.streams, server.room.headBytes, bufferedBytes()],
-      [0, 0, 0],
-      'a closed connection still holds resources',
-    );
+    assert.deepEqual([server.streamLimit.used, bufferedBytes()], [0, 0], 'a closed connection still holds resources');
   return Buffer.concat(socket.output);
 }
