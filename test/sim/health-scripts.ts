@@ -41,10 +41,11 @@ export function slowLeaderHandsOver(seed: number): void {
   expectElections(world, 0, () => world.run(15_000));
 }
 
+/** The leader is the slowest, but not by much. */
 export function leaderStaysIfAllAreSlow(seed: number): void {
-  for (const syncMs of [400, 1_500]) {
-    const { world } = writingWorld(seed);
-    for (const member of world.members) slowDisk(world, member, syncMs);
+  for (const syncMs of [400, 800]) {
+    const { world, leader } = writingWorld(seed);
+    for (const member of world.members) slowDisk(world, member, member === leader ? 2 * syncMs : syncMs);
     expectElections(world, 0, () => world.run(15_000));
   }
 }
