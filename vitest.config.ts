@@ -1,4 +1,4 @@
-/** How tests run: real processes and disks are in play, so forks, and two of them (the machines we promise have two cores). */
+/** Tests use real processes and disks, so they run in forks. Two workers suit a two-core machine. */
 import { defineConfig } from 'vitest/config';
 import { testTags } from './scripts/test-tags.ts';
 

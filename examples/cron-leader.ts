@@ -1,17 +1,17 @@
 /**
- * A job that runs every so often, on one of several machines, each turn of it once. What to look at: the loop of terms, whose
- * body ends when its `signal` says so, and the guard, without which a leader that is late could count a turn twice.
+ * Runs a periodic job on one of several machines, with no run repeated. Note the loop over terms, whose body stops when its `signal`
+ * aborts, and the guard, which prevents a stale leader from recording a run.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Client, LeaseError, type Term } from 'leasehold/client';
 
 const help = `node --import tsx examples/cron-leader.ts [flags]
-  Start several of them, and kill the one that works: another goes on where it was.
+  Start several instances and kill the leader: another one takes over.
   --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)
-  --name NAME               how it calls itself (its process id)
-  --every MS                between two turns of the job (1000)
-  --ttl DURATION            how long a leader that is dead is waited for (3s)`;
+  --name NAME               name of this instance (its process id)
+  --every MS                interval between runs (1000)
+  --ttl DURATION            time until a dead leader is replaced (3s)`;
 
 const flags = {
   endpoints: { type: 'string', default: '127.0.0.1:2379' },
@@ -21,8 +21,8 @@ const flags = {
   help: { type: 'boolean', default: false },
 } as const;
 
-/** Not under `cron/`, where the election's candidates stand. */
-const turnsKey = 'turns-of-cron';
+/** This key must not be under `cron/`, which holds the election's candidates. */
+const counterKey = 'turns-of-cron';
 
 async function main(): Promise<void> {
   const { values } = parseArgs({ options: flags });
@@ -36,32 +36,32 @@ async function main(): Promise<void> {
   await using client = new Client({ endpoints: values.endpoints.split(',') });
 
   console.log(`${name} is a candidate`);
-  // Each round of this loop is one term. Leaving the body resigns; losing the term aborts `term.signal`, and it queues up again.
+  // Each iteration is one term. Finishing the body resigns. Losing the term aborts `term.signal`, and the candidate queues again.
   for await (const term of client.election('cron', { ttl }).campaign(name, { signal: stop.signal })) {
     console.log(`${name} leads, term ${term.token}`);
     await lead(client, term, name, Number(values.every));
-    console.log(`${name} leads no longer`);
+    console.log(`${name} is no longer the leader`);
   }
 }
 
-async function lead(client: Client, term: Term, name: string, everyMs: number): Promise<void> {
+async function lead(client: Client, term: Term, name: string, intervalMs: number): Promise<void> {
   const { signal } = term;
   while (!signal.aborted) {
     try {
-      const done = await client.get(turnsKey, { signal });
-      const turn = Number(done?.text ?? 0) + 1;
-      // Only while this term stands, and only once: the turn is counted or it is not.
+      const counter = await client.get(counterKey, { signal });
+      const run = Number(counter?.text ?? 0) + 1;
+      // The run is recorded at most once, and only while this term is held.
       const { succeeded } = await client
         .txn()
-        .if(term.guard, (c) => c.key(turnsKey).modRevision.eq(done?.modRevision ?? 0n))
-        .then((t) => t.put(turnsKey, String(turn)))
+        .if(term.guard, (c) => c.key(counterKey).modRevision.eq(counter?.modRevision ?? 0n))
+        .then((t) => t.put(counterKey, String(run)))
         .commit({ signal });
-      if (succeeded) console.log(`${name} runs turn ${turn}`);
+      if (succeeded) console.log(`${name} starts run ${run}`);
     } catch (error) {
-      // Lost or cut off: the signal ends the loop if it is the former; if it is the latter, the next attempt may work.
+      // If the term was lost, the signal ends the loop. After a network error, the next attempt may succeed.
       if (!(error instanceof LeaseError)) throw error;
     }
-    await sleep(everyMs, undefined, { signal }).catch(() => {});
+    await sleep(intervalMs, undefined, { signal }).catch(() => {});
   }
 }
 

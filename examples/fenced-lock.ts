@@ -1,7 +1,7 @@
 /**
- * A lock around a write to a database that knows nothing of the cluster. What to look at: the token that goes along with the
- * write, and the database's one comparison. A holder that is paused until its lock is another's knows so at its first look;
- * and if it does not look, its write comes with an old token and is refused.
+ * Protects writes to an external database with a lock and a fencing token. Note the token sent with each write, and the single comparison
+ * in the database. A holder that was paused until it lost the lock detects that with `held()`. If it skips the check, the database rejects
+ * its stale token.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -10,14 +10,14 @@ import { parseArgs } from 'node:util';
 import { Client } from 'leasehold/client';
 
 const help = `node --import tsx examples/fenced-lock.ts database|write [flags]
-  database   keeps one value in memory; refuses writes with a token older than one it has seen
-  write      takes the lock, is paused if told so, and writes
-  --database URL            write: where the database is
+  database   keeps one value in memory; rejects writes with a token older than one it has seen
+  write      acquires the lock, optionally pauses, and writes
+  --database URL            write: URL of the database
   --endpoints HOST:PORT,…   write: members of the cluster (127.0.0.1:2379)
-  --name NAME               write: what it writes (its process id)
-  --ttl DURATION            write: how long the lock of a dead process is waited for (2s)
-  --pause MS                write: stands still so long while it holds the lock, as a long collection of garbage does (0)
-  --careless                write: does not look whether it still holds the lock after that`;
+  --name NAME               write: the value to write (its process id)
+  --ttl DURATION            write: time until the lock of a dead process expires (2s)
+  --pause MS                write: pause while holding the lock, like a long garbage collection (0)
+  --careless                write: skip the check that the lock is still held after the pause`;
 
 const flags = {
   database: { type: 'string', default: '' },
@@ -40,7 +40,7 @@ async function database(stop: AbortSignal): Promise<void> {
     for await (const chunk of request) body += chunk;
     if (request.method === 'PUT') {
       const token = BigInt(new URL(request.url ?? '', 'http://localhost').searchParams.get('token') ?? 0);
-      // This line is the fence. It needs no clock, and nothing but the greatest token so far.
+      // This comparison is the fence. It needs no clock, only the greatest token seen so far.
       if (token < newest) return void response.writeHead(409).end(`token ${token} is older than ${newest}`);
       newest = token;
       value = body;
@@ -58,18 +58,18 @@ async function database(stop: AbortSignal): Promise<void> {
 async function write(client: Client, ttl: string, { database: url, name, pause, careless }: Flags): Promise<void> {
   await using held = await client.lock('account', { ttl, timeout: '1m' });
   console.log(`${name} holds the lock, token ${held.token}`);
-  if (Number(pause) > 0) standStill(Number(pause));
-  // The clocks are compared here, so this is true after any pause. Not so: `let lost = false` and a listener that sets it.
+  if (Number(pause) > 0) blockEventLoop(Number(pause));
+  // `held()` checks the clocks, so it is correct after any pause. A flag set by an abort listener would still be stale here.
   if (!held.held() && !careless) {
     console.log(`${name} has lost the lock, and writes nothing`);
     return;
   }
-  const answer = await fetch(`${url}/?token=${held.token}`, { method: 'PUT', body: name });
-  console.log(answer.ok ? `${name} wrote` : `${name} is refused: ${await answer.text()}`);
+  const response = await fetch(`${url}/?token=${held.token}`, { method: 'PUT', body: name });
+  console.log(response.ok ? `${name} wrote` : `${name} is rejected: ${await response.text()}`);
 }
 
-/** No timer runs, nothing that arrives is heard. */
-function standStill(ms: number): void {
+/** While blocked, no timer fires and no message is received. */
+function blockEventLoop(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 

@@ -1,6 +1,6 @@
 /**
- * Servers that register themselves, and a gRPC client that follows them by name as they come and go. What to look at: the
- * server's one `register`, which lasts until it is closed, and the client's `leasehold:///greeter`, which is all it knows.
+ * Servers register themselves, and a gRPC client discovers them by name. Note the server's single `register` call, which lasts until it is
+ * closed, and the client's target `leasehold:///greeter`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -9,10 +9,10 @@ import { Client, registerGrpcResolver } from 'leasehold/client';
 
 const help = `node --import tsx examples/service-discovery.ts serve|call [flags]
   serve   a server on a free port, registered until SIGTERM
-  call    calls whoever is registered, again and again, until SIGTERM
+  call    calls the registered servers repeatedly, until SIGTERM
   --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)
-  --ttl DURATION            serve: how long it stays registered once it is dead (5s)
-  --every MS                call: between two calls (500)`;
+  --ttl DURATION            serve: time until a dead server is deregistered (5s)
+  --every MS                call: interval between calls (500)`;
 
 const flags = {
   endpoints: { type: 'string', default: '127.0.0.1:2379' },
@@ -21,7 +21,7 @@ const flags = {
   help: { type: 'boolean', default: false },
 } as const;
 
-/** With a .proto you would have a generated definition here. This one speaks JSON. */
+/** This definition uses JSON. Normally you would generate it from a .proto file. */
 const greeter = {
   greet: {
     path: '/examples.Greeter/Greet',
@@ -42,12 +42,12 @@ async function serve(client: Client, ttl: string, stop: AbortSignal): Promise<vo
   const server = new grpc.Server();
   let addr = '';
   server.addService(greeter, {
-    greet: ({ request }: { request: { name: string } }, answer: grpc.sendUnaryData<{ readonly text: string }>) =>
-      answer(null, { text: `hello ${request.name}, this is ${addr}` }),
+    greet: ({ request }: { request: { name: string } }, callback: grpc.sendUnaryData<{ readonly text: string }>) =>
+      callback(null, { text: `hello ${request.name}, this is ${addr}` }),
   });
   const port = await new Promise<number>((resolve, reject) => {
-    const bound = (error: Error | null, port: number): void => (error === null ? resolve(port) : reject(error));
-    server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), bound);
+    const onBound = (error: Error | null, port: number): void => (error === null ? resolve(port) : reject(error));
+    server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), onBound);
   });
   addr = `127.0.0.1:${port}`;
 
@@ -56,13 +56,13 @@ async function serve(client: Client, ttl: string, stop: AbortSignal): Promise<vo
   registration.addEventListener('registered', () => console.log(`${addr} is registered again`));
   console.log(`${addr} is registered`);
 
-  await aborted(stop);
-  // First nobody finds it any more, then it finishes what it is at.
+  await waitForAbort(stop);
+  // Deregister first, then finish the requests in flight.
   await registration.close();
   await new Promise<void>((resolve) => server.tryShutdown(() => resolve()));
 }
 
-async function call(client: Client, everyMs: number, stop: AbortSignal): Promise<void> {
+async function call(client: Client, intervalMs: number, stop: AbortSignal): Promise<void> {
   registerGrpcResolver(client);
   const Greeter = grpc.makeGenericClientConstructor(greeter, 'Greeter');
   const stub = new Greeter('leasehold:///greeter', grpc.credentials.createInsecure(), {
@@ -71,17 +71,17 @@ async function call(client: Client, everyMs: number, stop: AbortSignal): Promise
   const { path, requestSerialize, responseDeserialize } = greeter.greet;
   while (!stop.aborted) {
     const line = await new Promise<string>((resolve) =>
-      stub.makeUnaryRequest(path, requestSerialize, responseDeserialize, { name: 'you' }, (error, answer) =>
-        resolve(error === null ? (answer?.text ?? '') : `${grpc.status[error.code]}: ${error.details}`),
+      stub.makeUnaryRequest(path, requestSerialize, responseDeserialize, { name: 'you' }, (error, response) =>
+        resolve(error === null ? (response?.text ?? '') : `${grpc.status[error.code]}: ${error.details}`),
       ),
     );
     console.log(line);
-    await sleep(everyMs, undefined, { signal: stop }).catch(() => {});
+    await sleep(intervalMs, undefined, { signal: stop }).catch(() => {});
   }
   stub.close();
 }
 
-function aborted(signal: AbortSignal): Promise<void> {
+function waitForAbort(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
 }
 

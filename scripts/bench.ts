@@ -5,13 +5,13 @@ import { stock } from './bench/compare/stock.ts';
 import { failover } from './bench/failover.ts';
 import { late } from './bench/late/late.ts';
 import { power } from './bench/late/power.ts';
-import { NotPrepared } from './bench/load/prepared.ts';
+import { SetupError } from './bench/load/prepare.ts';
 import { massExpiry } from './bench/mass-expiry.ts';
 import { type Benchmark, flagsHelp, parseOptions, UsageError } from './bench/options.ts';
 import { machineLine } from './bench/report.ts';
 import { waiters } from './bench/waiters.ts';
-import { Lacking } from './compat/client.ts';
-import { NoEtcd } from './etcd/program.ts';
+import { MissingPrerequisite } from './compat/client.ts';
+import { EtcdUnavailableError } from './etcd/program.ts';
 
 const benchmarks = new Map<string, Benchmark>(
   Object.entries({ stock, peak, late, power, failover, 'mass-expiry': massExpiry, capacity, waiters }),
@@ -40,7 +40,8 @@ try {
   else if (benchmark === undefined) throw new UsageError(`unknown benchmark ${name}`);
   else process.stdout.write(`${await benchmark.run(parseOptions(args, benchmark.defaults))}\n${machineLine()}`);
 } catch (error) {
-  if (![UsageError, NoEtcd, Lacking, NotPrepared].some((type) => error instanceof type)) throw error;
+  if (![UsageError, EtcdUnavailableError, MissingPrerequisite, SetupError].some((type) => error instanceof type))
+    throw error;
   process.stderr.write(`bench: ${(error as Error).message}${error instanceof UsageError ? '; see --help' : ''}\n`);
   process.exitCode = error instanceof UsageError ? 2 : 1;
 }

@@ -11,13 +11,13 @@ import { root } from './steps.ts';
 export const manifests = join(root, 'cluster/kubernetes/leasehold.yaml');
 const tools = join(root, '.cache/tools');
 
-/** Undefined if there is none yet. */
-export function installedHelm(): string | undefined {
+/** Returns undefined if helm is not installed. */
+export function findHelm(): string | undefined {
   return [join(tools, 'helm'), 'helm'].find((command) => spawnSync(command, ['version']).status === 0);
 }
 
-/** All resources of the chart, with these values. */
-export function rendered(helm: string, ...values: readonly string[]): string {
+/** Renders all resources of the chart with the given values. */
+export function renderChart(helm: string, ...values: readonly string[]): string {
   const set = values.flatMap((value) => ['--set', value]);
   const text = run(helm, ['template', 'leasehold', join(root, 'cluster/helm/leasehold'), ...set]);
   return `# Made from cluster/helm/leasehold by \`npm run chart\`.\n${text.replace(/^# Source: .*\n/gm, '')}`;
@@ -41,13 +41,13 @@ function main([first]: readonly string[]): void {
     process.exitCode = first === '--help' ? 0 : 2;
     return;
   }
-  let helm = installedHelm();
+  let helm = findHelm();
   if (helm === undefined) {
     process.stdout.write('building helm, once\n');
     run('nice', ['go', 'install', 'helm.sh/helm/v3/cmd/helm@latest'], { ...process.env, GOBIN: tools });
     helm = join(tools, 'helm');
   }
-  writeFileSync(manifests, rendered(helm));
+  writeFileSync(manifests, renderChart(helm));
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) main(process.argv.slice(2));

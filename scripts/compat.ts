@@ -9,23 +9,23 @@ import { parseArgs } from 'node:util';
 import { clients } from './compat/clients/all.ts';
 import { gaps } from './compat/gaps.ts';
 import { type Result, runClient } from './compat/run.ts';
-import { newFailures, printed, type Way, ways } from './compat/table.ts';
-import { cacheHere, findEtcd, NoEtcd } from './etcd/program.ts';
+import { formatResults, newFailures, type OutputFormat, outputFormats } from './compat/table.ts';
+import { cacheDir, EtcdUnavailableError, findEtcd } from './etcd/program.ts';
 import { root } from './steps.ts';
 
 const help = `Usage: npm run compat [-- client… flags]
 
-Takes clients, programs and suites as their makers publish them to three members of leasehold, and to three of etcd 3.7, and prints what
-passed. Each is fetched from its registry and built once, below .cache/compat. Without names: all of these; a name's beginning names all
-that begin with it.
+Runs unmodified public clients, programs and test suites against three-member clusters of leasehold and etcd 3.7, and prints what
+passed. Each is fetched from its registry and built once, in .cache/compat. Select clients by name or by prefix; the default
+is all of them.
 
 ${clients.map(({ name, what }) => `  ${name.padEnd(16)} ${what}`).join('\n')}
 
-  -w HOW           simple, markdown, or json: one object a client     (default simple)
-  --outputs=DIR    where to keep what was printed where something failed
+  -w FORMAT        simple, markdown or json (one object per client)   (default simple)
+  --outputs=DIR    directory for the output of failed clients
   --help
 
-npm run compat -- requests [flags] asks both random requests, one by one, and compares what they answer; it has a --help of its own.
+npm run compat -- requests [flags] sends the same random requests to both and compares the responses; see its --help.
 
 Exit 1: something fails on leasehold that passes on etcd, and is not in scripts/compat/gaps.ts.
 `;
@@ -35,27 +35,27 @@ process.exitCode = await main(process.argv.slice(2));
 
 async function main(args: readonly string[]): Promise<number> {
   if (args[0] === 'requests') return await requests(args.slice(1));
-  const asked = argumentsOf(args);
-  if ('mistake' in asked) {
-    process.stderr.write(`compat: ${asked.mistake}; --help lists all\n`);
+  const options = parseOptions(args);
+  if ('mistake' in options) {
+    process.stderr.write(`compat: ${options.mistake}; see --help\n`);
     return 2;
   }
-  if ('help' in asked) {
+  if ('help' in options) {
     process.stdout.write(help);
     return 0;
   }
   try {
-    const etcd = findEtcd(process.env, cacheHere);
+    const etcd = findEtcd(process.env, cacheDir);
     const sides = {
       ours: { name: 'leasehold', command: [process.execPath, join(root, 'dist/bin/leasehold.js')] },
       etcd: { name: `etcd ${etcd.version}`, command: [etcd.program] },
     } as const;
     const results: Result[] = [];
-    for (const client of asked.clients) results.push(await runClient(client, sides, gaps, asked.outputs));
-    process.stdout.write(printed(results, asked.way));
+    for (const client of options.clients) results.push(await runClient(client, sides, gaps, options.outputs));
+    process.stdout.write(formatResults(results, options.format));
     return newFailures(results) === 0 ? 0 : 1;
   } catch (error) {
-    if (!(error instanceof NoEtcd)) throw error;
+    if (!(error instanceof EtcdUnavailableError)) throw error;
     process.stderr.write(`compat: ${error.message}\n`);
     return 1;
   }
@@ -63,9 +63,9 @@ async function main(args: readonly string[]): Promise<number> {
 
 async function requests(args: readonly string[]): Promise<number> {
   try {
-    findEtcd({ ...process.env, BENCH_ETCD: '' }, cacheHere);
+    findEtcd({ ...process.env, BENCH_ETCD: '' }, cacheDir);
   } catch (error) {
-    if (!(error instanceof NoEtcd)) throw error;
+    if (!(error instanceof EtcdUnavailableError)) throw error;
     process.stderr.write(`compat: ${error.message}\n`);
     return 1;
   }
@@ -74,13 +74,13 @@ async function requests(args: readonly string[]): Promise<number> {
   return await runRequests(args);
 }
 
-interface Asked {
+interface Options {
   readonly clients: typeof clients;
-  readonly way: Way;
+  readonly format: OutputFormat;
   readonly outputs: string;
 }
 
-function argumentsOf(args: readonly string[]): Asked | { readonly help: true } | { readonly mistake: string } {
+function parseOptions(args: readonly string[]): Options | { readonly help: true } | { readonly mistake: string } {
   try {
     const { values, positionals } = parseArgs({
       args: [...args],
@@ -92,14 +92,14 @@ function argumentsOf(args: readonly string[]): Asked | { readonly help: true } |
       },
     });
     if (values.help) return { help: true };
-    const way = ways.find((each) => each === values['write-out']);
-    if (way === undefined) return { mistake: `-w must be ${ways.join(', ')}` };
-    const stranger = positionals.find((word) => !clients.some(({ name }) => name.startsWith(word)));
-    if (stranger !== undefined) return { mistake: `there is no client ${stranger}` };
+    const format = outputFormats.find((each) => each === values['write-out']);
+    if (format === undefined) return { mistake: `-w must be ${outputFormats.join(', ')}` };
+    const unknownName = positionals.find((word) => !clients.some(({ name }) => name.startsWith(word)));
+    if (unknownName !== undefined) return { mistake: `unknown client ${unknownName}` };
     const chosen = clients.filter(
       ({ name }) => positionals.length === 0 || positionals.some((word) => name.startsWith(word)),
     );
-    return { clients: chosen, way, outputs: values.outputs ?? mkdtempSync(join(tmpdir(), 'compat-outputs-')) };
+    return { clients: chosen, format, outputs: values.outputs ?? mkdtempSync(join(tmpdir(), 'compat-outputs-')) };
   } catch (error) {
     return { mistake: error instanceof Error ? error.message : String(error) };
   }

@@ -8,7 +8,7 @@ import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'nod
 import { join, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { owned } from './compat/owned.ts';
+import { killOnExit } from './compat/child-processes.ts';
 import { compile } from './fuzz/compile.ts';
 import { installJazzer } from './fuzz/jazzer.ts';
 import { root } from './steps.ts';
@@ -72,14 +72,14 @@ async function main(): Promise<number> {
     return 0;
   }
   if (!/^[1-9]\d*$/.test(values.seconds)) throw new Error('--seconds must be a positive integer');
-  const selected = positionals.length === 0 ? targets : positionals.map(targetNamed);
+  const selected = positionals.length === 0 ? targets : positionals.map(findTarget);
   const jazzer = installJazzer(home);
   let failures = 0;
   for (const target of selected) if (!(await fuzz(jazzer, target, Number(values.seconds)))) failures++;
   return failures === 0 ? 0 : 1;
 }
 
-function targetNamed(name: string): Target {
+function findTarget(name: string): Target {
   const target = targets.find((each) => each.name === name);
   if (target === undefined) throw new Error(`unknown target ${name}; --help lists the targets`);
   return target;
@@ -105,7 +105,7 @@ async function fuzz(jazzer: readonly string[], target: Target, seconds: number):
   ];
   if ((await run(target, 'coverage.log', [...command, ...replay, ...options])) === undefined) return false;
   const executions = Number(count).toLocaleString('en-US');
-  process.stdout.write(`${target.name}: no failure in ${executions} executions; ${coverageIn(folder)}\n`);
+  process.stdout.write(`${target.name}: no failure in ${executions} executions; ${readCoverage(folder)}\n`);
   return true;
 }
 
@@ -133,9 +133,9 @@ async function run(
 ): Promise<string | undefined> {
   const log = join(home, name, logName);
   const file = openSync(log, 'w');
-  const child = owned(spawn(program, args, { cwd: root, stdio: ['ignore', file, file] }));
+  const child = killOnExit(spawn(program, args, { cwd: root, stdio: ['ignore', file, file] }));
   closeSync(file);
-  const progress = setInterval(() => process.stderr.write(`${name}: ${statusIn(log)}\n`), progressEveryMs);
+  const progress = setInterval(() => process.stderr.write(`${name}: ${readProgress(log)}\n`), progressEveryMs);
   const [code] = await once(child, 'close').finally(() => clearInterval(progress));
   const output = readFileSync(log, 'utf8');
   if (code === 0) return output;
@@ -143,12 +143,12 @@ async function run(
   return undefined;
 }
 
-function statusIn(log: string): string {
+function readProgress(log: string): string {
   const [, executions, edges] = [...readFileSync(log, 'utf8').matchAll(/^#(\d+)\s.* cov: (\d+)/gm)].at(-1) ?? [];
   return executions === undefined ? 'loading' : `${executions} executions, ${edges} edges`;
 }
 
-function coverageIn(folder: string): string {
+function readCoverage(folder: string): string {
   const kinds = ['statements', 'branches'] as const;
   type Summary = { total: Record<(typeof kinds)[number], { covered: number; total: number }> };
   const { total } = JSON.parse(readFileSync(join(folder, 'coverage-summary.json'), 'utf8')) as Summary;

@@ -1,9 +1,9 @@
 /**
- * The variables of the Go builds of tests and benchmarks. Without debug data, and with a lazier collector, the compiler takes less CPU for
- * the same machine code. Builds with the same flags share the packages in Go's cache.
+ * The environment for Go builds in tests and benchmarks. Omitting debug data and collecting garbage less often saves compiler CPU time
+ * without changing the machine code. Builds with the same flags share Go's build cache.
  */
 
-/** Ignores the user's flags and workspace, and uses the installed Go. `flags`: further ones of `go`. */
+/** Ignores the user's flags and workspace, and uses the installed toolchain. `flags` are added to GOFLAGS. */
 export function goEnvironment(env: NodeJS.ProcessEnv, ...flags: readonly string[]): NodeJS.ProcessEnv {
   const all = ['-gcflags=all=-dwarf=false', '-ldflags=-w', ...flags];
   return { ...env, GOTOOLCHAIN: 'local', GOWORK: 'off', GOGC: '400', GOFLAGS: all.join(' ') };

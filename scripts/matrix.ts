@@ -1,13 +1,15 @@
-/** `npm run chaos:matrix`: counts the sessions that etcd's Go client loses beside a faulty member or a flooding client. */
+/**
+ * `npm run chaos:matrix`: counts the sessions that etcd's Go client loses while a member is faulty or another client floods the cluster.
+ */
 import { rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ourProgram } from '../cluster/member-process.ts';
+import { defaultProgram } from '../cluster/launcher/member-process.ts';
 import { machineLine, progress } from './bench/report.ts';
 import type { Server } from './compat/cluster.ts';
-import { cacheHere, findEtcd } from './etcd/program.ts';
+import { cacheDir, findEtcd } from './etcd/program.ts';
 import { buildGoProgram } from './matrix/go-program.ts';
-import { isFailure, type Result, summaryOf, tableOf } from './matrix/results.ts';
+import { formatSummary, formatTable, isFailure, type Result } from './matrix/results.ts';
 import { type Row, rows, selectRows, sessionCount } from './matrix/rows.ts';
 import { missingRequirement, runRow } from './matrix/run.ts';
 
@@ -32,7 +34,7 @@ const flags = {
   product: { type: 'string' },
   minutes: { type: 'string' },
   parallel: { type: 'string', default: '4' },
-  program: { type: 'string', default: ourProgram },
+  program: { type: 'string', default: defaultProgram },
   'keep-logs': { type: 'boolean', default: false },
   'require-leader': { type: 'boolean', default: false },
   help: { type: 'boolean', short: 'h' },
@@ -56,12 +58,12 @@ async function readPlan(): Promise<Plan> {
   }
   const selected = selectRows(positionals);
   const seconds =
-    values.minutes === undefined ? undefined : Math.round(60 * numberIn('minutes', values.minutes, 0.1, 1_440));
-  const parallel = numberIn('parallel', values.parallel, 1, 8);
+    values.minutes === undefined ? undefined : Math.round(60 * parseInRange('minutes', values.minutes, 0.1, 1_440));
+  const parallel = parseInRange('parallel', values.parallel, 1, 8);
   const missing = missingRequirement();
   if (missing !== undefined) throw new Error(missing);
   const products = values.product === undefined ? ['leasehold', 'etcd'] : [values.product];
-  const servers = products.map((name) => serverOf(name, values.program));
+  const servers = products.map((name) => resolveServer(name, values.program));
   return {
     selected,
     servers,
@@ -73,15 +75,15 @@ async function readPlan(): Promise<Plan> {
   };
 }
 
-function numberIn(flag: string, text: string, min: number, max: number): number {
+function parseInRange(flag: string, text: string, min: number, max: number): number {
   if (Number(text) >= min && Number(text) <= max) return Number(text);
   throw new Error(`--${flag} must be a number from ${min} to ${max}`);
 }
 
-function serverOf(name: string, leasehold: string): Server {
+function resolveServer(name: string, leasehold: string): Server {
   if (name === 'leasehold') return { name, command: [process.execPath, resolve(leasehold)] };
   if (name !== 'etcd') throw new Error('--product must be leasehold or etcd');
-  const { program, version } = findEtcd(process.env, cacheHere);
+  const { program, version } = findEtcd(process.env, cacheDir);
   return { name: `etcd ${version}`, command: [program] };
 }
 
@@ -90,11 +92,11 @@ async function runAll({ selected, servers, seconds, parallel, keepLogs, ...setti
   const results: Result[] = [];
   const work = async (queue: Iterable<(typeof runs)[number]>): Promise<void> => {
     for (const { row, server } of queue) {
-      const logs = join(cacheHere, 'matrix', `${row.name}-${server.name.split(' ')[0]}-${Date.now()}`);
+      const logs = join(cacheDir, 'matrix', `${row.name}-${server.name.split(' ')[0]}-${Date.now()}`);
       const outcome = await runRow({ rowName: row.name, server, seconds: seconds ?? row.seconds, ...settings }, logs);
       const result = { row, product: server.name, outcome };
       results.push(result);
-      progress(`[${results.length}/${runs.length}] ${isFailure(result) ? 'FAILED ' : ''}${summaryOf(result)}`);
+      progress(`[${results.length}/${runs.length}] ${isFailure(result) ? 'FAILED ' : ''}${formatSummary(result)}`);
       if (keepLogs || isFailure(result)) progress(`  logs: ${logs}`);
       else rmSync(logs, { recursive: true });
     }
@@ -114,7 +116,7 @@ const plan = await readPlan().catch((error: Error) => {
 });
 const results = await runAll(plan);
 process.stdout.write(
-  tableOf(
+  formatTable(
     plan.selected,
     plan.servers.map(({ name }) => name),
     results,

@@ -1,14 +1,14 @@
 /**
- * `npm run model`: the lease model at full length. Checks the rules within every bound, and that removing any guard is detected. Prints the
- * table of test/model/README.md.
+ * `npm run model`: runs the full lease model check. Verifies the rules within every bound, and that removing any guard causes a violation.
+ * Prints the table of test/model/README.md.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
-import { bounds, compile, compiler, guards, type Run, search } from '../test/model/runs.ts';
-import { countOf } from './sim/numbers.ts';
+import { bounds, compile, findCompiler, guards, type Run, search } from '../test/model/runs.ts';
+import { parseCount } from './sim/numbers.ts';
 
 const help = `Usage: npm run model [-- flags] [-- name=value …]
 
@@ -34,52 +34,52 @@ const specs: readonly FlagSpec[] = [
 
 const parsed = parseArgv(process.argv.slice(2), specs);
 if (parsed.type !== 'parsed')
-  refuse(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is no flag' : 'needs a value'}`);
+  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is no flag' : 'needs a value'}`);
 const { flags, args } = parsed;
 if (flags.has('help')) {
   process.stdout.write(help);
   process.exit(0);
 }
-const seconds = countOf('seconds', flags.get('seconds') ?? 900, 1, refuse);
-const name = compiler();
-if (name === undefined) refuse('neither g++ nor clang++ is on the PATH (Debian: apt install g++)');
+const seconds = parseCount('seconds', flags.get('seconds') ?? 900, 1, usageError);
+const name = findCompiler();
+if (name === undefined) usageError('neither g++ nor clang++ is on the PATH (Debian: apt install g++)');
 setPriority(10);
 const folder = mkdtempSync(join(tmpdir(), 'lease-model-'));
 try {
   const program = compile(name, folder);
-  process.exitCode = args.length > 0 ? one(program) : await all(program);
+  process.exitCode = args.length > 0 ? runOne(program) : await runAll(program);
 } finally {
   rmSync(folder, { recursive: true });
 }
 
 /** Returns the exit code of the search. */
-function one(program: string): number {
+function runOne(program: string): number {
   const { status } = spawnSync(program, ['bits=27', `seconds=${seconds}`, ...args], { stdio: 'inherit' });
   return status ?? 1;
 }
 
-async function all(program: string): Promise<number> {
+async function runAll(program: string): Promise<number> {
   const both = flags.has('bounds') === flags.has('guards');
-  const chosen: readonly Run[] = [
+  const selected: readonly Run[] = [
     ...(both || flags.has('bounds') ? bounds : []),
     ...(both || flags.has('guards') ? guards : []),
   ].filter(({ short }) => short || !flags.has('short'));
-  let wrong = 0;
+  let failures = 0;
   process.stdout.write('| run | result | states | steps | seconds |\n|---|---|---:|---:|---:|\n');
-  for (const { words, expected } of chosen) {
+  for (const { words, expected } of selected) {
     const verdict = await search(program, `bits=27 seconds=${seconds} ${words}`);
-    const good = verdict.outcome === expected;
-    if (!good) wrong++;
-    const result = good ? expected : `**${verdict.outcome}**, not ${expected}`;
+    const isExpected = verdict.outcome === expected;
+    if (!isExpected) failures++;
+    const result = isExpected ? expected : `**${verdict.outcome}**, not ${expected}`;
     const { states, depth } = verdict;
     process.stdout.write(`| \`${words}\` | ${result} | ${states} | ${depth} | ${verdict.seconds} |\n`);
     if (flags.has('trace') && verdict.outcome !== 'holds') process.stdout.write(verdict.output);
   }
-  process.stdout.write(`\n${chosen.length - wrong} of ${chosen.length} searches end as listed\n`);
-  return wrong === 0 ? 0 : 1;
+  process.stdout.write(`\n${selected.length - failures} of ${selected.length} searches end as listed\n`);
+  return failures === 0 ? 0 : 1;
 }
 
-function refuse(why: string): never {
-  process.stderr.write(`model: ${why}; --help lists all flags\n`);
+function usageError(message: string): never {
+  process.stderr.write(`model: ${message}; --help lists all flags\n`);
   process.exit(2);
 }

@@ -1,12 +1,12 @@
 /**
- * `npm run mutants`: plants every mutant of `test/mutants/` in a copy of the tree, and runs the simulator until an invariant reports it.
- * Its table shows that the checks detect real bugs.
+ * `npm run mutants`: applies each mutant in `test/mutants/` to a copy of the tree, and runs the simulator until an invariant fails. This
+ * shows that the checks detect real bugs.
  */
 import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
 import { fastest, mutants } from '../test/mutants/all.ts';
-import { Hunter, type Verdict } from '../test/mutants/hunter.ts';
-import { seedsMax } from '../test/mutants/hunts.ts';
-import type { HuntName, Mutant } from '../test/mutants/mutant.ts';
+import type { Mutant, SearchName } from '../test/mutants/mutant.ts';
+import { type MutantResult, MutantRunner } from '../test/mutants/runner.ts';
+import { seedsMax } from '../test/mutants/searches.ts';
 
 const help = `Usage: npm run mutants [-- flags]
 
@@ -35,76 +35,86 @@ const specs: readonly FlagSpec[] = [
 
 const parsed = parseArgv(process.argv.slice(2), specs);
 if (parsed.type !== 'parsed')
-  refuse(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is no flag' : 'needs a value'}`);
+  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is no flag' : 'needs a value'}`);
 const { flags } = parsed;
 if (flags.has('help')) {
   process.stdout.write(help);
   process.exit(0);
 }
 const format = flags.get('write-out') ?? 'text';
-if (!['text', 'json', 'markdown'].includes(format)) refuse(`-w ${format} is none of text, json, markdown`);
+if (!['text', 'json', 'markdown'].includes(format)) usageError(`-w ${format} is none of text, json, markdown`);
 const limits = {
-  firstSeed: positive('from', 1),
-  seeds: positive('seeds', flags.has('clean') ? 50 : 2_000),
-  seconds: 60 * positive('minutes', 20),
+  firstSeed: positiveFlag('from', 1),
+  seeds: positiveFlag('seeds', flags.has('clean') ? 50 : 2_000),
+  seconds: 60 * positiveFlag('minutes', 20),
 };
-const chosen = choose();
+const selected = selectMutants();
 if (flags.has('list')) {
-  for (const { id, what, caughtBy } of chosen) say(`${id.padEnd(5)} ${what}  [${caughtBy.join(', ')}]`);
+  for (const { id, what, caughtBy } of selected) printLine(`${id.padEnd(5)} ${what}  [${caughtBy.join(', ')}]`);
   process.exit(0);
 }
 process.exitCode = flags.has('clean') ? await runClean() : await runMutants();
 
 async function runMutants(): Promise<number> {
-  const hunter = new Hunter();
-  let bad = 0;
-  say(row('mutant', 'verdict', 'by', 'seeds', 'seconds', 'hunt', 'what'));
+  const runner = new MutantRunner();
+  let failures = 0;
+  printLine(formatRow('mutant', 'verdict', 'by', 'seeds', 'seconds', 'hunt', 'what'));
   try {
-    for (const mutant of chosen) {
-      const verdict = await hunter.hunt(mutant, limits);
-      if (!verdict.good) bad++;
+    for (const mutant of selected) {
+      const verdict = await runner.hunt(mutant, limits);
+      if (!verdict.good) failures++;
       if (format === 'json') process.stdout.write(`${JSON.stringify(verdict)}\n`);
-      else if (format === 'markdown') process.stdout.write(`${markdown(mutant, verdict)}\n`);
-      else print(mutant, verdict);
+      else if (format === 'markdown') process.stdout.write(`${formatMarkdown(mutant, verdict)}\n`);
+      else printVerdict(mutant, verdict);
     }
   } finally {
-    hunter.close();
+    runner.close();
   }
-  say(`${chosen.length - bad} of ${chosen.length} mutants as they should be`);
-  return bad === 0 ? 0 : 1;
+  printLine(`${selected.length - failures} of ${selected.length} mutants as they should be`);
+  return failures === 0 ? 0 : 1;
 }
 
 async function runClean(): Promise<number> {
-  const hunter = new Hunter();
-  let bad = 0;
-  const names = [...new Set(chosen.flatMap((mutant) => mutant.hunts))];
+  const runner = new MutantRunner();
+  let failures = 0;
+  const names = [...new Set(selected.flatMap((mutant) => mutant.searches))];
   try {
-    for (const name of names) bad += await cleanHunt(hunter, name);
+    for (const name of names) failures += await runCleanSearch(runner, name);
   } finally {
-    hunter.close();
+    runner.close();
   }
-  return bad === 0 ? 0 : 1;
+  return failures === 0 ? 0 : 1;
 }
 
-async function cleanHunt(hunter: Hunter, name: HuntName): Promise<number> {
-  const said = await hunter.run(name, { ...limits, seeds: Math.min(limits.seeds, seedsMax(name)) });
-  const broken = said.filter(({ type }) => type !== 'end');
-  const seeds = said.find(({ type }) => type === 'end')?.seeds ?? 0;
-  say(`${broken.length === 0 ? 'clean ' : 'BROKEN'} ${name.padEnd(32)} ${seeds} seeds`);
-  for (const { message } of broken) say(`       ${message ?? ''}`);
+async function runCleanSearch(runner: MutantRunner, name: SearchName): Promise<number> {
+  const events = await runner.run(name, { ...limits, seeds: Math.min(limits.seeds, seedsMax(name)) });
+  const broken = events.filter(({ type }) => type !== 'end');
+  const seeds = events.find(({ type }) => type === 'end')?.seeds ?? 0;
+  printLine(`${broken.length === 0 ? 'clean ' : 'BROKEN'} ${name.padEnd(32)} ${seeds} seeds`);
+  for (const { message } of broken) printLine(`       ${message ?? ''}`);
   return broken.length;
 }
 
-function print(mutant: Mutant, verdict: Verdict): void {
+function printVerdict(mutant: Mutant, verdict: MutantResult): void {
   const { id, outcome, good, invariant, seeds, seconds, hunt, what, line, crashes } = verdict;
   const expected = invariant === undefined || mutant.caughtBy.includes(invariant);
   const word = good ? outcome : outcome.toUpperCase();
-  say(row(id, word, `${invariant ?? '-'}${expected ? '' : ' (!)'}`, `${seeds}`, seconds.toFixed(1), hunt ?? '-', what));
+  printLine(
+    formatRow(
+      id,
+      word,
+      `${invariant ?? '-'}${expected ? '' : ' (!)'}`,
+      `${seeds}`,
+      seconds.toFixed(1),
+      hunt ?? '-',
+      what,
+    ),
+  );
   if (!good || flags.has('verbose'))
-    say(`      ${crashes > 0 ? `${crashes} nameless crashes; ` : ''}${line.slice(0, 200)}`);
+    printLine(`      ${crashes > 0 ? `${crashes} nameless crashes; ` : ''}${line.slice(0, 200)}`);
 }
 
-function markdown(mutant: Mutant, { id, outcome, invariant, hunt, seeds, seconds, what }: Verdict): string {
+function formatMarkdown(mutant: Mutant, { id, outcome, invariant, hunt, seeds, seconds, what }: MutantResult): string {
   const { equivalent, without } = mutant;
   const note = equivalent !== undefined ? `. *Harmless: ${equivalent.because}; pair ${equivalent.pair}*` : '';
   const hidden = without === undefined ? '' : `. *Without: ${without}*`;
@@ -112,7 +122,7 @@ function markdown(mutant: Mutant, { id, outcome, invariant, hunt, seeds, seconds
   return `| ${id} | ${what}${note}${hidden} | ${by} | ${hunt ?? '-'} | ${seeds} | ${seconds.toFixed(1)} |`;
 }
 
-function row(
+function formatRow(
   id: string,
   verdict: string,
   by: string,
@@ -124,28 +134,28 @@ function row(
   return `${id.padEnd(6)} ${verdict.padEnd(8)} ${by.padEnd(9)} ${seeds.padStart(5)} ${seconds.padStart(7)}  ${hunt.padEnd(28)} ${what}`;
 }
 
-function choose(): readonly Mutant[] {
+function selectMutants(): readonly Mutant[] {
   const only = flags.get('only')?.split(',') ?? (flags.has('fastest') ? fastest : undefined);
-  const stranger = only?.find((id) => !mutants.some((mutant) => mutant.id === id));
-  if (stranger !== undefined) refuse(`there is no mutant ${stranger}; --list names all`);
+  const unknown = only?.find((id) => !mutants.some((mutant) => mutant.id === id));
+  if (unknown !== undefined) usageError(`there is no mutant ${unknown}; --list names all`);
   const prefix = flags.get('hunt') ?? '';
   return mutants
     .filter(({ id }) => only === undefined || only.includes(id))
-    .map((mutant) => ({ ...mutant, hunts: mutant.hunts.filter((name) => name.startsWith(prefix)) }))
-    .filter(({ hunts }) => hunts.length > 0);
+    .map((mutant) => ({ ...mutant, searches: mutant.searches.filter((name) => name.startsWith(prefix)) }))
+    .filter(({ searches }) => searches.length > 0);
 }
 
-function positive(name: string, fallback: number): number {
+function positiveFlag(name: string, fallback: number): number {
   const number = Number(flags.get(name) ?? fallback);
-  if (!(number > 0)) refuse(`--${name} must be a number above 0`);
+  if (!(number > 0)) usageError(`--${name} must be a number above 0`);
   return number;
 }
 
-function say(line: string): void {
+function printLine(line: string): void {
   if (format === 'text') process.stdout.write(`${line}\n`);
 }
 
-function refuse(why: string): never {
-  process.stderr.write(`mutants: ${why}; --help lists all flags\n`);
+function usageError(message: string): never {
+  process.stderr.write(`mutants: ${message}; --help lists all flags\n`);
   process.exit(2);
 }

@@ -1,14 +1,14 @@
 /**
- * `npm run nodes -- 22 24`: runs `npm test` on other releases of Node. micromamba fetches
- * them from conda-forge into `.cache/nodes`; a path names one that is there.
+ * `npm run nodes -- 22 24`: runs `npm test` on other Node releases, which micromamba installs from conda-forge into `.cache/nodes`. An
+ * argument may also be the path of a Node executable.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { root } from './steps.ts';
 
-/** The program of a release such as `22`; fetched once. */
-function nodeOf(release: string): string {
+/** Installs a release such as `22` if necessary, and returns its executable. */
+function installNode(release: string): string {
   const home = join(root, '.cache', 'nodes', release);
   const program = join(home, 'bin', 'node');
   if (existsSync(program)) return program;
@@ -21,12 +21,12 @@ function nodeOf(release: string): string {
   process.exit(1);
 }
 
-const wanted = process.argv.slice(2);
-if (wanted.length === 0 || wanted.some((each) => each.startsWith('-'))) {
+const requested = process.argv.slice(2);
+if (requested.length === 0 || requested.some((each) => each.startsWith('-'))) {
   process.stdout.write('npm run nodes -- NODE…\n  npm test on each: a release such as 22, or a path to a program\n');
 } else {
-  for (const each of wanted) {
-    const node = /^[\d.]+$/.test(each) ? nodeOf(each) : resolve(each);
+  for (const each of requested) {
+    const node = /^[\d.]+$/.test(each) ? installNode(each) : resolve(each);
     // Child processes find it on the PATH.
     const PATH = `${dirname(node)}${delimiter}${process.env['PATH'] ?? ''}`;
     const env = { ...process.env, PATH };

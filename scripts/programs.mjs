@@ -41,7 +41,7 @@ const ofPrograms = {
   sourcemap: 'external',
   sourcesContent: false,
   define: { 'import.meta.url': 'programUrl' },
-  // Before esbuild's own `use strict`, which then does not count.
+  // The banner precedes esbuild's own `use strict` and disables it, so it must repeat the directive.
   banner: { js: `'use strict'; ${ownUrl} ${ownGlobals}` },
   packages: 'external',
   // Programs run as scripts, which can require modules but not import them.
@@ -49,7 +49,7 @@ const ofPrograms = {
   plugins: [protoTexts(), lazily(lazyPackages), modulesApart()],
 };
 
-// V8's compiled code of older programs is invalid, also what a start has left unfinished.
+// Remove stale code caches, including unfinished ones.
 for (const file of readdirSync(join(dist, 'programs')))
   if (/\.code(\.\d+)?$/.test(file)) rmSync(join(dist, 'programs', file));
 const ofPackage = readdirSync(join(root, 'src', 'programs')).map((file) => [
@@ -57,7 +57,7 @@ const ofPackage = readdirSync(join(root, 'src', 'programs')).map((file) => [
   `src/programs/${file}`,
 ]);
 /** Source files by program name. */
-const programs = { ...Object.fromEntries(ofPackage), cluster: 'cluster/program.ts' };
+const programs = { ...Object.fromEntries(ofPackage), cluster: 'cluster/launcher/program.ts' };
 const names = Object.keys(programs);
 const { leasehold, ...tools } = programs;
 await Promise.all([
@@ -78,7 +78,7 @@ await Promise.all([
   }),
   build({ ...ofPrograms, entryPoints: { leasehold } }),
   buildTools(),
-  build({ ...ofPrograms, entryPoints: { 'image-thread': 'src/disk/image-thread.ts' }, sourcemap: false }),
+  build({ ...ofPrograms, entryPoints: { 'load-worker': 'src/storage/backend/load-worker.ts' }, sourcemap: false }),
   build({ ...ofPrograms, entryPoints: { 'lock-supervisor': 'src/cli/lock/supervisor-process.ts' }, sourcemap: false }),
   buildLibrary(common, [protoTexts()]),
 ]);
@@ -88,7 +88,7 @@ for (const name of names) {
   const file = join(dist, 'programs', `${name}.cjs`);
   // Not named .map: the published package has no .map files, as those of its modules would name missing sources.
   renameSync(`${file}.map`, `${file}.sources`);
-  // Saves V8's code, as a first start would: an installed package may not be writable.
+  // Create the code cache now, because an installed package may not be writable.
   compiled(file);
 }
 
@@ -109,8 +109,8 @@ function protoTexts() {
   return {
     name: 'proto texts',
     setup({ onLoad }) {
-      onLoad({ filter: /src.wire.protos\.ts$/ }, async () => {
-        const { readProtoFiles } = await import('../dist/wire/proto-files.js');
+      onLoad({ filter: /wire.schema.protos\.ts$/ }, async () => {
+        const { readProtoFiles } = await import('../dist/api/wire/schema/proto-files.js');
         const parts = Object.entries(readProtoFiles());
         const texts = Object.fromEntries(parts.map(([part, value]) => [part, JSON.stringify(value)]));
         return {

@@ -72,11 +72,11 @@ function errorText(error: SerializedError): string {
     .split('\n')
     .filter((line) => !/^\s+at .*(node_modules|new Promise|node:internal)/.test(line));
   const diff = typeof error['diff'] === 'string' ? ['', ...error['diff'].split('\n')] : [];
-  return [...stack, ...diff].map((line) => `       ${plain(line)}`.trimEnd()).join('\n');
+  return [...stack, ...diff].map((line) => `       ${stripColors(line)}`.trimEnd()).join('\n');
 }
 
 /** Removes the colours of vitest's diffs, as programs read the output too. */
-function plain(line: string): string {
+function stripColors(line: string): string {
   const colour = String.fromCharCode(27);
   return line.replaceAll(new RegExp(`${colour}\\[[0-9;]*m`, 'g'), '');
 }

@@ -154,8 +154,8 @@ function removeOrphans(dist, sources) {
  * succeeded. Counts seconds on a terminal.
  */
 function step(name, what, command, args, forgive = () => false) {
-  const began = performance.now();
-  const seconds = () => `${((performance.now() - began) / 1000).toFixed(1)} s`;
+  const startMs = performance.now();
+  const seconds = () => `${((performance.now() - startMs) / 1000).toFixed(1)} s`;
   const live = process.stderr.isTTY === true;
   if (!live) process.stderr.write(`${name}: ${what} …\n`);
   const timer = live ? setInterval(() => process.stderr.write(`\r${name}: ${what} … ${seconds()} `), 200) : undefined;

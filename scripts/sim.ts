@@ -6,11 +6,11 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
-import { drawSchedule } from '../test/sim/draw.ts';
-import { profiles } from '../test/sim/profiles.ts';
-import { decodeSchedule, type Schedule } from '../test/sim/schedule.ts';
+import { generateSchedule } from '../test/sim/schedule/generate.ts';
+import { profiles } from '../test/sim/schedule/profiles.ts';
+import { decodeSchedule, type Schedule } from '../test/sim/schedule/schedule.ts';
 import { reportFailure, tryOnce } from './sim/failure.ts';
-import { countOf, seedOf } from './sim/numbers.ts';
+import { parseCount, parseSeed } from './sim/numbers.ts';
 import { Progress } from './sim/progress.ts';
 import { runSeeds } from './sim/seeds.ts';
 
@@ -47,35 +47,36 @@ const specs: readonly FlagSpec[] = [
 const parsed = parseArgv(process.argv.slice(2), specs);
 if (parsed.type !== 'parsed') {
   const nearest = parsed.type === 'unknownFlag' && parsed.nearest !== undefined ? ` (--${parsed.nearest}?)` : '';
-  refuse(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? `is no flag${nearest}` : 'needs a value'}`);
+  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? `is no flag${nearest}` : 'needs a value'}`);
 }
 const { flags, args } = parsed;
 if (flags.has('help')) {
   process.stdout.write(help);
   process.exit(0);
 }
-if (args.length > 0) refuse(`"${args[0]}" is no flag`);
+if (args.length > 0) usageError(`"${args[0]}" is no flag`);
 const json = flags.get('write-out') === 'json';
 const profile = flags.get('profile') ?? 'usual';
-if (profiles[profile] === undefined) refuse(`--profile=${profile} is not one of ${Object.keys(profiles).join(', ')}`);
-const shrinkSeconds = number('shrink-seconds', 60);
+if (profiles[profile] === undefined)
+  usageError(`--profile=${profile} is not one of ${Object.keys(profiles).join(', ')}`);
+const shrinkSeconds = countFlag('shrink-seconds', 60);
 const file = flags.get('schedule');
 process.exitCode = await main();
 
 async function main(): Promise<number> {
   if (file !== undefined) return runOne(readSchedule(file));
   const seedText = flags.get('seed');
-  const seed = seedText === undefined ? BigInt(`0x${randomBytes(6).toString('hex')}`) : seedOf(seedText, refuse);
-  if (seedText !== undefined && !flags.has('seeds')) return runOne(drawSchedule(seed, profile));
-  return runMany(seed, number('seeds', 20));
+  const seed = seedText === undefined ? BigInt(`0x${randomBytes(6).toString('hex')}`) : parseSeed(seedText, usageError);
+  if (seedText !== undefined && !flags.has('seeds')) return runOne(generateSchedule(seed, profile));
+  return runMany(seed, countFlag('seeds', 20));
 }
 
 /** One run, in this process. */
 function runOne(schedule: Schedule): number {
   const progress = new Progress(1, json);
-  const began = process.cpuUsage();
+  const cpuBefore = process.cpuUsage();
   const outcome = tryOnce(schedule);
-  const { user, system } = process.cpuUsage(began);
+  const { user, system } = process.cpuUsage(cpuBefore);
   if (outcome.failing !== undefined) return reportFailure(schedule, outcome, { shrinkSeconds, json, file });
   progress.passed(outcome.report, (user + system) / 1_000);
   const trace = flags.get('trace');
@@ -88,10 +89,12 @@ function runOne(schedule: Schedule): number {
 async function runMany(first: bigint, count: number): Promise<number> {
   const progress = new Progress(count, json);
   if (!json) process.stdout.write(`${count} seeds from 0x${first.toString(16)}, profile ${profile}\n`);
-  const failed = await runSeeds({ profile, first, count, jobs: number('jobs', 1) }, (passed) => progress.add(passed));
+  const failed = await runSeeds({ profile, first, count, jobs: countFlag('jobs', 1) }, (passed) =>
+    progress.add(passed),
+  );
   progress.finish(`0x${first.toString(16)}`, profile, flags.has('coverage'), failed === undefined);
   if (failed === undefined) return 0;
-  const schedule = drawSchedule(BigInt(failed.seed), profile);
+  const schedule = generateSchedule(BigInt(failed.seed), profile);
   const failing = { invariant: failed.invariant, atMs: failed.atMs };
   return reportFailure(schedule, { failing, message: failed.message }, { shrinkSeconds, json });
 }
@@ -100,15 +103,15 @@ function readSchedule(path: string): Schedule {
   try {
     return decodeSchedule(readFileSync(path, 'utf8'));
   } catch (error) {
-    return refuse(`--schedule=${path}: ${error instanceof Error ? error.message : String(error)}`);
+    return usageError(`--schedule=${path}: ${error instanceof Error ? error.message : String(error)}`);
   }
 }
 
-function number(name: string, fallback: number): number {
-  return countOf(name, flags.get(name) ?? fallback, name === 'shrink-seconds' ? 0 : 1, refuse);
+function countFlag(name: string, fallback: number): number {
+  return parseCount(name, flags.get(name) ?? fallback, name === 'shrink-seconds' ? 0 : 1, usageError);
 }
 
-function refuse(why: string): never {
-  process.stderr.write(`sim: ${why}; --help lists all flags\n`);
+function usageError(message: string): never {
+  process.stderr.write(`sim: ${message}; --help lists all flags\n`);
   process.exit(2);
 }

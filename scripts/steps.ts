@@ -1,7 +1,4 @@
-/**
- * The static steps of the gate, which check the tree without running it. None of them writes. `ok` and `test` share them, so that neither
- * passes what the other refuses.
- */
+/** The static checks, shared by `npm run ok` and `npm test`. None of them modifies the tree. */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 /** The repository's root. */
 export const root: string = fileURLToPath(new URL('..', import.meta.url));
 
-/** One command of the gate; it passes if it exits with 0. */
+/** A command that passes if it exits with 0. */
 export interface Step {
   readonly name: string;
   readonly args: readonly string[];
@@ -22,7 +19,7 @@ export const staticSteps: readonly Step[] = [
   { name: 'format and lint', args: [bin('@biomejs/biome/bin/biome'), 'check', '--error-on-warnings', '.'] },
   { name: 'tidy', args: ['--import', 'tsx', join(root, 'scripts/tidy.ts')] },
   { name: 'types', args: [bin('typescript/bin/tsc'), '-p', join(root, 'tsconfig.json')] },
-  // It has a browser's types, and none of Node's.
+  // The console uses DOM types instead of Node's.
   { name: 'console types', args: [bin('typescript/bin/tsc'), '-p', join(root, 'src/console/tsconfig.json')] },
   { name: 'dead code', args: [bin('knip/bin/knip.js'), '--no-progress'] },
 ];
@@ -34,20 +31,20 @@ export interface StepResult {
   readonly seconds: number;
 }
 
-/** Runs one step to its end; never throws. With `show`, also prints its output at once. */
+/** Runs a step to completion and never throws. With `show`, also streams its output. */
 export function runStep(step: Step, show = false, env: NodeJS.ProcessEnv = process.env): Promise<StepResult> {
-  const began = performance.now();
+  const startMs = performance.now();
   return new Promise((resolve) => {
     const child = spawn(process.execPath, step.args, { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
     const chunks: Buffer[] = [];
-    const take = (chunk: Buffer): void => {
+    const onData = (chunk: Buffer): void => {
       chunks.push(chunk);
       if (show) process.stdout.write(chunk);
     };
-    child.stdout.on('data', take);
-    child.stderr.on('data', take);
+    child.stdout.on('data', onData);
+    child.stderr.on('data', onData);
     const end = (ok: boolean, more = ''): void =>
-      resolve({ ok, output: Buffer.concat(chunks).toString() + more, seconds: (performance.now() - began) / 1000 });
+      resolve({ ok, output: Buffer.concat(chunks).toString() + more, seconds: (performance.now() - startMs) / 1000 });
     child.on('error', (error) => end(false, error.message));
     child.on('close', (code) => end(code === 0));
   });

@@ -3,7 +3,7 @@
  * file with a `@module-tag slow` line in its header comment.
  */
 import { existsSync } from 'node:fs';
-import { builtEtcd, cacheHere } from './etcd/program.ts';
+import { builtEtcdPath, cacheDir } from './etcd/program.ts';
 
 /** `npm test` runs the quick suite; `npm run test:full` runs both. */
 export type Suite = 'quick' | 'slow';
@@ -21,7 +21,7 @@ function requirement(name: string, isMet: boolean, description: string): TestTag
 
 export const testTags: readonly TestTag[] = [
   { name: 'slow', description: 'takes long, or needs more than Node' },
-  requirement('etcd', existsSync(builtEtcd(cacheHere)), 'needs etcd 3.7, which `npm run test:full` builds with Go'),
+  requirement('etcd', existsSync(builtEtcdPath(cacheDir)), 'needs etcd 3.7, which `npm run test:full` builds with Go'),
   requirement('linux', process.platform === 'linux', 'needs Linux (/proc, /dev/full, systemd or all of 127.0.0.0/8)'),
   requirement('posix', process.platform !== 'win32', 'needs POSIX signals, file semantics, Unix sockets or sh'),
 ];

@@ -1,17 +1,17 @@
 /**
- * Checks rules that the compiler does not know: allowed imports, the purity line, import cycles, file headers, invariants with their tests,
- * and cited pages. Prints `file:line reason` for each violation, and exits with 1 if there is any. Never writes.
+ * Checks rules that the compiler cannot: allowed imports, the purity of the core, import cycles, file headers, invariants and their tests,
+ * and cited documents. Prints `file:line reason` for each violation and exits with 1 if there are any. Modifies nothing.
  */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { checkCitations } from './tidy/citations.ts';
-import { checkHouse } from './tidy/house.ts';
+import { checkConventions } from './tidy/conventions.ts';
 import { checkInvariants } from './tidy/invariants.ts';
 import { checkCluster, checkCycles, checkExamples, checkLayers } from './tidy/layers.ts';
 import { checkPurity } from './tidy/purity.ts';
 import { type Problem, readSources } from './tidy/source.ts';
 
-/** All violations in the tree at `root`, sorted by place. */
+/** Returns all violations in the tree at `root`, sorted by file and line. */
 export function tidy(root: string): readonly Problem[] {
   const sources = readSources(root, ['src', 'cluster', 'test', 'scripts', 'examples']);
   const problems = [
@@ -20,7 +20,7 @@ export function tidy(root: string): readonly Problem[] {
     ...checkCycles(sources.filter(({ path }) => /^(src|cluster|scripts)\//.test(path))),
     ...checkExamples(sources),
     ...checkPurity(sources),
-    ...checkHouse(sources),
+    ...checkConventions(sources),
     ...checkInvariants(root, sources),
     ...checkCitations(root, sources),
   ];
@@ -32,12 +32,12 @@ if (process.argv[1] === self) {
   const args = process.argv.slice(2);
   if (args.includes('--help')) {
     process.stdout.write(
-      'node --import tsx scripts/tidy.ts [root]\n  checks the house rules; prints file:line reason\n',
+      'node --import tsx scripts/tidy.ts [root]\n  checks the project conventions; prints file:line reason\n',
     );
   } else {
     const problems = tidy(args[0] ?? join(self, '../..'));
     for (const problem of problems) process.stdout.write(`${problem.file}:${problem.line} ${problem.reason}\n`);
-    process.stdout.write(problems.length === 0 ? 'tidy: nothing to say\n' : `tidy: ${problems.length} broken rules\n`);
+    process.stdout.write(problems.length === 0 ? 'tidy: no violations\n' : `tidy: ${problems.length} violations\n`);
     process.exitCode = problems.length === 0 ? 0 : 1;
   }
 }

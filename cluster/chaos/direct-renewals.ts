@@ -1,11 +1,11 @@
 /**
- * Renews leases at one member only, through its client port and one raw keep-alive stream, like a client that does not know that its member
- * is cut off. Answers for one lease come in the order of its requests.
+ * Renews leases over a raw keep-alive stream to a single member, like a client that does not know that the member is partitioned. Responses
+ * for a lease arrive in request order.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import * as grpc from '@grpc/grpc-js';
-import { bigintOf, int64Of } from '../../src/wire/int64.ts';
-import { wire } from '../../src/wire/messages.ts';
+import { toBigInt, toInt64 } from '../../src/api/wire/int64.ts';
+import { wire } from '../../src/api/wire/messages.ts';
 import { nowMs } from './workload.ts';
 
 const identity = (bytes: Uint8Array): Buffer => Buffer.from(bytes);
@@ -32,15 +32,15 @@ export async function renewDirectly(
         broken = true;
       });
       stream.on('data', (bytes: Buffer) => {
-        const answer = wire.LeaseKeepAliveResponse.decode(bytes);
-        const id = bigintOf(answer.ID).toString();
+        const response = wire.LeaseKeepAliveResponse.decode(bytes);
+        const id = toBigInt(response.ID).toString();
         const sentMs = sent.get(id)?.shift();
-        if (sentMs !== undefined && Number(answer.TTL) > 0) acknowledged(id, sentMs, Number(answer.TTL));
+        if (sentMs !== undefined && Number(response.TTL) > 0) acknowledged(id, sentMs, Number(response.TTL));
       });
       while (!broken && nowMs() < endMs) {
         for (const id of ids) {
           sent.get(id)?.push(nowMs());
-          stream.write(wire.LeaseKeepAliveRequest.encode({ ID: int64Of(BigInt(id)) }));
+          stream.write(wire.LeaseKeepAliveRequest.encode({ ID: toInt64(BigInt(id)) }));
         }
         await pause(200);
       }

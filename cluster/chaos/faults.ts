@@ -1,16 +1,16 @@
-/** The faults of chaos: each hurts one member or all, and repairs them. */
+/** The faults of a chaos run. Each affects one member or all of them, and is then undone. */
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Prng } from '../../src/base/prng.ts';
-import type { ChangingCluster } from '../changing-cluster.ts';
-import { allReady } from '../cluster.ts';
-import { type Cut, cutOff } from '../machines.ts';
-import type { MemberProcess } from '../member-process.ts';
+import { allReady } from '../launcher/cluster.ts';
+import type { DynamicCluster } from '../launcher/dynamic-cluster.ts';
+import type { MemberProcess } from '../launcher/member-process.ts';
+import { type BlockedDirection, cutOff } from '../launcher/namespaces.ts';
 import { renewDirectly } from './direct-renewals.ts';
-import { leaderOf } from './roles.ts';
+import { waitForLeader } from './roles.ts';
 import { fillDisk } from './small-disk.ts';
-import { nowMs, type PutStream, type SilentLeases } from './workload.ts';
+import { type ExpiringLeases, nowMs, type PutStream } from './workload.ts';
 
 /** `npm run chaos -- --help` explains each. */
 export const chaosFaults = [
@@ -29,45 +29,45 @@ export const chaosFaults = [
 export type ChaosFault = (typeof chaosFaults)[number];
 
 /** Every member is started with this, so that its disk can be made slow. */
-export const machine = { STRANGE_SYNC: '1' };
+export const slowDiskEnv = { STRANGE_SYNC: '1' };
 
 const stoppedMs = 5_000;
-/** Until etcd3 sends again, more than twice as long may pass, and no lease may end. */
+/** etcd3 may take more than twice this long to send again, and no lease may expire in that time. */
 const cutOffMs = 5_000;
-const cuts: readonly (readonly Cut[])[] = [['hear'], ['speak'], ['hear', 'speak']];
+const cuts: readonly (readonly BlockedDirection[])[] = [['hear'], ['speak'], ['hear', 'speak']];
 const slowMs = 5_000;
 const readyMsMax = 30_000;
 
-/** What faults act on. */
-export interface Scene {
-  readonly cluster: ChangingCluster;
-  readonly silent: SilentLeases;
+/** The cluster and workloads that faults act on. */
+export interface FaultContext {
+  readonly cluster: DynamicCluster;
+  readonly expiring: ExpiringLeases;
   readonly puts: PutStream;
-  readonly chance: Prng;
+  readonly prng: Prng;
   readonly electionMs: number;
   /** The member whose disk is small. */
-  readonly small: string | undefined;
-  /** Does what may cost the cluster its leader: leases may end later by the time until a put succeeds. */
-  blow(step: () => Promise<unknown>): Promise<void>;
+  readonly smallDiskMember: string | undefined;
+  /** Runs a step that may cause a leader change. The time until the next successful put is added to the allowed expiry delay. */
+  disrupt(step: () => Promise<unknown>): Promise<void>;
 }
 
-/** Applies a fault and repairs it. Returns the name of the hurt member, or `all`, and what else was drawn. */
-export async function strike(fault: ChaosFault, scene: Scene): Promise<string> {
-  const { cluster, puts, chance, electionMs } = scene;
+/** Injects a fault and undoes it. Returns the affected member's name, or `all`, with any random parameters. */
+export async function injectFault(fault: ChaosFault, context: FaultContext): Promise<string> {
+  const { cluster, puts, prng, electionMs } = context;
   const { members } = cluster;
-  const leader = await leaderOf(members);
+  const leader = await waitForLeader(members);
   switch (fault) {
     case 'kill':
-      await scene.blow(() => killed(leader, puts));
+      await context.disrupt(() => killAndRestart(leader, puts));
       return leader.name;
     case 'power':
-      await scene.blow(async () => {
+      await context.disrupt(async () => {
         await Promise.all(members.map((member) => member.stop('SIGKILL')));
-        for (const member of members) member.start(machine);
+        for (const member of members) member.start(slowDiskEnv);
       });
       return 'all';
     case 'stop':
-      await scene.blow(async () => {
+      await context.disrupt(async () => {
         leader.signal('SIGSTOP');
         await pause(stoppedMs);
         leader.signal('SIGCONT');
@@ -75,16 +75,16 @@ export async function strike(fault: ChaosFault, scene: Scene): Promise<string> {
       return leader.name;
     case 'cut':
     case 'drop':
-      await scene.blow(async () => {
-        cluster.first.cutPeers(leader.name, fault === 'drop');
-        await renewThrough(leader, scene, 6 * electionMs);
-        cluster.first.heal();
+      await context.disrupt(async () => {
+        cluster.initial.cutPeers(leader.name, fault === 'drop');
+        await renewThrough(leader, context, 6 * electionMs);
+        cluster.initial.heal();
       });
       return leader.name;
     case 'machine': {
-      const member = chance.pick(members);
-      const cut = chance.pick(cuts);
-      await scene.blow(async () => {
+      const member = prng.pick(members);
+      const cut = prng.pick(cuts);
+      await context.disrupt(async () => {
         const heal = cutOff(member.name, cut);
         await pause(cutOffMs);
         heal();
@@ -93,69 +93,73 @@ export async function strike(fault: ChaosFault, scene: Scene): Promise<string> {
     }
     case 'restart':
       for (const member of members) {
-        await scene.blow(async () => {
+        await context.disrupt(async () => {
           await member.stop('SIGTERM');
-          member.start(machine);
+          member.start(slowDiskEnv);
         });
         await allReady(members, readyMsMax);
       }
       return 'all';
     case 'replace': {
-      const dead = chance.pick(members);
-      await scene.blow(async () => {
+      const dead = prng.pick(members);
+      await context.disrupt(async () => {
         await dead.stop('SIGKILL');
-        // Its directory may be a disk of its own.
+        // Keep the directory itself, which may be a mount point.
         for (const name of readdirSync(dead.dataDir)) rmSync(join(dead.dataDir, name), { recursive: true });
-        await cluster.replace(dead, machine);
+        await cluster.replace(dead, slowDiskEnv);
       });
       return dead.name;
     }
     case 'far':
-      cluster.first.movePeersApart(() => chance.between(20, 100));
+      cluster.initial.addPeerLatency(() => prng.between(20, 100));
       await pause(2_000);
-      await scene.blow(async () => killed(await leaderOf(members), puts));
+      await context.disrupt(async () => killAndRestart(await waitForLeader(members), puts));
       await allReady(members, readyMsMax);
       await pause(2_000);
-      cluster.first.heal();
+      cluster.initial.heal();
       return 'all';
     case 'slow-disk': {
-      const member = chance.pick(members);
-      const how = chance.chance(0.3) ? 'fail' : String(chance.between(100, 1_000));
-      await scene.blow(() => slowed(member, how));
-      return `${member.name}, whose syncs ${how === 'fail' ? how : `take ${how} ms longer`}`;
+      const member = prng.pick(members);
+      const mode = prng.chance(0.3) ? 'fail' : String(prng.between(100, 1_000));
+      await context.disrupt(() => slowDisk(member, mode));
+      return `${member.name}, whose syncs ${mode === 'fail' ? mode : `take ${mode} ms longer`}`;
     }
     case 'full-disk': {
-      const member = members.find(({ name }) => name === scene.small);
+      const member = members.find(({ name }) => name === context.smallDiskMember);
       if (member === undefined) throw new Error('no member has a small disk');
-      await scene.blow(() => fillDisk(member, members, machine));
+      await context.disrupt(() => fillDisk(member, members, slowDiskEnv));
       return member.name;
     }
   }
 }
 
-async function killed(member: MemberProcess, puts: PutStream): Promise<void> {
+async function killAndRestart(member: MemberProcess, puts: PutStream): Promise<void> {
   await member.stop('SIGKILL');
   await puts.afterMark();
-  member.start(machine);
+  member.start(slowDiskEnv);
 }
 
-/** Synced writes of the log take longer, or fail, which ends the member. */
-async function slowed(member: MemberProcess, how: string): Promise<void> {
+/** Delays the member's WAL writes, or fails them, which makes it exit. */
+async function slowDisk(member: MemberProcess, mode: string): Promise<void> {
   const file = `${member.dataDir}.sync`;
-  writeFileSync(file, how);
+  writeFileSync(file, mode);
   for (const endMs = nowMs() + slowMs; nowMs() < endMs && member.running; ) await pause(20);
   rmSync(file);
-  if (!member.running) member.start(machine);
+  if (!member.running) member.start(slowDiskEnv);
 }
 
-/** Renews leases through the cut member's open client port. Each success raises `floorMs`: the majority must honour it. */
-async function renewThrough(member: MemberProcess, { silent, electionMs }: Scene, forMs: number): Promise<void> {
-  const leases = new Map(silent.open.slice(0, 20).map((lease) => [lease.id, lease]));
+/** Renews leases through the partitioned member's client port. Each success raises `earliestExpiryMs`, which the majority must honour. */
+async function renewThrough(
+  member: MemberProcess,
+  { expiring, electionMs }: FaultContext,
+  forMs: number,
+): Promise<void> {
+  const leases = new Map(expiring.open.slice(0, 20).map((lease) => [lease.id, lease]));
   await renewDirectly(member.endpoint, [...leases.keys()], forMs, (id, sentMs, ttlSeconds) => {
     const lease = leases.get(id);
     if (lease === undefined) return;
-    silent.renewals++;
-    lease.floorMs = Math.max(lease.floorMs, sentMs + 1_000 * ttlSeconds);
+    expiring.renewals++;
+    lease.earliestExpiryMs = Math.max(lease.earliestExpiryMs, sentMs + 1_000 * ttlSeconds);
   });
   // An unanswered renewal may still succeed until its request timeout, 5 s and two election timeouts, so the TTL may count from then.
   for (const lease of leases.values()) lease.renewedMs = nowMs() + 5_000 + 2 * electionMs;

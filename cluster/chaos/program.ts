@@ -1,27 +1,27 @@
 /**
- * `npm run chaos`: applies faults to a real three-member cluster on this machine while clients work, and counts broken promises. Needs no
- * root. Every run is bounded, and prints its seed first and last.
+ * `npm run chaos`: injects faults into a local three-member cluster under load, and reports invariant violations. Most faults do not need
+ * root. Every run is bounded, and prints its seed at the start and the end.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { apart, machinesMissing, runApart } from '../machines.ts';
+import { checkNamespaceSupport, runWithNamespaces, usesNamespaces } from '../launcher/namespaces.ts';
 import { type ChaosFault, chaosFaults } from './faults.ts';
-import { pageOf } from './page.ts';
+import { renderReport } from './report.ts';
 import { type ChaosOptions, type ChaosReport, runChaos } from './run.ts';
 
 const help = `Usage: npm run chaos -- [flags]
 
 Starts three members as processes, with a proxy on every peer link, under leases kept alive by npm's etcd3 (unmodified), leases
-that nobody renews, and a stream of puts. Then faults strike, round after round. No kept lease may be lost and none may end early, the
-others must end in time, every acknowledged put must be there, and all members must have one state.
+that nobody renews, and a stream of puts. Then it injects faults in rounds. No renewed lease may be lost, none may expire early, the
+others must expire in time, every acknowledged put must exist, and all members must have the same state.
 
   --minutes=N      all faults in turn for that long, and a page that shows what happened; 0.5 is half a minute
   --fault=LIST     comma-separated                      (default kill,stop,cut,drop; with --minutes all)
                      kill, stop      SIGKILL or, for 5 s, SIGSTOP of the leader
                      cut, drop       the leader's peer links reset or silent, its client port open
-                     machine         a member's machine hears nobody, is not heard, or both, for 5 s; needs root
+                     machine         drop a member's incoming packets, outgoing packets, or both, for 5 s; needs root
                      power           SIGKILL of all members at once
                      restart         SIGTERM and a new start, one member after the other, as an upgrade does
                      replace         a member killed with its disk; a new one takes its place
@@ -32,7 +32,7 @@ others must end in time, every acknowledged put must be there, and all members m
   --leases=N       leases kept alive, and as many that nobody renews (default 1000)
   --ttl=SECONDS    TTL of the kept leases                            (default 15)
   --heartbeat-interval=MS, --election-timeout=MS   of the members    (default 100, 1000)
-  --seed=0x…       repeat a run's random choices                     (default: drawn)
+  --seed=0x…       repeat a run's random choices                     (default: random)
   -w json          one JSON object a fault; with --minutes one, with all that the page shows
   --help
 `;
@@ -44,15 +44,17 @@ function flag(name: string, fallback: string): string {
 
 function positive(name: string, fallback: string): number {
   const number = Number(flag(name, fallback));
-  return Number.isInteger(number) && number > 0 ? number : refuse(`--${name} must be a whole number above 0`);
+  return Number.isInteger(number) && number > 0
+    ? number
+    : exitWithUsageError(`--${name} must be a whole number above 0`);
 }
 
-function refuse(why: string): never {
-  process.stderr.write(`chaos: ${why}\n`);
+function exitWithUsageError(reason: string): never {
+  process.stderr.write(`chaos: ${reason}\n`);
   process.exit(2);
 }
 
-const known = ['minutes', 'fault', 'rounds', 'leases', 'ttl', 'seed', 'heartbeat-interval', 'election-timeout'];
+const knownFlags = ['minutes', 'fault', 'rounds', 'leases', 'ttl', 'seed', 'heartbeat-interval', 'election-timeout'];
 const args = process.argv.slice(2);
 if (args.includes('--help') || args.includes('-h')) {
   process.stdout.write(help);
@@ -61,24 +63,27 @@ if (args.includes('--help') || args.includes('-h')) {
 const json = args.join(' ').includes('-w json') || args.includes('-w=json');
 for (const arg of args) {
   if (arg === '-w' || arg === 'json' || arg === '-w=json') continue;
-  if (!known.some((name) => arg.startsWith(`--${name}=`))) refuse(`${arg} is no flag; --help lists all`);
+  if (!knownFlags.some((name) => arg.startsWith(`--${name}=`)))
+    exitWithUsageError(`${arg} is not a flag; --help lists all`);
 }
 const minutes = Number(flag('minutes', '0'));
 const timed = args.some((arg) => arg.startsWith('--minutes='));
-if (timed && !(minutes > 0 && minutes <= 1_440)) refuse('--minutes must be a number above 0, and 1440 at most');
-if (timed && args.some((arg) => arg.startsWith('--rounds='))) refuse('--minutes and --rounds exclude each other');
-const wanted = flag('fault', timed ? chaosFaults.join(',') : 'kill,stop,cut,drop').split(',') as ChaosFault[];
-const stranger = wanted.find((fault) => !chaosFaults.includes(fault));
-if (stranger !== undefined) refuse(`--fault=${stranger} is not one of ${chaosFaults.join(', ')}`);
+if (timed && !(minutes > 0 && minutes <= 1_440))
+  exitWithUsageError('--minutes must be a number above 0, and 1440 at most');
+if (timed && args.some((arg) => arg.startsWith('--rounds=')))
+  exitWithUsageError('--minutes and --rounds exclude each other');
+const selectedFaults = flag('fault', timed ? chaosFaults.join(',') : 'kill,stop,cut,drop').split(',') as ChaosFault[];
+const unknownFault = selectedFaults.find((fault) => !chaosFaults.includes(fault));
+if (unknownFault !== undefined) exitWithUsageError(`--fault=${unknownFault} is not one of ${chaosFaults.join(', ')}`);
 const seedText = flag('seed', `0x${randomBytes(6).toString('hex')}`);
 const seed = BigInt(seedText);
-const say = (line: string): void => {
+const log = (line: string): void => {
   if (!json) process.stdout.write(`${line}\n`);
 };
 const leases = positive('leases', '1000');
 const options: Omit<ChaosOptions, 'faults' | 'lasts'> = {
   seed,
-  say,
+  log,
   keptLeases: leases,
   silentLeases: leases,
   keptTtlSeconds: positive('ttl', '15'),
@@ -88,24 +93,24 @@ const options: Omit<ChaosOptions, 'faults' | 'lasts'> = {
   silentTtlSecondsMax: 60,
 };
 
-if (wanted.includes('machine') && !apart) {
-  const why = machinesMissing();
-  if (why === undefined) process.exit(await runApart());
-  say(`machine is left out: ${why}`);
-  wanted.splice(wanted.indexOf('machine'), 1);
-  if (wanted.length === 0) process.exit(1);
+if (selectedFaults.includes('machine') && !usesNamespaces) {
+  const reason = checkNamespaceSupport();
+  if (reason === undefined) process.exit(await runWithNamespaces());
+  log(`machine is left out: ${reason}`);
+  selectedFaults.splice(selectedFaults.indexOf('machine'), 1);
+  if (selectedFaults.length === 0) process.exit(1);
 }
 
-// What is left to do at the end is done then, such as to take away a small disk.
+// Exit normally, so that cleanup such as unmounting the small disk runs.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
-const failed = timed ? await forMinutes() : await inRounds();
-say(`seed ${seedText}: ${failed === 0 ? 'every promise held' : `${failed} violations`}`);
+const failed = timed ? await runTimed() : await runRounds();
+log(`seed ${seedText}: ${failed === 0 ? 'no violations' : `${failed} violations`}`);
 process.exit(failed === 0 ? 0 : 1);
 
-async function inRounds(): Promise<number> {
+async function runRounds(): Promise<number> {
   let found = 0;
-  for (const fault of wanted) {
-    say(`chaos ${fault}, seed ${seedText}`);
+  for (const fault of selectedFaults) {
+    log(`chaos ${fault}, seed ${seedText}`);
     const report = await runChaos({ ...options, faults: [fault], lasts: { rounds: positive('rounds', '20') } });
     found += report.violations.length;
     if (json) process.stdout.write(`${JSON.stringify(report)}\n`);
@@ -114,34 +119,34 @@ async function inRounds(): Promise<number> {
   return found;
 }
 
-async function forMinutes(): Promise<number> {
-  say(`chaos for ${minutes} minutes with ${wanted.join(', ')}; seed ${seedText}`);
+async function runTimed(): Promise<number> {
+  log(`chaos for ${minutes} minutes with ${selectedFaults.join(', ')}; seed ${seedText}`);
   const folder = fileURLToPath(new URL(`../../.cache/chaos/${seedText}/`, import.meta.url));
   const lasts = { seconds: 60 * minutes };
-  // The last leases end after the last fault, for which a short run need not wait long.
+  // The run waits for the last leases to expire, so a short run uses short TTLs.
   const silentTtlSecondsMax = Math.max(6, Math.min(30, Math.round(20 * minutes)));
-  const report = await runChaos({ ...options, faults: wanted, lasts, silentTtlSecondsMax, logsTo: folder });
+  const report = await runChaos({ ...options, faults: selectedFaults, lasts, silentTtlSecondsMax, logsTo: folder });
   const given = args.filter((arg) => arg.startsWith('--') && !arg.startsWith('--seed='));
   const repeat = `npm run chaos -- ${[...given, `--seed=${seedText}`].join(' ')}`;
   const page = join(folder, 'report.html');
   mkdirSync(folder, { recursive: true });
-  writeFileSync(page, pageOf(report, repeat));
+  writeFileSync(page, renderReport(report, repeat));
   if (json) process.stdout.write(`${JSON.stringify({ ...report, repeat, page })}\n`);
   else print(report);
-  say(`  repeat it with: ${repeat}`);
-  say(`  look at it: ${page}`);
+  log(`  repeat it with: ${repeat}`);
+  log(`  report: ${page}`);
   return report.violations.length;
 }
 
 function print(report: ChaosReport): void {
-  say(`  ${report.rounds} rounds in ${report.seconds.toFixed(0)} s; ${report.renewals} renewals by etcd3`);
+  log(`  ${report.rounds} rounds in ${report.seconds.toFixed(0)} s; ${report.renewals} renewals by etcd3`);
   const lagSeconds = (report.worstLagMs / 1_000).toFixed(2);
-  say(`  ${report.silentEnded} leases ended by themselves, the last ${lagSeconds} s after what leader changes allow`);
-  say(`  ${report.putsAcknowledged} puts acknowledged, ${report.putsUnknown} unknown`);
-  say(`  ${report.cutRenewalsAcknowledged} renewals acknowledged by a member whose peer links were cut`);
-  say(
-    `  away from writes: median ${report.unavailableMs.median.toFixed(0)} ms, longest ${report.unavailableMs.max.toFixed(0)} ms`,
+  log(`  ${report.silentEnded} leases expired, the last ${lagSeconds} s after what leader changes allow`);
+  log(`  ${report.putsAcknowledged} puts acknowledged, ${report.putsUnknown} unknown`);
+  log(`  ${report.cutRenewalsAcknowledged} renewals acknowledged by a member whose peer links were cut`);
+  log(
+    `  writes unavailable: median ${report.unavailableMs.median.toFixed(0)} ms, longest ${report.unavailableMs.max.toFixed(0)} ms`,
   );
-  for (const violation of report.violations.slice(0, 20)) say(`  VIOLATION ${violation}`);
-  say(`  ${report.violations.length} violations`);
+  for (const violation of report.violations.slice(0, 20)) log(`  VIOLATION ${violation}`);
+  log(`  ${report.violations.length} violations`);
 }

@@ -1,13 +1,12 @@
-/** Who leads, by the members' own word. Asks for their status, which costs them much less than /metrics. */
+/** Tracks the role that each member reports. It polls the status endpoint, which is much cheaper than /metrics. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { MemberProcess } from '../member-process.ts';
+import type { MemberProcess } from '../launcher/member-process.ts';
 import type { Role, Span, Timeline } from './timeline.ts';
 import { nowMs } from './workload.ts';
 
 const pollMs = 200;
 
-/** Asks each member again and again whether it leads. */
-export class RoleWatch {
+export class RoleTracker {
   readonly #spans = new Map<string, Span[]>();
   readonly #startedMs: number;
   readonly #loops: readonly Promise<void>[];
@@ -29,7 +28,7 @@ export class RoleWatch {
     this.#spans.set(member.name, spans);
     while (this.#running) {
       const atMs = nowMs() - this.#startedMs;
-      const role = await roleOf(member);
+      const role = await fetchRole(member);
       const last = spans.at(-1);
       if (last !== undefined) last.toMs = atMs;
       if (last?.role !== role) spans.push({ role, fromMs: atMs, toMs: atMs });
@@ -39,23 +38,23 @@ export class RoleWatch {
 }
 
 /** Resolves with the leader as soon as there is one. */
-export async function leaderOf(members: readonly MemberProcess[], limitMs = 30_000): Promise<MemberProcess> {
-  for (const endMs = nowMs() + limitMs; nowMs() < endMs; await pause(20)) {
-    const roles = await Promise.all(members.map(roleOf));
+export async function waitForLeader(members: readonly MemberProcess[], timeoutMs = 30_000): Promise<MemberProcess> {
+  for (const endMs = nowMs() + timeoutMs; nowMs() < endMs; await pause(20)) {
+    const roles = await Promise.all(members.map(fetchRole));
     const leader = members[roles.indexOf('leads')];
     if (leader !== undefined) return leader;
   }
-  throw new Error(`no leader after ${limitMs} ms`);
+  throw new Error(`no leader after ${timeoutMs} ms`);
 }
 
-async function roleOf({ endpoint }: MemberProcess): Promise<Role> {
+async function fetchRole({ endpoint }: MemberProcess): Promise<Role> {
   try {
-    const answer = await fetch(`http://${endpoint}/v3/maintenance/status`, {
+    const response = await fetch(`http://${endpoint}/v3/maintenance/status`, {
       method: 'POST',
       body: '{}',
       signal: AbortSignal.timeout(1_000),
     });
-    const { header, leader = '0' } = (await answer.json()) as { header: { member_id: string }; leader?: string };
+    const { header, leader = '0' } = (await response.json()) as { header: { member_id: string }; leader?: string };
     if (leader === '0') return 'leaderless';
     return leader === header.member_id ? 'leads' : 'follows';
   } catch {

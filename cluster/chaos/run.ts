@@ -1,25 +1,32 @@
 /**
- * One chaos run on real processes: faults strike one after the other while clients work. Then it checks that no acknowledged write is lost,
- * no kept lease is lost, no other lease ended early or too late, and all members have the same state. Bounded in rounds and time; ends its
- * processes by their ids.
+ * Runs one chaos test on real processes, injecting faults one at a time under load. It checks that no acknowledged write or renewed lease
+ * is lost, that no other lease expires early or late, and that all members have the same state.
  */
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Prng } from '../../src/base/prng.ts';
-import { ChangingCluster } from '../changing-cluster.ts';
-import { allReady } from '../cluster.ts';
-import { type ChaosFault, machine, strike } from './faults.ts';
-import { deadlineMs, judgePuts, judgeSilent, judgeStates, type LeaderChange, look } from './judging.ts';
-import { RoleWatch } from './roles.ts';
-import { mountSmall, unmount } from './small-disk.ts';
-import { clock, lagsOf, Steps, type Strike, type Timeline, Violations } from './timeline.ts';
-import { clientOf, insist, KeptLeases, KeyWatch, nowMs, PutStream, SilentLeases } from './workload.ts';
+import { allReady } from '../launcher/cluster.ts';
+import { DynamicCluster } from '../launcher/dynamic-cluster.ts';
+import { checkExpiries, checkLeasedKeys, checkPuts, checkStates, deadlineMs, type LeaderChange } from './checks.ts';
+import { type ChaosFault, injectFault, slowDiskEnv } from './faults.ts';
+import { RoleTracker } from './roles.ts';
+import { mountSmallDisk, unmount } from './small-disk.ts';
+import { expiryLags, type FaultEvent, formatClock, type Timeline, TimeSeries, Violations } from './timeline.ts';
+import {
+  createEtcd3Client,
+  ExpiringLeases,
+  KeyPoller,
+  nowMs,
+  PutStream,
+  RenewedLeases,
+  withRetries,
+} from './workload.ts';
 
 export interface ChaosOptions {
   readonly faults: readonly ChaosFault[];
-  /** Rounds of each fault, or how long they go on. */
+  /** The number of rounds per fault, or the total duration. */
   readonly lasts: { readonly rounds: number } | { readonly seconds: number };
   readonly keptLeases: number;
   readonly silentLeases: number;
@@ -30,20 +37,20 @@ export interface ChaosOptions {
   /** The members' settings. */
   readonly heartbeatMs?: number;
   readonly electionMs?: number;
-  readonly say: (line: string) => void;
-  /** Where the members' logs are kept if a promise is broken. */
+  readonly log: (line: string) => void;
+  /** The directory to which the members' logs are copied after a violation. */
   readonly logsTo?: string;
 }
 
 export interface ChaosReport {
-  /** With commas if there are several. */
+  /** A comma-separated list. */
   readonly fault: string;
   readonly seed: string;
   readonly rounds: number;
   readonly seconds: number;
   readonly renewals: number;
   readonly silentEnded: number;
-  /** The latest end of an unrenewed lease, in ms after its deadline and beyond what leader changes allow. */
+  /** The worst expiry lag of an unrenewed lease, beyond the allowance for leader changes. */
   readonly worstLagMs: number;
   readonly putsAcknowledged: number;
   readonly putsUnknown: number;
@@ -56,7 +63,7 @@ export interface ChaosReport {
 
 /** The member whose disk is filled up. */
 const smallName = 'n3';
-/** Where machines are cut off, members had better meet without a proxy, which takes connections for them. */
+/** The faults that need proxies. Other runs avoid them, because a proxy accepts connections even for a partitioned host. */
 const proxiedFaults: readonly ChaosFault[] = ['cut', 'drop', 'far'];
 /** Puts that were checked are deleted, and their history need not fill the quota. */
 const memberFlags = ['--auto-compaction-mode=revision', '--auto-compaction-retention=1000'];
@@ -64,118 +71,126 @@ const memberFlags = ['--auto-compaction-mode=revision', '--auto-compaction-reten
 export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
   const dataDirs = mkdtempSync(join(tmpdir(), 'leasehold-chaos-'));
   const small = join(dataDirs, smallName);
-  const why = options.faults.includes('full-disk') ? mountSmall(small) : undefined;
-  const isMounted = options.faults.includes('full-disk') && why === undefined;
+  const reason = options.faults.includes('full-disk') ? mountSmallDisk(small) : undefined;
+  const isMounted = options.faults.includes('full-disk') && reason === undefined;
   const clean = (): void => {
     if (isMounted) unmount(small);
     rmSync(dataDirs, { recursive: true, force: true });
   };
   process.once('exit', clean);
-  if (why !== undefined) options.say(`full-disk is left out: ${why}`);
+  if (reason !== undefined) options.log(`full-disk is left out: ${reason}`);
   const faults = options.faults.filter((fault) => fault !== 'full-disk' || isMounted);
   try {
-    if (faults.length === 0) throw new Error(`no fault is left: ${why}`);
-    return await runOn({ ...options, faults }, dataDirs);
+    if (faults.length === 0) throw new Error(`no fault is left: ${reason}`);
+    return await runInDirectory({ ...options, faults }, dataDirs);
   } finally {
     process.off('exit', clean);
     clean();
   }
 }
 
-async function runOn(options: ChaosOptions, dataDirs: string): Promise<ChaosReport> {
-  const { say, seed, heartbeatMs = 100, electionMs = 1_000 } = options;
+async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<ChaosReport> {
+  const { log, seed, heartbeatMs = 100, electionMs = 1_000 } = options;
   const flags = [...memberFlags, `--heartbeat-interval=${heartbeatMs}`, `--election-timeout=${electionMs}`];
   const proxied = options.faults.some((fault) => proxiedFaults.includes(fault));
-  const cluster = await ChangingCluster.start({ proxied, flags, strange: machine, dataDirs });
-  const client = clientOf(cluster.first.endpoints);
+  const cluster = await DynamicCluster.start({ proxied, flags, faultEnv: slowDiskEnv, dataDirs });
+  const client = createEtcd3Client(cluster.initial.endpoints);
   const kill = (): void => {
     for (const member of cluster.members) member.signal('SIGKILL');
   };
   process.once('exit', kill);
   try {
-    const { silentTtlSecondsMin: least, silentTtlSecondsMax: most } = options;
+    const { silentTtlSecondsMin: ttlMin, silentTtlSecondsMax: ttlMax } = options;
     const ttls = new Prng(seed, 'ttls');
-    const kept = new KeptLeases();
-    const silent = new SilentLeases(client, options.silentLeases, () => ttls.between(least, most));
-    await kept.start(client, options.keptLeases, options.keptTtlSeconds);
+    const renewed = new RenewedLeases();
+    const expiring = new ExpiringLeases(client, options.silentLeases, () => ttls.between(ttlMin, ttlMax));
+    await renewed.start(client, options.keptLeases, options.keptTtlSeconds);
 
     const startedMs = nowMs();
     const violations = new Violations(startedMs);
-    const latencies = new Steps();
+    const latencies = new TimeSeries();
     const puts = new PutStream((atMs, tookMs) => latencies.add(atMs - startedMs, tookMs));
-    const roles = new RoleWatch(startedMs, cluster.members);
-    const watch = new KeyWatch(client, 'leased/', (keys, sentMs, receivedMs) =>
-      look(keys, sentMs, receivedMs, kept, silent, violations),
+    const roles = new RoleTracker(startedMs, cluster.members);
+    const watch = new KeyPoller(client, 'leased/', (keys, sentMs, receivedMs) =>
+      checkLeasedKeys(keys, sentMs, receivedMs, renewed, expiring, violations),
     );
-    // The first leases may end before the last ones are granted, so the watch is there before.
-    await silent.start().catch(async (error: unknown) => {
+    // The poller starts first, because the first leases may expire before the last ones are granted.
+    await expiring.start().catch(async (error: unknown) => {
       await Promise.all([watch.stop(), roles.stop()]);
       throw error;
     });
-    say(`${kept.keys.length} leases kept alive, ${silent.leases.length} that nobody renews`);
+    log(`${renewed.keys.length} leases kept alive, ${expiring.leases.length} that nobody renews`);
     puts.start(client, 8);
 
     const changes: LeaderChange[] = [];
-    const strikes: Strike[] = [];
+    const strikes: FaultEvent[] = [];
     let worstLagMs = 0;
-    const blow = async (step: () => Promise<unknown>): Promise<void> => {
+    const disrupt = async (step: () => Promise<unknown>): Promise<void> => {
       const atMs = puts.mark();
       await step();
       changes.push({ atMs, leaderlessMs: (await puts.afterMark()) - atMs, electionMs });
     };
-    const round = async (fault: ChaosFault, chance: Prng): Promise<Strike> => {
+    const round = async (fault: ChaosFault, prng: Prng): Promise<FaultEvent> => {
       const fromMs = nowMs() - startedMs;
       const before = changes.length;
-      const hurt = await strike(fault, { cluster, silent, puts, chance, electionMs, small: smallName, blow });
+      const hurt = await injectFault(fault, {
+        cluster,
+        expiring,
+        puts,
+        prng,
+        electionMs,
+        smallDiskMember: smallName,
+        disrupt,
+      });
       const toMs = nowMs() - startedMs;
       await allReady(cluster.members, 30_000);
       const ended = await puts.nextBatch();
-      await insist(() => judgePuts(client, ended, violations));
-      await insist(() => client.delete().prefix(ended.prefix).exec());
+      await withRetries(() => checkPuts(client, ended, violations));
+      await withRetries(() => client.delete().prefix(ended.prefix).exec());
       const awayMs = Math.max(...changes.slice(before).map(({ leaderlessMs }) => leaderlessMs));
       return { fault, hurt, fromMs, toMs, awayMs };
     };
     const settle = async (): Promise<void> => {
-      await silent.stop();
-      say(`no more faults; ${silent.open.length} leases have yet to end`);
-      const endMs = Math.max(0, ...silent.open.map((lease) => deadlineMs(lease, changes))) + 1_000;
-      while (silent.open.length > 0 && nowMs() < endMs) await pause(100);
+      await expiring.stop();
+      log(`no more faults; ${expiring.open.length} leases have yet to expire`);
+      const endMs = Math.max(0, ...expiring.open.map((lease) => deadlineMs(lease, changes))) + 1_000;
+      while (expiring.open.length > 0 && nowMs() < endMs) await pause(100);
       await puts.stop();
       await watch.stop();
-      worstLagMs = judgeSilent(silent, changes, violations);
-      await judgePuts(client, puts, violations);
-      await judgeStates(cluster.members, violations);
+      worstLagMs = checkExpiries(expiring, changes, violations);
+      await checkPuts(client, puts, violations);
+      await checkStates(cluster.members, violations);
     };
     try {
-      for await (const strike of rounds(options, round)) strikes.push(strike);
+      for await (const event of rounds(options, round)) strikes.push(event);
       await settle();
     } catch (error) {
       violations.push(`V1: the run stopped: ${error instanceof Error ? error.message : error}`);
-      for (const { name, exits } of cluster.members) say(`${name} exits: ${exits.join(', ') || 'none'}`);
+      for (const { name, exits } of cluster.members) log(`${name} exits: ${exits.join(', ') || 'none'}`);
     }
-    await Promise.all([silent.stop(), puts.stop(), watch.stop()]);
-    for (const loss of kept.losses) violations.push(`kept lease lost: ${loss}`);
-    kept.release();
-    if (violations.all.length > 0) keepLogs(cluster, options);
-    const away = strikes.map(({ awayMs }) => awayMs).sort((a, b) => a - b);
+    await Promise.all([expiring.stop(), puts.stop(), watch.stop()]);
+    for (const loss of renewed.losses) violations.push(`kept lease lost: ${loss}`);
+    renewed.release();
+    if (violations.all.length > 0) saveLogs(cluster, options);
+    const outagesMs = strikes.map(({ awayMs }) => awayMs).sort((a, b) => a - b);
     return {
       fault: options.faults.join(','),
       seed: `0x${seed.toString(16)}`,
       rounds: strikes.length,
       seconds: (nowMs() - startedMs) / 1_000,
-      renewals: kept.renewals,
-      silentEnded: silent.leases.length - silent.open.length,
+      renewals: renewed.renewals,
+      silentEnded: expiring.leases.length - expiring.open.length,
       worstLagMs,
       putsAcknowledged: puts.count,
       putsUnknown: puts.unknown,
-      cutRenewalsAcknowledged: silent.renewals,
-      unavailableMs: { median: away[Math.floor(away.length / 2)] ?? 0, max: away.at(-1) ?? 0 },
+      cutRenewalsAcknowledged: expiring.renewals,
+      unavailableMs: { median: outagesMs[Math.floor(outagesMs.length / 2)] ?? 0, max: outagesMs.at(-1) ?? 0 },
       violations: violations.all.map(({ text }) => text),
       timeline: {
         strikes,
         members: await roles.stop(),
         puts: latencies.all(),
-        lags: lagsOf(silent.leases, startedMs),
+        lags: expiryLags(expiring.leases, startedMs),
         violations: violations.all,
       },
     };
@@ -186,31 +201,32 @@ async function runOn(options: ChaosOptions, dataDirs: string): Promise<ChaosRepo
   }
 }
 
-/** One round after the other, until their number or time is reached; says how each went. */
+/** Runs and logs rounds until the round or time limit is reached. */
 async function* rounds(
-  { faults, lasts, seed, say }: ChaosOptions,
-  round: (fault: ChaosFault, chance: Prng) => Promise<Strike>,
-): AsyncGenerator<Strike> {
-  const chance = new Prng(seed, 'chaos');
+  { faults, lasts, seed, log }: ChaosOptions,
+  round: (fault: ChaosFault, prng: Prng) => Promise<FaultEvent>,
+): AsyncGenerator<FaultEvent> {
+  const prng = new Prng(seed, 'chaos');
   const count = 'rounds' in lasts ? lasts.rounds * faults.length : Number.POSITIVE_INFINITY;
   const forMs = 'seconds' in lasts ? 1_000 * lasts.seconds : Number.POSITIVE_INFINITY;
   const startedMs = nowMs();
   let left: ChaosFault[] = [];
   for (let done = 1; done <= count && nowMs() - startedMs < forMs; done++) {
-    await pause(chance.between(500, 2_500));
+    await pause(prng.between(500, 2_500));
     if (left.length === 0) left = [...faults];
-    const fault = left.splice(chance.below(left.length), 1)[0] as ChaosFault;
-    const strike = await round(fault, chance.fork(fault));
-    const at = 'rounds' in lasts ? `round ${done}/${count}` : `${clock(nowMs() - startedMs)} of ${clock(forMs)}`;
-    say(`${at}: ${fault} of ${strike.hurt}; writes again after ${strike.awayMs.toFixed(0)} ms`);
-    yield strike;
+    const fault = left.splice(prng.below(left.length), 1)[0] as ChaosFault;
+    const event = await round(fault, prng.fork(fault));
+    const at =
+      'rounds' in lasts ? `round ${done}/${count}` : `${formatClock(nowMs() - startedMs)} of ${formatClock(forMs)}`;
+    log(`${at}: ${fault} of ${event.hurt}; writes again after ${event.awayMs.toFixed(0)} ms`);
+    yield event;
   }
 }
 
-function keepLogs(cluster: ChangingCluster, { logsTo, say }: ChaosOptions): void {
+function saveLogs(cluster: DynamicCluster, { logsTo, log }: ChaosOptions): void {
   if (logsTo === undefined) return;
   mkdirSync(logsTo, { recursive: true });
   for (const { name, logFile } of cluster.members)
     if (existsSync(logFile)) copyFileSync(logFile, join(logsTo, `${name}.log`));
-  say(`the members' logs are in ${logsTo}`);
+  log(`the members' logs are in ${logsTo}`);
 }

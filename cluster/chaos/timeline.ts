@@ -1,12 +1,12 @@
-/** What a chaos run sees over time: faults, who leads, how long puts take, how late leases end. Times are ms since its start. */
+/** The time series of a chaos run: faults, member roles, put latency and expiry lag. Times are in ms since the start of the run. */
 
 import { median, quantile } from '../../src/base/quantile.ts';
-import { nowMs, type SilentLease } from './workload.ts';
+import { type ExpiringLease, nowMs } from './workload.ts';
 
-/** One fault, from the blow to the repair. */
-export interface Strike {
+/** One fault, from its injection until it is undone. */
+export interface FaultEvent {
   readonly fault: string;
-  /** Whom, in words: a member's name, or `all`. */
+  /** The affected member's name, or `all`. */
   readonly hurt: string;
   readonly fromMs: number;
   readonly toMs: number;
@@ -14,7 +14,7 @@ export interface Strike {
   readonly awayMs: number;
 }
 
-/** What a member says of itself; `silent` if it does not answer. */
+/** The role that a member reports, or `silent` if it does not respond. */
 export type Role = 'leads' | 'follows' | 'leaderless' | 'silent';
 
 export interface Span {
@@ -24,59 +24,59 @@ export interface Span {
 }
 
 /** The values of one second. */
-export interface Step {
+export interface Sample {
   readonly atMs: number;
   readonly count: number;
   readonly median: number;
   readonly most: number;
 }
 
-export interface Found {
+export interface Violation {
   readonly atMs: number;
   readonly text: string;
 }
 
 export interface Timeline {
-  readonly strikes: readonly Strike[];
+  readonly strikes: readonly FaultEvent[];
   readonly members: readonly { readonly name: string; readonly spans: readonly Span[] }[];
   /** Milliseconds until a put was acknowledged. */
-  readonly puts: readonly Step[];
-  /** Milliseconds between the end of a lease's TTL and that of its key. */
-  readonly lags: readonly Step[];
-  readonly violations: readonly Found[];
+  readonly puts: readonly Sample[];
+  /** Milliseconds from the end of a lease's TTL to the deletion of its key. */
+  readonly lags: readonly Sample[];
+  readonly violations: readonly Violation[];
 }
 
-const stepMs = 1_000;
+const sampleMs = 1_000;
 
-/** Sums up values by the second. They must come in the order of their times. */
-export class Steps {
-  readonly #steps: Step[] = [];
+/** Aggregates values per second. They must be added in time order. */
+export class TimeSeries {
+  readonly #samples: Sample[] = [];
   #atMs = 0;
   #values: number[] = [];
 
   add(atMs: number, value: number): void {
-    const startMs = Math.floor(atMs / stepMs) * stepMs;
+    const startMs = Math.floor(atMs / sampleMs) * sampleMs;
     if (startMs !== this.#atMs) this.#close();
     this.#atMs = startMs;
     this.#values.push(value);
   }
 
-  all(): readonly Step[] {
+  all(): readonly Sample[] {
     this.#close();
-    return this.#steps;
+    return this.#samples;
   }
 
   #close(): void {
     const values = this.#values;
     if (values.length > 0)
-      this.#steps.push({ atMs: this.#atMs, count: values.length, median: median(values), most: quantile(values, 1) });
+      this.#samples.push({ atMs: this.#atMs, count: values.length, median: median(values), most: quantile(values, 1) });
     this.#values = [];
   }
 }
 
-/** Violations with the time of the first sight of each. */
+/** Collects distinct violations with the time at which each was first seen. */
 export class Violations {
-  readonly all: Found[] = [];
+  readonly all: Violation[] = [];
   readonly #startedMs: number;
   readonly #known = new Set<string>();
 
@@ -91,11 +91,13 @@ export class Violations {
   }
 }
 
-/** How late leases ended that were never renewed. */
-export function lagsOf(leases: readonly SilentLease[], startedMs: number): readonly Step[] {
-  const lags = new Steps();
-  const ended = leases.flatMap(({ endedMs, renewedMs, thereMs, ttlSeconds }) =>
-    endedMs === undefined || renewedMs > thereMs ? [] : [{ endedMs, lateMs: endedMs - renewedMs - 1_000 * ttlSeconds }],
+/** Returns the expiry lag of the leases that were never renewed. */
+export function expiryLags(leases: readonly ExpiringLease[], startedMs: number): readonly Sample[] {
+  const lags = new TimeSeries();
+  const ended = leases.flatMap(({ expiredMs, renewedMs, visibleMs, ttlSeconds }) =>
+    expiredMs === undefined || renewedMs > visibleMs
+      ? []
+      : [{ endedMs: expiredMs, lateMs: expiredMs - renewedMs - 1_000 * ttlSeconds }],
   );
   for (const { endedMs, lateMs } of ended.sort((a, b) => a.endedMs - b.endedMs))
     lags.add(endedMs - startedMs, Math.max(0, lateMs));
@@ -103,7 +105,7 @@ export function lagsOf(leases: readonly SilentLease[], startedMs: number): reado
 }
 
 /** Minutes and seconds: `1:05`. */
-export function clock(ms: number): string {
+export function formatClock(ms: number): string {
   const seconds = Math.round(ms / 1_000);
   return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
 }

@@ -7,8 +7,8 @@ import { Etcd3, type Lease } from 'etcd3';
 
 export const nowMs = (): number => performance.now();
 
-/** Leases with one key each, renewed by etcd3's own timers. None may ever end. */
-export class KeptLeases {
+/** Leases with one key each, renewed by etcd3's own timers. None may ever expire. */
+export class RenewedLeases {
   readonly keys: string[] = [];
   readonly losses: string[] = [];
   renewals = 0;
@@ -20,7 +20,7 @@ export class KeptLeases {
       const key = `leased/kept/${i}`;
       lease.on('keepaliveSucceeded', () => this.renewals++);
       lease.on('lost', (error) => this.losses.push(`${key} at ${nowMs().toFixed(0)}: ${error.message}`));
-      await insist(() => lease.put(key).value('x').exec());
+      await withRetries(() => lease.put(key).value('x').exec());
       this.#leases.push(lease);
       this.keys.push(key);
     });
@@ -32,40 +32,40 @@ export class KeptLeases {
 }
 
 /** A lease without automatic renewal. */
-export interface SilentLease {
+export interface ExpiringLease {
   readonly key: string;
   readonly id: string;
   readonly ttlSeconds: number;
   readonly sentMs: number;
-  /** Once its grant and put are done: from here until the lease ends, every read sees its key. */
-  readonly thereMs: number;
-  floorMs: number;
-  /** When the latest renewal, or else the grant, was answered. */
+  /** When the grant and the put had completed. Every later read sees the key until the lease expires. */
+  readonly visibleMs: number;
+  earliestExpiryMs: number;
+  /** When the latest renewal, or else the grant, was acknowledged. */
   renewedMs: number;
-  endedMs: number | undefined;
+  expiredMs: number | undefined;
 }
 
-/** Leases without renewal, with one key each. New ones replace those that end, so that every fault meets the same number. */
-export class SilentLeases {
-  readonly leases: SilentLease[] = [];
-  /** Successful ones through members that were cut off. */
+/** Unrenewed leases with one key each. Expired ones are replaced, so that their number is the same for every fault. */
+export class ExpiringLeases {
+  readonly leases: ExpiringLease[] = [];
+  /** The number of successful renewals through partitioned members. */
   renewals = 0;
   readonly #client: Etcd3;
   readonly #count: number;
-  readonly #ttlSecondsOf: () => number;
+  readonly #nextTtlSeconds: () => number;
   #granted = 0;
   #running = true;
   #loop: Promise<void> = Promise.resolve();
 
-  constructor(client: Etcd3, count: number, ttlSecondsOf: () => number) {
+  constructor(client: Etcd3, count: number, nextTtlSeconds: () => number) {
     this.#client = client;
     this.#count = count;
-    this.#ttlSecondsOf = ttlSecondsOf;
+    this.#nextTtlSeconds = nextTtlSeconds;
   }
 
   /** Resolves when all leases exist for the first time. */
   async start(): Promise<void> {
-    await inParallel(this.#count, 50, () => insist(() => this.#grant()));
+    await inParallel(this.#count, 50, () => withRetries(() => this.#grant()));
     this.#loop = this.#replace();
   }
 
@@ -75,8 +75,8 @@ export class SilentLeases {
     await this.#loop;
   }
 
-  get open(): SilentLease[] {
-    return this.leases.filter((lease) => lease.endedMs === undefined);
+  get open(): ExpiringLease[] {
+    return this.leases.filter((lease) => lease.expiredMs === undefined);
   }
 
   async #replace(): Promise<void> {
@@ -90,14 +90,23 @@ export class SilentLeases {
 
   async #grant(): Promise<void> {
     const key = `leased/silent/${this.#granted++}`;
-    const ttlSeconds = this.#ttlSecondsOf();
+    const ttlSeconds = this.#nextTtlSeconds();
     const sentMs = nowMs();
     const id = await this.#client.lease(ttlSeconds, { autoKeepAlive: false }).grant();
-    const answeredMs = nowMs();
+    const grantedMs = nowMs();
     await this.#client.put(key).value('x').lease(id).exec();
-    const floorMs = sentMs + 1_000 * ttlSeconds;
-    const thereMs = nowMs();
-    this.leases.push({ key, id, ttlSeconds, sentMs, thereMs, floorMs, renewedMs: answeredMs, endedMs: undefined });
+    const earliestExpiryMs = sentMs + 1_000 * ttlSeconds;
+    const visibleMs = nowMs();
+    this.leases.push({
+      key,
+      id,
+      ttlSeconds,
+      sentMs,
+      visibleMs,
+      earliestExpiryMs,
+      renewedMs: grantedMs,
+      expiredMs: undefined,
+    });
   }
 }
 
@@ -110,14 +119,14 @@ export interface PutBatch {
 /** Puts unique keys, in order on each of several lanes. */
 export class PutStream implements PutBatch {
   readonly prefix = 'put/';
-  /** Those of batches that `nextBatch` did not take. */
+  /** The acknowledged keys that `nextBatch` has not returned yet. */
   acknowledged: string[] = [];
-  /** Number of all that were acknowledged. */
+  /** The total number of acknowledged puts. */
   count = 0;
   unknown = 0;
-  readonly #told: (atMs: number, tookMs: number) => void;
+  readonly #onAcknowledged: (atMs: number, tookMs: number) => void;
   #batch = 0;
-  /** By lane: the batch of the put on its way. */
+  /** The batch of each lane's put in flight. */
   readonly #sending: number[] = [];
   #lastMs = nowMs();
   #longestMs = 0;
@@ -126,12 +135,11 @@ export class PutStream implements PutBatch {
   #running = true;
   #lanes: Promise<void>[] = [];
 
-  /** `told`: called for each acknowledgement. */
-  constructor(told: (atMs: number, tookMs: number) => void = () => undefined) {
-    this.#told = told;
+  constructor(onAcknowledged: (atMs: number, tookMs: number) => void = () => undefined) {
+    this.#onAcknowledged = onAcknowledged;
   }
 
-  /** Begins another batch, and returns the last one when none of its puts is on its way. */
+  /** Starts a new batch, and returns the previous one once none of its puts is in flight. */
   async nextBatch(): Promise<PutBatch> {
     const prefix = `${this.prefix}${this.#batch++}/`;
     while (this.#sending.some((batch) => batch < this.#batch)) await pause(5);
@@ -140,18 +148,20 @@ export class PutStream implements PutBatch {
     return { prefix, acknowledged };
   }
 
-  /** From now on `afterMark` is when the first put *sent* after this call was acknowledged: one already on its way proves nothing. */
+  /** Marks the current time for `afterMark`, and returns it. */
   mark(): number {
     this.#markMs = nowMs();
     this.#afterMark = undefined;
     return this.#markMs;
   }
 
-  /** Waits for that acknowledgement. */
-  async afterMark(limitMs = 60_000): Promise<number> {
-    const endMs = nowMs() + limitMs;
+  /**
+   * Resolves with the time at which the first put *sent* after `mark` was acknowledged. A put that was already in flight proves nothing.
+   */
+  async afterMark(timeoutMs = 60_000): Promise<number> {
+    const endMs = nowMs() + timeoutMs;
     while (this.#afterMark === undefined) {
-      if (nowMs() > endMs) throw new Error(`no write succeeded for ${limitMs} ms`);
+      if (nowMs() > endMs) throw new Error(`no write succeeded for ${timeoutMs} ms`);
       await pause(5);
     }
     return this.#afterMark;
@@ -185,7 +195,7 @@ export class PutStream implements PutBatch {
         this.count++;
         this.#longestMs = Math.max(this.#longestMs, nowMs() - this.#lastMs);
         this.#lastMs = nowMs();
-        this.#told(this.#lastMs, this.#lastMs - sentMs);
+        this.#onAcknowledged(this.#lastMs, this.#lastMs - sentMs);
         if (sentMs > this.#markMs) this.#afterMark ??= nowMs();
       } catch {
         this.unknown++;
@@ -197,13 +207,13 @@ export class PutStream implements PutBatch {
 }
 
 /**
- * Reads all keys of a prefix repeatedly, linearizably. A key missing from an answer had ended before the answer came; one that is in it had
- * not ended when the read was sent.
+ * Polls all keys under a prefix with linearizable reads. A missing key was deleted before the response arrived, and a returned key was not
+ * yet deleted when the request was sent.
  */
-export class KeyWatch {
+export class KeyPoller {
   readonly #client: Etcd3;
   readonly #prefix: string;
-  readonly #seen: (keys: ReadonlySet<string>, sentMs: number, receivedMs: number) => void;
+  readonly #onRead: (keys: ReadonlySet<string>, sentMs: number, receivedMs: number) => void;
   #running = true;
   readonly #loop: Promise<void>;
   reads = 0;
@@ -211,11 +221,11 @@ export class KeyWatch {
   constructor(
     client: Etcd3,
     prefix: string,
-    seen: (keys: ReadonlySet<string>, sentMs: number, receivedMs: number) => void,
+    onRead: (keys: ReadonlySet<string>, sentMs: number, receivedMs: number) => void,
   ) {
     this.#client = client;
     this.#prefix = prefix;
-    this.#seen = seen;
+    this.#onRead = onRead;
     this.#loop = this.#run();
   }
 
@@ -230,7 +240,7 @@ export class KeyWatch {
       try {
         const keys = await this.#client.getAll().prefix(this.#prefix).keys();
         this.reads++;
-        this.#seen(new Set(keys), sentMs, nowMs());
+        this.#onRead(new Set(keys), sentMs, nowMs());
       } catch {
         // A failed read proves nothing; the next one follows.
       }
@@ -239,8 +249,8 @@ export class KeyWatch {
   }
 }
 
-/** A client on `endpoints` that quickly moves on from a silent member. */
-export function clientOf(endpoints: readonly string[]): Etcd3 {
+/** Creates a client that quickly fails over from an unresponsive member. */
+export function createEtcd3Client(endpoints: readonly string[]): Etcd3 {
   return new Etcd3({
     hosts: [...endpoints],
     dialTimeout: 2_000,
@@ -249,14 +259,14 @@ export function clientOf(endpoints: readonly string[]): Etcd3 {
 }
 
 /** For set-up steps: retries until success, a limited number of times. */
-export async function insist<T>(step: () => PromiseLike<T>, tries = 150): Promise<T> {
-  const seen = new Set<string>();
+export async function withRetries<T>(step: () => PromiseLike<T>, tries = 150): Promise<T> {
+  const errors = new Set<string>();
   for (let left = tries; ; left--) {
     try {
       return await step();
     } catch (error) {
-      seen.add(String(error));
-      if (left <= 1) throw new Error(`gave up after ${tries} tries: ${[...seen].join(' | ')}`);
+      errors.add(String(error));
+      if (left <= 1) throw new Error(`gave up after ${tries} tries: ${[...errors].join(' | ')}`);
       await pause(100);
     }
   }

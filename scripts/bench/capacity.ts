@@ -1,13 +1,13 @@
 /** Memory, idle CPU and restart time of a cluster that is empty, holds many leases, or holds many keys. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ProcessCluster } from '../../cluster/cluster.ts';
-import { metric } from '../../cluster/member-process.ts';
-import { retry } from '../../cluster/poll.ts';
-import { onLeasehold } from './clusters.ts';
-import { mustAsk } from './load/ask.ts';
+import type { ProcessCluster } from '../../cluster/launcher/cluster.ts';
+import { metric } from '../../cluster/launcher/member-process.ts';
+import { retry } from '../../cluster/launcher/poll.ts';
+import { withLeasehold } from './clusters.ts';
+import { callOrThrow } from './load/calls.ts';
 import { Connection } from './load/connection.ts';
 import { paths, requests } from './load/messages.ts';
-import { callAll } from './load/prepared.ts';
+import { callAll } from './load/prepare.ts';
 import { type Benchmark, select } from './options.ts';
 import { cpuSeconds, residentMib } from './process-stats.ts';
 import { progress, type Row, table } from './report.ts';
@@ -24,7 +24,7 @@ export const capacity: Benchmark = {
     const states = { empty: { leases: 0, keys: 0 }, leases: { leases, keys: 0 }, keys: { leases: 0, keys } };
     const rows: Row[] = [];
     for (const name of select(['empty', 'leases', 'keys'], only))
-      rows.push(await onLeasehold(3, (cluster) => measure(cluster, states[name].leases, states[name].keys, millis)));
+      rows.push(await withLeasehold(3, (cluster) => measure(cluster, states[name].leases, states[name].keys, millis)));
     return table(
       ['Leases', 'Keys', 'Memory per member, MiB', 'Idle CPU per member, %', 'Restart of all members, s'],
       rows,
@@ -36,7 +36,7 @@ async function measure(cluster: ProcessCluster, leases: number, keys: number, id
   const { members } = cluster;
   const leader = await cluster.leader();
   progress(`creating ${leases} leases and ${keys} keys`);
-  await connected(leader.endpoint, (connection) => fill(connection, leases, keys));
+  await withConnection(leader.endpoint, (connection) => fill(connection, leases, keys));
   // Lets the members finish their backend writes.
   await sleep(idleMs);
   const pids = members.map(({ pid }) => pid);
@@ -49,7 +49,7 @@ async function measure(cluster: ProcessCluster, leases: number, keys: number, id
   const startMs = performance.now();
   for (const member of members) member.start();
   const tryGrant = (): Promise<unknown> =>
-    connected(leader.endpoint, (connection) => mustAsk(connection, paths.grant, grant));
+    withConnection(leader.endpoint, (connection) => callOrThrow(connection, paths.grant, grant));
   await retry(tryGrant, restartTimeoutMs);
   const restartSeconds = (performance.now() - startMs) / 1_000;
   if (((await metric(leader, 'lease_active')) ?? 0) <= leases) throw new Error('leases were lost in the restart');
@@ -69,7 +69,7 @@ async function fill(connection: Connection, leases: number, keys: number): Promi
   if (keys > 0) await callAll([connection], paths.txn, txn, Math.ceil(keys / putsPerTxn));
 }
 
-function connected<T>(endpoint: string, work: (connection: Connection) => Promise<T>): Promise<T> {
+function withConnection<T>(endpoint: string, work: (connection: Connection) => Promise<T>): Promise<T> {
   const connection = new Connection(endpoint);
   return connection.ready.then(() => work(connection)).finally(() => connection.close());
 }

@@ -1,10 +1,10 @@
 /** Starts the two clusters to compare in the same way: three members on free loopback ports, with data under the same temporary folder. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { ProcessCluster } from '../../cluster/cluster.ts';
-import { metric } from '../../cluster/member-process.ts';
+import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
+import { metric } from '../../cluster/launcher/member-process.ts';
 import { EtcdCluster } from '../../test/support/etcd-cluster.ts';
 import type { Target } from './options.ts';
-import { whileRunning } from './while-running.ts';
+import { withClusters } from './with-clusters.ts';
 
 export interface Cluster {
   readonly endpoints: readonly string[];
@@ -34,23 +34,23 @@ async function start(target: Target): Promise<Cluster> {
 export type Clusters = ReadonlyMap<Target, Cluster>;
 
 /** Starts new clusters, and stops them after the work, also on Ctrl-C. */
-export function onFreshClusters<T>(targets: readonly Target[], work: (clusters: Clusters) => Promise<T>): Promise<T> {
+export function withFreshClusters<T>(targets: readonly Target[], work: (clusters: Clusters) => Promise<T>): Promise<T> {
   const starts = targets.map((target) => () => start(target));
-  return whileRunning(starts, (...clusters) =>
-    work(new Map(targets.map((target, at) => [target, clusters[at] as Cluster]))),
+  return withClusters(starts, (...clusters) =>
+    work(new Map(targets.map((target, index) => [target, clusters[index] as Cluster]))),
   );
 }
 
 /** Runs `work` on a new leasehold cluster. */
-export function onLeasehold<T>(members: number, work: (cluster: ProcessCluster) => Promise<T>): Promise<T> {
-  return whileRunning([() => ProcessCluster.start({ members, proxied: false, flags })], async (cluster) => {
+export function withLeasehold<T>(members: number, work: (cluster: ProcessCluster) => Promise<T>): Promise<T> {
+  return withClusters([() => ProcessCluster.start({ members, proxied: false, flags })], async (cluster) => {
     await cluster.ready();
     return work(cluster);
   });
 }
 
 /** The endpoint of the member that reports itself as leader. */
-export async function leaderOf({ endpoints }: Cluster): Promise<string> {
+export async function findLeader({ endpoints }: Cluster): Promise<string> {
   for (let tries = 0; tries < leaderTriesMax; tries++) {
     for (const endpoint of endpoints) if ((await metric({ endpoint }, 'etcd_server_is_leader')) === 1) return endpoint;
     await pause(25);

@@ -2,7 +2,7 @@
 import { Client, type ClientOptions, type Held, type LockOptions } from '../../src/client/client.ts';
 import { type Clock, sleep } from '../../src/client/clock.ts';
 import type { Connect } from '../../src/client/transport/channel.ts';
-import { readAnswer } from '../../src/client/watch/causes.ts';
+import { decodeWatchResponse } from '../../src/client/watch/causes.ts';
 
 const name = 'bench/waiters';
 
@@ -31,7 +31,7 @@ type Connection = ClientOptions & { readonly connect: Connect; readonly clock: C
 export async function trafficPerHandOff(connection: Connection, workload: Workload, count: number): Promise<Traffic> {
   const { clock } = connection;
   const traffic = { calls: 0, watches: 0, events: 0 };
-  await using client = new Client({ ...connection, timeout: '1m', connect: counted(connection.connect, traffic) });
+  await using client = new Client({ ...connection, timeout: '1m', connect: countTraffic(connection.connect, traffic) });
   await using session = await client.session({ ttl: '5m' });
   const gate = await client.lock(name, { session });
   let releases = Promise.resolve();
@@ -52,9 +52,9 @@ export async function trafficPerHandOff(connection: Connection, workload: Worklo
   return { calls: traffic.calls / count, watches: traffic.watches / count, events: traffic.events / count };
 }
 
-function counted(connect: Connect, traffic: Traffic): Connect {
+function countTraffic(connect: Connect, traffic: Traffic): Connect {
   const countResponse = (bytes: Uint8Array): void => {
-    const { created, events } = readAnswer(bytes);
+    const { created, events } = decodeWatchResponse(bytes);
     traffic.watches += Number(created);
     traffic.events += events.length;
   };

@@ -1,15 +1,15 @@
 /**
- * Many leases, each with a key, expire together: measures how late each ends, and checks that none is early. A lease is due its TTL after
- * its last renewal was *answered*; it would be early within its TTL of the *sending*.
+ * Measures the expiry delay when many leases, each with a key, are due together. The delay counts from one TTL after the last renewal's
+ * response. A lease is early if it expires within one TTL of the request.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { ProcessCluster } from '../../cluster/cluster.ts';
+import type { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { median, quantile } from '../../src/base/quantile.ts';
-import { onLeasehold } from './clusters.ts';
-import { Listening } from './load/ask.ts';
+import { withLeasehold } from './clusters.ts';
+import { StreamCall } from './load/calls.ts';
 import { Connection } from './load/connection.ts';
-import { deletedKeys, grantedId, paths, requests } from './load/messages.ts';
-import { callAll } from './load/prepared.ts';
+import { forEachDeletedKey, grantedId, paths, requests } from './load/messages.ts';
+import { callAll } from './load/prepare.ts';
 import { renewAll } from './mass-renewals.ts';
 import type { Benchmark } from './options.ts';
 import { progress, table } from './report.ts';
@@ -25,7 +25,7 @@ export const massExpiry: Benchmark = {
   summary: 'expiry delay when many leases, each with a key, expire together',
   defaults: { leases: 100_000, ttl: 20 },
   async run({ leases, ttl }) {
-    const lags = await onLeasehold(3, (cluster) => expireTogether(cluster, leases, ttl));
+    const lags = await withLeasehold(3, (cluster) => expireTogether(cluster, leases, ttl));
     return table(
       ['Leases', 'Median delay, ms', 'Longest delay, ms', 'Expired early'],
       [[leases, lags.lateMsMedian, lags.lateMsMax, lags.early]],
@@ -39,46 +39,48 @@ export async function expireTogether(cluster: ProcessCluster, leases: number, tt
     (_, n) => new Connection(cluster.endpoints[n % cluster.endpoints.length] as string),
   );
   const sentMs = new Float64Array(leases);
-  const answeredMs = new Float64Array(leases);
-  const goneMs = new Float64Array(leases);
+  const receivedMs = new Float64Array(leases);
+  const deletedMs = new Float64Array(leases);
   try {
     await Promise.all(connections.map(({ ready }) => ready));
     const grant = (n: number): Buffer => requests.grantAs(ttlSeconds, firstId + n);
-    await callAll(connections, paths.grant, grant, leases, (...answer) => grantedId(...answer) !== undefined);
+    await callAll(connections, paths.grant, grant, leases, (...response) => grantedId(...response) !== undefined);
     const key = (n: number): Buffer => Buffer.from(`${keyPrefix}${n}`, 'latin1');
     await callAll(connections, paths.put, (n) => requests.putAs(key(n), value, firstId + n), leases);
     progress(`granted ${leases} leases with a key each`);
 
     let left = leases;
-    await deletesSeen(connections[0] as Connection, (n, ms) => {
-      if (goneMs[n] !== 0) throw new Error(`the key of lease ${n} was deleted twice`);
-      goneMs[n] = ms;
+    await watchDeletes(connections[0] as Connection, (n, ms) => {
+      if (deletedMs[n] !== 0) throw new Error(`the key of lease ${n} was deleted twice`);
+      deletedMs[n] = ms;
       left--;
     });
-    const renewSeconds = await renewAll(connections, firstId, sentMs, answeredMs);
+    const renewSeconds = await renewAll(connections, firstId, sentMs, receivedMs);
     if (left !== leases) throw new Error('leases ended before they were renewed: use a longer --ttl');
     progress(`renewed all in ${renewSeconds.toFixed(1)} s; waiting for ${ttlSeconds} s`);
 
-    const giveUpMs = performance.now() + ttlSeconds * 1_000 + 300_000;
-    while (left > 0 && performance.now() < giveUpMs) {
+    const deadlineMs = performance.now() + ttlSeconds * 1_000 + 300_000;
+    while (left > 0 && performance.now() < deadlineMs) {
       await pause(100);
       progress(`${left} leases left`, left === 0);
     }
     if (left > 0) throw new Error(`${left} leases did not expire`);
-    return lags(sentMs, answeredMs, goneMs, ttlSeconds * 1_000);
+    return lags(sentMs, receivedMs, deletedMs, ttlSeconds * 1_000);
   } finally {
     for (const connection of connections) connection.close();
   }
 }
 
 /** Watches the prefix; resolves when the watcher is created. */
-function deletesSeen(connection: Connection, seen: (n: number, ms: number) => void): Promise<void> {
+function watchDeletes(connection: Connection, onDelete: (n: number, ms: number) => void): Promise<void> {
   return new Promise((resolve, reject) => {
-    const heard = (bytes: Buffer, from: number, to: number, nowMs: number): void => {
-      const isThere = deletedKeys(bytes, from, to, (key) => seen(Number(key.slice(keyPrefix.length)), nowMs));
-      if (isThere) resolve();
+    const onMessage = (bytes: Buffer, from: number, to: number, nowMs: number): void => {
+      const isCreated = forEachDeletedKey(bytes, from, to, (key) =>
+        onDelete(Number(key.slice(keyPrefix.length)), nowMs),
+      );
+      if (isCreated) resolve();
     };
-    const stream = new Listening(connection, heard, (text) => reject(new Error(`the watch ended: ${text}`)));
+    const stream = new StreamCall(connection, onMessage, (text) => reject(new Error(`the watch ended: ${text}`)));
     connection.open(paths.watch, stream);
     connection.send(stream, requests.watch(Buffer.from(keyPrefix), Buffer.from(keyPrefix.replace(/\/$/, '0'))));
     connection.flush();
@@ -91,14 +93,14 @@ interface Lags {
   readonly lateMsMax: number;
 }
 
-/** How long after its due time each lease ended. */
-function lags(sent: Float64Array, answered: Float64Array, gone: Float64Array, ttlMs: number): Lags {
+/** Computes how long after its deadline each lease expired. */
+function lags(sent: Float64Array, received: Float64Array, deleted: Float64Array, ttlMs: number): Lags {
   const late: number[] = [];
   let early = 0;
-  for (let n = 0; n < gone.length; n++) {
-    const goneMs = gone[n] as number;
-    if (goneMs < (sent[n] as number) + ttlMs) early++;
-    late.push(goneMs - (answered[n] as number) - ttlMs);
+  for (let n = 0; n < deleted.length; n++) {
+    const deletedMs = deleted[n] as number;
+    if (deletedMs < (sent[n] as number) + ttlMs) early++;
+    late.push(deletedMs - (received[n] as number) - ttlMs);
   }
   return { early, lateMsMedian: median(late), lateMsMax: quantile(late, 1) };
 }

@@ -1,16 +1,16 @@
-/** Renews many leases once each, on a few streams with many pending requests, and records when each was sent and answered. */
+/** Renews many leases once each, pipelined on a few streams, and records the time of each request and response. */
 import { Call, type Connection } from './load/connection.ts';
-import { hasTimeLeft, paths, renewedId, requests } from './load/messages.ts';
+import { hasPositiveTtl, paths, renewedId, requests } from './load/messages.ts';
 
 const streams = 16;
 const window = 64;
 
-/** Ids count up from `firstId`, one per entry of the columns. Returns the seconds it took; rejects if a lease is gone. */
+/** Ids count up from `firstId`, one per array element. Returns the elapsed seconds, and rejects if a lease has expired. */
 export async function renewAll(
   connections: readonly Connection[],
   firstId: number,
   sentMs: Float64Array,
-  answeredMs: Float64Array,
+  receivedMs: Float64Array,
 ): Promise<number> {
   const startMs = performance.now();
   let next = 0;
@@ -19,27 +19,27 @@ export async function renewAll(
     const connection = connections[at % connections.length] as Connection;
     return new Promise<void>((resolve, reject) => {
       const done = (problem: string): void => (problem === '' ? resolve() : reject(new Error(problem)));
-      new Renewing(connection, { firstId, sentMs, answeredMs, take, done }).start();
+      new RenewalStream(connection, { firstId, sentMs, receivedMs, take, done }).start();
     });
   });
   await Promise.all(all);
-  if (answeredMs.some((ms) => ms === 0)) throw new Error('a renewal was not answered');
+  if (receivedMs.some((ms) => ms === 0)) throw new Error('a renewal was not answered');
   return (performance.now() - startMs) / 1_000;
 }
 
 interface Renewals {
   readonly firstId: number;
   readonly sentMs: Float64Array;
-  readonly answeredMs: Float64Array;
+  readonly receivedMs: Float64Array;
   /** Number of the next lease to renew. */
   take(): number | undefined;
   done(problem: string): void;
 }
 
-class Renewing extends Call {
+class RenewalStream extends Call {
   readonly #connection: Connection;
   readonly #renewals: Renewals;
-  #onTheWay = 0;
+  #inFlight = 0;
 
   constructor(connection: Connection, renewals: Renewals) {
     super();
@@ -50,29 +50,29 @@ class Renewing extends Call {
   start(): void {
     this.#connection.open(paths.keepAlive, this);
     for (let n = 0; n < window; n++) this.#send();
-    if (this.#onTheWay === 0) this.#connection.send(this, undefined, true);
+    if (this.#inFlight === 0) this.#connection.send(this, undefined, true);
     this.#connection.flush();
   }
 
-  /** Matches answers by id, as etcd's own client does. */
+  /** Matches responses by id, as etcd's own client does. */
   message(bytes: Buffer, from: number, to: number): void {
-    const { firstId, answeredMs, done } = this.#renewals;
+    const { firstId, receivedMs, done } = this.#renewals;
     const n = renewedId(bytes, from, to) - firstId;
-    if (!hasTimeLeft(bytes, from, to)) done(`lease ${n} was gone when it was renewed`);
-    answeredMs[n] = this.#connection.nowMs;
-    this.#onTheWay--;
+    if (!hasPositiveTtl(bytes, from, to)) done(`lease ${n} was gone when it was renewed`);
+    receivedMs[n] = this.#connection.nowMs;
+    this.#inFlight--;
     this.#send();
-    if (this.#onTheWay === 0) this.#connection.send(this, undefined, true);
+    if (this.#inFlight === 0) this.#connection.send(this, undefined, true);
   }
 
   ended(code: number, text: string): void {
-    this.#renewals.done(code === 0 && this.#onTheWay === 0 ? '' : `renewals ended: ${code} ${text}`);
+    this.#renewals.done(code === 0 && this.#inFlight === 0 ? '' : `renewals ended: ${code} ${text}`);
   }
 
   #send(): void {
     const n = this.#renewals.take();
     if (n === undefined) return;
-    this.#onTheWay++;
+    this.#inFlight++;
     this.#renewals.sentMs[n] = performance.now();
     this.#connection.send(this, requests.keepAliveAs(this.#renewals.firstId + n));
   }

@@ -1,7 +1,7 @@
 /** `npm run bench -- waiters`: checks that the calls per hand-off of a lock do not grow with the number of waiters. */
 import { systemClock } from '../../src/client/clock.ts';
 import { grpcConnect } from '../../src/client/transport/grpc-channel.ts';
-import { onLeasehold } from './clusters.ts';
+import { withLeasehold } from './clusters.ts';
 import { trafficPerHandOff, workloads } from './hand-offs.ts';
 import type { Benchmark } from './options.ts';
 import { progress, type Row, table } from './report.ts';
@@ -10,7 +10,7 @@ export const waiters: Benchmark = {
   summary: 'requests, watches and events per lock hand-off with 100 and 1,000 waiters',
   defaults: { endpoint: '' },
   run: ({ endpoint }) =>
-    endpoint === '' ? onLeasehold(1, ({ endpoints }) => measure(endpoints)) : measure([endpoint]),
+    endpoint === '' ? withLeasehold(1, ({ endpoints }) => measure(endpoints)) : measure([endpoint]),
 };
 
 async function measure(endpoints: readonly string[]): Promise<string> {

@@ -1,8 +1,8 @@
 /** A program that runs while checks are made. Its output goes to the log. */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { until } from './checks.ts';
+import { killOnExit } from './child-processes.ts';
 import type { Log } from './client.ts';
-import { owned } from './owned.ts';
-import { until } from './tell.ts';
 
 export class Background {
   readonly exited: Promise<unknown>;
@@ -10,7 +10,7 @@ export class Background {
   #stdout = '';
 
   constructor([program = '', ...args]: readonly string[], log: Log) {
-    const child = owned(spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] }));
+    const child = killOnExit(spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] }));
     this.#child = child;
     this.exited = new Promise((resolve) => child.once('close', resolve));
     child.on('error', (error) => log(`${error.message}\n`));

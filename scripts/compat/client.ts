@@ -1,6 +1,6 @@
 /** The common interface of everything that `npm run compat` runs, and of its results. */
 import type { Cluster } from './cluster.ts';
-import type { Guard } from './guard.ts';
+import type { Security } from './credentials.ts';
 
 /** A public client, program or suite. */
 export interface Client {
@@ -12,9 +12,9 @@ export interface Client {
   readonly what: string;
   /** Number of new members: three by default; 0 for suites that start their own with the cluster's `server`. */
   readonly members?: number;
-  /** What its members ask of clients; by default nothing. */
-  readonly guard?: Guard;
-  /** Fetches and builds it, once for all runs. Throws `Lacking` if that is impossible here. */
+  /** The credentials that the cluster requires of clients; none by default. */
+  readonly security?: Security;
+  /** Fetches and builds the client, or reuses a cached build. Throws `MissingPrerequisite` if that is impossible here. */
   prepare(): Promise<Run>;
 }
 
@@ -27,11 +27,11 @@ export interface Check {
   /** The reason, if it failed. */
   readonly failed?: string;
   /** Observed result, which must be the same on etcd. */
-  readonly saw?: string;
+  readonly observed?: string;
 }
 
 /** Accepts whole or partial lines; each client has a file per side. */
 export type Log = (text: string) => void;
 
-/** The client is unavailable here; the text says why. Counts as skipped, not as failed. */
-export class Lacking extends Error {}
+/** The client cannot be built or run on this machine. It counts as skipped, not as failed. */
+export class MissingPrerequisite extends Error {}

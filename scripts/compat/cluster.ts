@@ -6,12 +6,12 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { clientTarget, freeLayout, memberFlagsOf, type Place } from '../../cluster/layout.ts';
-import { commandOn } from '../../cluster/machines.ts';
-import { metric, page } from '../../cluster/member-process.ts';
-import { ask } from './gateway.ts';
-import { type Guard, Guarded } from './guard.ts';
-import { owned } from './owned.ts';
+import { buildMemberFlags, clientTarget, freeLayout, type MemberSpec } from '../../cluster/launcher/layout.ts';
+import { fetchPage, metric } from '../../cluster/launcher/member-process.ts';
+import { inNamespace } from '../../cluster/launcher/namespaces.ts';
+import { killOnExit } from './child-processes.ts';
+import { Credentials, type Security } from './credentials.ts';
+import { postJson } from './gateway.ts';
 
 /** The system to run: a command that takes etcd's flags. */
 export interface Server {
@@ -27,8 +27,8 @@ export class Cluster {
   readonly endpoints: readonly string[];
   readonly folder: string;
   /** Certificates and users, if clients need them. */
-  readonly guarded: Guarded | undefined;
-  readonly #places: readonly Place[];
+  readonly credentials: Credentials | undefined;
+  readonly #layout: readonly MemberSpec[];
   readonly #flags: readonly (readonly string[])[];
   readonly #processes: (ChildProcess | undefined)[] = [];
   /** Index of the member that `killLeader` killed. */
@@ -36,35 +36,40 @@ export class Cluster {
 
   private constructor(
     server: Server,
-    { folder, guarded }: Pick<Cluster, 'folder' | 'guarded'>,
-    places: readonly Place[],
+    { folder, credentials }: Pick<Cluster, 'folder' | 'credentials'>,
+    layout: readonly MemberSpec[],
     flags: readonly (readonly string[])[],
   ) {
     this.server = server;
     this.folder = folder;
-    this.endpoints = places.map(clientTarget);
-    this.#places = places;
-    this.guarded = guarded;
+    this.endpoints = layout.map(clientTarget);
+    this.#layout = layout;
+    this.credentials = credentials;
     this.#flags = flags;
   }
 
-  /** Resolves when all members serve. Without `guard` they let everybody in. */
-  static async start(server: Server, members = 3, guard?: Guard, extraFlags: readonly string[] = []): Promise<Cluster> {
+  /** Resolves when all members serve. Without `security` they accept any client. */
+  static async start(
+    server: Server,
+    members = 3,
+    security?: Security,
+    extraFlags: readonly string[] = [],
+  ): Promise<Cluster> {
     const folder = mkdtempSync(join(tmpdir(), 'compat-'));
-    const places = await freeLayout(members, folder);
-    const names = places.map(({ name }) => name);
-    const guarded = guard === undefined ? undefined : new Guarded(folder, names, guard);
-    const scheme = guard === undefined ? 'http' : 'https';
-    const flags = places.map((place) => [
-      ...memberFlagsOf(place, places, { token: folder, scheme }),
-      ...(guarded?.flagsOf(place.name) ?? []),
+    const layout = await freeLayout(members, folder);
+    const names = layout.map(({ name }) => name);
+    const credentials = security === undefined ? undefined : new Credentials(folder, names, security);
+    const scheme = security === undefined ? 'http' : 'https';
+    const flags = layout.map((member) => [
+      ...buildMemberFlags(member, layout, { token: folder, scheme }),
+      ...(credentials?.memberFlags(member.name) ?? []),
       ...extraFlags,
     ]);
-    const cluster = new Cluster(server, { folder, guarded }, places, flags);
+    const cluster = new Cluster(server, { folder, credentials }, layout, flags);
     try {
       for (const i of cluster.endpoints.keys()) cluster.#start(i);
-      for (const i of cluster.endpoints.keys()) await cluster.#serves(i);
-      await guarded?.addUsers(cluster.endpoints[0] as string);
+      for (const i of cluster.endpoints.keys()) await cluster.#waitUntilHealthy(i);
+      await credentials?.addUsers(cluster.endpoints[0] as string);
     } catch (error) {
       await cluster.stop();
       throw error;
@@ -72,11 +77,11 @@ export class Cluster {
     return cluster;
   }
 
-  /** Resolves when each member stores data in the format of its own version. etcd begins with that of 3.5, and follows seconds later. */
-  async versionsKnown(): Promise<void> {
+  /** Resolves when each member's storage version equals its own version. etcd starts with 3.5 and upgrades a few seconds later. */
+  async waitForStorageVersion(): Promise<void> {
     const endMs = performance.now() + startMsMax;
     for (const i of this.endpoints.keys())
-      while (!(await this.#storesAsItself(i))) {
+      while (!(await this.#hasCurrentStorageVersion(i))) {
         if (performance.now() > endMs)
           throw new Error(`${this.server.name} keeps an old storage version:\n${this.logTails()}`);
         await pause(50);
@@ -84,10 +89,10 @@ export class Cluster {
   }
 
   /** The ports, files and process ID of a running member. */
-  member(index: number): Place & { readonly pid: number } {
+  member(index: number): MemberSpec & { readonly pid: number } {
     const pid = this.#processes[index]?.pid;
     if (pid === undefined) throw new Error(`member ${index + 1} of ${this.server.name} is not running`);
-    return { ...(this.#places[index] as Place), pid };
+    return { ...(this.#layout[index] as MemberSpec), pid };
   }
 
   /** Sends SIGKILL, as when a machine fails. */
@@ -101,7 +106,7 @@ export class Cluster {
   async restartKilled(): Promise<void> {
     if (this.#killed === undefined) return;
     this.#start(this.#killed);
-    await this.#serves(this.#killed);
+    await this.#waitUntilHealthy(this.#killed);
     this.#killed = undefined;
   }
 
@@ -119,8 +124,10 @@ export class Cluster {
 
   #start(member: number): void {
     const log = openSync(join(this.folder, `n${member + 1}.log`), 'a');
-    const [program = '', ...args] = commandOn(`n${member + 1}`, this.server.command);
-    const child = owned(spawn(program, [...args, ...(this.#flags[member] ?? [])], { stdio: ['ignore', log, log] }));
+    const [program = '', ...args] = inNamespace(`n${member + 1}`, this.server.command);
+    const child = killOnExit(
+      spawn(program, [...args, ...(this.#flags[member] ?? [])], { stdio: ['ignore', log, log] }),
+    );
     child.on('error', () => {});
     closeSync(log);
     this.#processes[member] = child;
@@ -130,12 +137,12 @@ export class Cluster {
     const child = this.#processes[member];
     this.#processes[member] = undefined;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    const gone = new Promise((resolve) => child.once('exit', resolve));
+    const exited = new Promise((resolve) => child.once('exit', resolve));
     child.kill('SIGKILL');
-    await gone;
+    await exited;
   }
 
-  async #serves(member: number): Promise<void> {
+  async #waitUntilHealthy(member: number): Promise<void> {
     const endMs = performance.now() + startMsMax;
     while (!(await this.#isHealthy(member))) {
       const child = this.#processes[member];
@@ -146,12 +153,12 @@ export class Cluster {
   }
 
   async #isHealthy(member: number): Promise<boolean> {
-    const answer = await page(this.#asked(member), 'health');
-    return (await answer?.text().catch(() => ''))?.includes('"health":"true"') === true;
+    const response = await fetchPage(this.#target(member), 'health');
+    return (await response?.text().catch(() => ''))?.includes('"health":"true"') === true;
   }
 
-  async #storesAsItself(member: number): Promise<boolean> {
-    const status = await ask([this.endpoints[member] as string], 'maintenance/status', {}).catch(() => ({}));
+  async #hasCurrentStorageVersion(member: number): Promise<boolean> {
+    const status = await postJson([this.endpoints[member] as string], 'maintenance/status', {}).catch(() => ({}));
     const { version, storageVersion } = status as Readonly<Record<string, unknown>>;
     const series = (text: unknown): string => String(text).split('.', 2).join('.');
     return version !== undefined && series(version) === series(storageVersion);
@@ -161,14 +168,14 @@ export class Cluster {
   async leader(): Promise<number> {
     for (let tries = 0; tries < 400; tries++) {
       for (const i of this.endpoints.keys())
-        if ((await metric(this.#asked(i), 'etcd_server_is_leader')) === 1) return i;
+        if ((await metric(this.#target(i), 'etcd_server_is_leader')) === 1) return i;
       await pause(50);
     }
     throw new Error(`${this.server.name} has no leader`);
   }
 
-  #asked(member: number): Parameters<typeof page>[0] {
-    return { endpoint: this.endpoints[member] as string, tls: this.guarded?.certificate.pem };
+  #target(member: number): Parameters<typeof fetchPage>[0] {
+    return { endpoint: this.endpoints[member] as string, tls: this.credentials?.certificate.pem };
   }
 
   #log(member: number): string {

@@ -5,22 +5,22 @@ export const gaps: readonly Gap[] = [
   {
     client: /^etcd-tests/,
     check: /^TestAuthority\/.*unixs:/,
-    reason: 'a socket of the same machine has no TLS',
+    reason: 'Unix sockets do not support TLS',
   },
   {
     client: /^etcd-tests/,
     check: /^TestAuthority\//,
-    reason: "it reads what Go's HTTP/2 library logs in an etcd",
+    reason: "the test reads the log of Go's HTTP/2 library",
   },
   {
     client: /^etcd-tests/,
     check: /^TestMemberAdd\/.*StrictReconfigCheck\/NoWaitForQuorum\//,
-    reason: 'members are added as soon as a majority answers, and not five seconds later',
+    reason: 'members are added as soon as a majority responds, not five seconds later',
   },
   {
     client: /^tls-curl/,
-    check: /^stranger v3\/auth\/status/,
-    reason: 'it needs no token, so none is looked at',
+    check: /^invalid-token v3\/auth\/status/,
+    reason: 'the method requires no token, so the token is not checked',
   },
   {
     client: /^h2spec/,

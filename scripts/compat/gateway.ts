@@ -1,23 +1,23 @@
 /** Requests to the JSON gateway. */
 
-/** Calls the JSON gateway of any member that answers. */
-export async function ask(
+/** Posts to the JSON gateway of each endpoint until one succeeds. */
+export async function postJson(
   endpoints: readonly string[],
   path: string,
   body: unknown,
 ): Promise<Readonly<Record<string, unknown>>> {
-  let why = '';
+  let lastError = '';
   for (const endpoint of endpoints) {
     try {
-      const asked = { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(10_000) };
-      const answer = await fetch(`http://${endpoint}/v3/${path}`, asked);
-      if (answer.ok) return (await answer.json()) as Readonly<Record<string, unknown>>;
-      why = await answer.text();
+      const init = { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(10_000) };
+      const response = await fetch(`http://${endpoint}/v3/${path}`, init);
+      if (response.ok) return (await response.json()) as Readonly<Record<string, unknown>>;
+      lastError = await response.text();
     } catch (error) {
-      why = String(error);
+      lastError = String(error);
     }
   }
-  throw new Error(`${path}: ${why}`);
+  throw new Error(`${path}: ${lastError}`);
 }
 
 export function base64(text: string): string {

@@ -2,11 +2,11 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { goEnvironment } from '../go-environment.ts';
-import { made, step } from './workshop.ts';
+import { cachedBuild, runCommand } from './build-cache.ts';
 
 export interface GoModule {
   /** Modules to fetch, with versions. */
-  readonly wants: readonly string[];
+  readonly requires: readonly string[];
   /** Source files of this project to compile with them. */
   readonly sources?: readonly string[];
   /** Import paths to replace for this version. */
@@ -21,21 +21,21 @@ const env = goEnvironment(process.env, '-mod=mod');
 
 /** Runs a Go command and returns its output. */
 export function go(cwd: string, ...args: readonly string[]): Promise<string> {
-  return step('go', args, { cwd, env });
+  return runCommand('go', args, { cwd, env });
 }
 
 /** The folder with the module's programs. */
 export function goPrograms(name: string, module: GoModule): Promise<string> {
-  const { wants, sources = [], renamed = [], programs, tests } = module;
-  const how = tests === undefined ? ['build'] : ['test', '-c', '-vet=off', `-tags=${tests.tags}`];
+  const { requires, sources = [], renamed = [], programs, tests } = module;
+  const buildArgs = tests === undefined ? ['build'] : ['test', '-c', '-vet=off', `-tags=${tests.tags}`];
   const texts = sources.map((file) =>
     renamed.reduce((text, [from, to]) => text.replaceAll(`"${from}`, `"${to}`), readFileSync(file, 'utf8')),
   );
-  return made(name, [...wants, ...texts, JSON.stringify(programs), ...how], async (folder) => {
+  return cachedBuild(name, [...requires, ...texts, JSON.stringify(programs), ...buildArgs], async (folder) => {
     await go(folder, 'mod', 'init', 'compat');
     for (const [i, text] of texts.entries()) writeFileSync(join(folder, basename(sources[i] ?? '')), text);
-    await go(folder, 'get', ...wants);
-    for (const [program, source] of Object.entries(programs)) await go(folder, ...how, '-o', program, source);
+    await go(folder, 'get', ...requires);
+    for (const [program, source] of Object.entries(programs)) await go(folder, ...buildArgs, '-o', program, source);
   });
 }
 

@@ -26,33 +26,33 @@ export function runGoTests({ program, cwd, args, env = {} }: GoTests, log: Log):
   return new Promise((resolve) => {
     child.on('error', (error) => resolve([{ name: 'starts', failed: error.message }]));
     child.on('close', (code, signal) => {
-      const checks = checksOf(out);
-      const isToldBy = checks.some(({ failed }) => failed !== undefined);
+      const checks = parseGoTestOutput(out);
+      const hasFailure = checks.some(({ failed }) => failed !== undefined);
       resolve(
-        code === 0 || isToldBy ? checks : [...checks, { name: 'runs to its end', failed: `exit ${code ?? signal}` }],
+        code === 0 || hasFailure ? checks : [...checks, { name: 'runs to its end', failed: `exit ${code ?? signal}` }],
       );
     });
   });
 }
 
-export function checksOf(out: string): readonly Check[] {
+export function parseGoTestOutput(out: string): readonly Check[] {
   const ends = [...out.matchAll(/^ *--- (PASS|FAIL|SKIP): (\S+)/gm)].map(([, end, name = '']) => ({ end, name }));
-  const isWhole = (name: string): boolean => !ends.some((other) => other.name.startsWith(`${name}/`));
+  const isLeaf = (name: string): boolean => !ends.some((other) => other.name.startsWith(`${name}/`));
   return ends
-    .filter(({ end, name }) => end !== 'SKIP' && isWhole(name))
-    .map(({ end, name }) => (end === 'PASS' ? { name } : { name, failed: reasonOf(out, name) }));
+    .filter(({ end, name }) => end !== 'SKIP' && isLeaf(name))
+    .map(({ end, name }) => (end === 'PASS' ? { name } : { name, failed: failureReason(out, name) }));
 }
 
 /** The first assertion of a failed test, or its last line. */
-function reasonOf(out: string, name: string): string {
-  const own: string[] = [];
+function failureReason(out: string, name: string): string {
+  const testLines: string[] = [];
   let current = '';
   for (const line of out.split('\n')) {
     const mark = /^=== \w+ +(\S+)$/.exec(line);
     if (mark !== null) current = mark[1] ?? '';
-    else if (current === name && !/^ *--- /.test(line)) own.push(line.trim());
+    else if (current === name && !/^ *--- /.test(line)) testLines.push(line.trim());
   }
-  const at = own.findIndex((line) => /^Error: /.test(line));
-  const said = at < 0 ? own.filter((line) => line !== '').slice(-1) : own.slice(at, at + 3);
-  return said.join(' ').replace(/\s+/g, ' ').slice(0, 300) || 'it says nothing';
+  const at = testLines.findIndex((line) => /^Error: /.test(line));
+  const excerpt = at < 0 ? testLines.filter((line) => line !== '').slice(-1) : testLines.slice(at, at + 3);
+  return excerpt.join(' ').replace(/\s+/g, ' ').slice(0, 300) || 'no output';
 }

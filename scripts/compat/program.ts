@@ -1,28 +1,28 @@
 /**
- * Runs a program that uses a cluster and reports in lines with tab-separated fields: `passed CHECK SAW`, `failed CHECK WHY`, and `ask
- * WHAT`, a request that is carried out and answered with a line.
+ * Runs a test program against a cluster. The program prints tab-separated lines: `passed CHECK RESULT`, `failed CHECK REASON`, or `ask
+ * ACTION`. The runner performs the action and acknowledges it with a line on the program's stdin.
  */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import { killOnExit } from './child-processes.ts';
 import type { Check, Log } from './client.ts';
 import type { Cluster } from './cluster.ts';
-import { owned } from './owned.ts';
 
 export interface Program {
   readonly command: readonly [string, ...string[]];
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
-  readonly limitMs?: number;
+  readonly timeoutMs?: number;
 }
 
 /** Passes the endpoints, separated by commas, as the last argument. */
 export async function runProgram(program: Program, cluster: Cluster, log: Log): Promise<readonly Check[]> {
-  const { command, cwd, env = process.env, limitMs = 300_000 } = program;
+  const { command, cwd, env = process.env, timeoutMs = 300_000 } = program;
   const [file, ...args] = command;
-  const child = owned(
-    spawn(file, [...args, cluster.endpoints.join(',')], { cwd, env: { ...env, ...cluster.guarded?.variables } }),
+  const child = killOnExit(
+    spawn(file, [...args, cluster.endpoints.join(',')], { cwd, env: { ...env, ...cluster.credentials?.variables } }),
   );
-  const limit = setTimeout(() => child.kill('SIGKILL'), limitMs);
+  const limit = setTimeout(() => child.kill('SIGKILL'), timeoutMs);
   const ended = new Promise<string>((resolve) => {
     child.once('error', (error) => resolve(error.message));
     child.once('close', (code, signal) => resolve(code === 0 ? '' : `it ended with ${signal ?? code}`));
@@ -34,10 +34,10 @@ export async function runProgram(program: Program, cluster: Cluster, log: Log): 
     for await (const line of createInterface({ input: child.stdout })) {
       log(`${line}\n`);
       const [kind, name = '', rest = ''] = line.split('\t');
-      if (kind === 'passed') checks.push({ name, saw: rest });
+      if (kind === 'passed') checks.push({ name, observed: rest });
       else if (kind === 'failed') checks.push({ name, failed: rest });
       else if (kind === 'ask') {
-        await asked(name, cluster);
+        await performAction(name, cluster);
         child.stdin.write('done\n');
       }
     }
@@ -50,8 +50,8 @@ export async function runProgram(program: Program, cluster: Cluster, log: Log): 
   }
 }
 
-async function asked(what: string, cluster: Cluster): Promise<void> {
-  if (what === 'kill the leader') await cluster.killLeader();
-  else if (what === 'start it again') await cluster.restartKilled();
-  else throw new Error(`a program asks to ${what}`);
+async function performAction(action: string, cluster: Cluster): Promise<void> {
+  if (action === 'kill the leader') await cluster.killLeader();
+  else if (action === 'start it again') await cluster.restartKilled();
+  else throw new Error(`unknown action: ${action}`);
 }

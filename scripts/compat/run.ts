@@ -2,9 +2,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { progress } from '../bench/report.ts';
-import { type Check, type Client, Lacking, type Run } from './client.ts';
+import { type Check, type Client, MissingPrerequisite, type Run } from './client.ts';
 import { Cluster, type Server } from './cluster.ts';
-import { type Gap, type Verdict, verdictOf } from './verdict.ts';
+import { compareChecks, type Gap, type Verdict } from './verdict.ts';
 
 /** One row of the table. */
 export interface Result {
@@ -30,13 +30,13 @@ export async function runClient(client: Client, sides: Sides, gaps: readonly Gap
   try {
     run = await client.prepare();
   } catch (error) {
-    if (!(error instanceof Lacking)) throw error;
+    if (!(error instanceof MissingPrerequisite)) throw error;
     progress(`${name}: skipped: ${error.message}`);
     return { ...about, skipped: error.message };
   }
   const ours = await runOn(sides.ours, client, run);
   const etcd = await runOn(sides.etcd, client, run);
-  const verdict = verdictOf(name, ours.checks, etcd.checks, gaps);
+  const verdict = compareChecks(name, ours.checks, etcd.checks, gaps);
   progress(
     `${name} ${version}: ${verdict.ours.passed} of ${verdict.ours.of}, etcd ${verdict.etcd.passed} of ${verdict.etcd.of}`,
   );
@@ -51,7 +51,7 @@ export async function runClient(client: Client, sides: Sides, gaps: readonly Gap
 async function runOn(server: Server, client: Client, run: Run): Promise<{ checks: readonly Check[]; text: string }> {
   progress(`${client.name} ${client.version}: on ${server.name}`, false);
   const printed: string[] = [];
-  const cluster = await Cluster.start(server, client.members, client.guard);
+  const cluster = await Cluster.start(server, client.members, client.security);
   let checks: readonly Check[];
   try {
     checks = await run(cluster, (text) => void printed.push(text));

@@ -2,16 +2,16 @@
 import type { Result } from './run.ts';
 import type { Side } from './verdict.ts';
 
-export const ways = ['simple', 'markdown', 'json'] as const;
-export type Way = (typeof ways)[number];
+export const outputFormats = ['simple', 'markdown', 'json'] as const;
+export type OutputFormat = (typeof outputFormats)[number];
 
 const titles = ['client', 'version', 'what it did', 'leasehold', 'etcd'] as const;
 
-export function printed(results: readonly Result[], way: Way): string {
-  if (way === 'json') return results.map((result) => `${JSON.stringify(result)}\n`).join('');
-  const rows = results.map(cellsOf);
-  const notes = results.flatMap(notesOf);
-  if (way === 'markdown') {
+export function formatResults(results: readonly Result[], format: OutputFormat): string {
+  if (format === 'json') return results.map((result) => `${JSON.stringify(result)}\n`).join('');
+  const rows = results.map(formatCells);
+  const notes = results.flatMap(formatNotes);
+  if (format === 'markdown') {
     const line = (cells: readonly string[]): string =>
       `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |\n`;
     const table = [titles, titles.map(() => '---'), ...rows].map(line).join('');
@@ -33,26 +33,26 @@ export function newFailures(results: readonly Result[]): number {
   return results.flatMap(({ verdict }) => verdict?.failures ?? []).filter(({ known }) => known === undefined).length;
 }
 
-function cellsOf({ client, version, what, verdict, skipped }: Result): readonly string[] {
+function formatCells({ client, version, what, verdict, skipped }: Result): readonly string[] {
   if (verdict === undefined) return [client, version, what, skipped === undefined ? '' : 'skipped', ''];
-  return [client, version, what, share(verdict.ours), share(verdict.etcd)];
+  return [client, version, what, formatRatio(verdict.ours), formatRatio(verdict.etcd)];
 }
 
-function share({ passed, of }: Side): string {
+function formatRatio({ passed, of }: Side): string {
   return `${passed} of ${of}`;
 }
 
-function notesOf({ client, verdict, skipped, outputs }: Result): readonly string[] {
+function formatNotes({ client, verdict, skipped, outputs }: Result): readonly string[] {
   if (skipped !== undefined) return [`skipped ${client}: ${skipped}`];
   const failures = verdict?.failures ?? [];
   const reasons = new Map<string, number>();
   for (const { known } of failures) if (known !== undefined) reasons.set(known, (reasons.get(known) ?? 0) + 1);
-  const silent = verdict === undefined ? 0 : verdict.etcd.of - verdict.etcd.passed;
+  const etcdFailures = verdict === undefined ? 0 : verdict.etcd.of - verdict.etcd.passed;
   return [
-    ...(silent === 0 ? [] : [`${client}: ${silent} fail on etcd too, and say nothing (outputs: ${outputs})`]),
+    ...(etcdFailures === 0 ? [] : [`${client}: ${etcdFailures} fail on etcd and are ignored (outputs: ${outputs})`]),
     ...failures
       .filter(({ known }) => known === undefined)
       .map(({ check, why }) => `FAIL ${client}: ${check}: ${why} (outputs: ${outputs})`),
-    ...[...reasons].map(([reason, count]) => `known of ${client}: ${count} fail, as ${reason}`),
+    ...[...reasons].map(([reason, count]) => `known gap in ${client}: ${count} fail because ${reason}`),
   ];
 }

@@ -28,7 +28,7 @@ export interface Verdict {
   readonly failures: readonly Failure[];
 }
 
-export function verdictOf(
+export function compareChecks(
   client: string,
   ours: readonly Check[],
   etcd: readonly Check[],
@@ -36,7 +36,7 @@ export function verdictOf(
 ): Verdict {
   const failures = etcd.flatMap((theirs): readonly Failure[] => {
     if (theirs.failed !== undefined) return [];
-    const why = failureOf(
+    const why = describeFailure(
       ours.find(({ name }) => name === theirs.name),
       theirs,
     );
@@ -59,11 +59,11 @@ export function verdictOf(
 }
 
 /** Undefined if the result is the same as on etcd. */
-function failureOf(ours: Check | undefined, theirs: Check): string | undefined {
+function describeFailure(ours: Check | undefined, theirs: Check): string | undefined {
   if (ours === undefined) return 'was not reached';
   if (ours.failed !== undefined) return ours.failed;
-  if (ours.saw === theirs.saw) return undefined;
-  return firstDifference(ours.saw ?? '', theirs.saw ?? '');
+  if (ours.observed === theirs.observed) return undefined;
+  return firstDifference(ours.observed ?? '', theirs.observed ?? '');
 }
 
 /** The first different lines, or parts between semicolons. */

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';
-import { readProtoFiles } from '../../src/wire/proto-files.ts';
+import { readProtoFiles } from '../../src/api/wire/schema/proto-files.ts';
 import { root } from '../steps.ts';
 import { code, paragraphs, prose, type Sections, table } from './markdown.ts';
 

@@ -1,6 +1,7 @@
 /** The error reference, from the server's error table and the client's mapping of it. */
-import { CallFailure, leaseError } from '../../src/client/errors.ts';
-import { codes, type ErrorName, errorTable } from '../../src/wire/errors.ts';
+
+import { codes, type ErrorName, errorTable } from '../../src/api/wire/errors.ts';
+import { CallFailure, toLeaseError } from '../../src/client/errors.ts';
 import { code, type Sections, table } from './markdown.ts';
 
 /** For messages that do not explain themselves. */
@@ -44,7 +45,7 @@ const remedies: Readonly<Partial<Record<ErrorName, string>>> = {
 
 export function errorSections(): Sections {
   const rows = [...errorTable()].map(([name, [status, message]]) => {
-    const inClient = leaseError(new CallFailure(codes[status], message, true), 'write');
+    const inClient = toLeaseError(new CallFailure(codes[status], message, true), 'write');
     return [code(message), `${status} (${codes[status]})`, code(inClient.code), remedies[name] ?? ''];
   });
   return { errors: table(['Message', 'gRPC code', 'Node.js code', 'Remedy'], rows) };

@@ -1,5 +1,5 @@
 /** The leasectl reference, from the command definitions. */
-import { groups } from '../../src/cli/commands.ts';
+import { groups } from '../../src/cli/command-table.ts';
 import type { Command } from '../../src/cli/context.ts';
 import { exitCodes } from '../../src/cli/exit.ts';
 import type { Flag } from '../../src/cli/flags.ts';
@@ -40,9 +40,9 @@ function describeCommand({ name, usage, summary, about = '', examples = [], flag
 }
 
 function flagTable(flags: readonly Flag[]): string {
-  const rows = flags.map(({ name, short, kind, fallback, summary }) => [
+  const rows = flags.map(({ name, short, kind, defaultValue, summary }) => [
     code(`${short === undefined ? '' : `-${short}, `}--${name}${kind === 'switch' ? '' : `=${kind.toUpperCase()}`}`),
-    ['0', '0s', 'false'].includes(fallback) ? '' : code(fallback),
+    ['0', '0s', 'false'].includes(defaultValue) ? '' : code(defaultValue),
     prose(summary),
   ]);
   return table(['Flag', 'Default', 'Description'], rows);

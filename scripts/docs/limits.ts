@@ -1,7 +1,8 @@
 /** The limits that clients can reach, with their values from the code. */
+
+import { type ErrorName, errorText } from '../../src/api/wire/errors.ts';
 import * as limits from '../../src/base/limits.ts';
-import { flagOf } from '../../src/ops/config-flags.ts';
-import { type ErrorName, errorText } from '../../src/wire/errors.ts';
+import { findFlag } from '../../src/ops/config/flags/flags.ts';
 import { code, type Sections, table } from './markdown.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
@@ -16,7 +17,7 @@ export function limitSections(): Sections {
   const rows = [
     [
       'Data size, with history (`--quota-backend-bytes`)',
-      size(Number(flagOf('quota-backend-bytes')?.fallback)),
+      size(Number(findFlag('quota-backend-bytes')?.defaultValue)),
       error('noSpace'),
     ],
     [
@@ -25,7 +26,7 @@ export function limitSections(): Sections {
       error('requestTooLarge'),
     ],
     ['Response to a read', size(limits.readBytesMax), error('answerTooLarge')],
-    ['Response to a write', size(limits.answerBytesMax), error('answerTooLarge')],
+    ['Response to a write', size(limits.responseBytesMax), error('answerTooLarge')],
     ['Operations in a transaction (`--max-txn-ops`)', count(limits.txnOpsMax), error('tooManyOps')],
     ['Nesting of transactions', count(limits.txnDepthMax), error('tooManyOps')],
     ['Leases', count(limits.leasesMax), error('noSpace')],
@@ -50,7 +51,7 @@ export function limitSections(): Sections {
     ],
     [
       'Stream resets per connection',
-      `${count(limits.callsGivenUpMax)}, plus ${count(limits.callsGivenUpPerSecondMax)} per second`,
+      `${count(limits.cancelledCallsMax)}, plus ${count(limits.cancelledCallsPerSecondMax)} per second`,
       'GOAWAY',
     ],
     ['gRPC request headers', size(limits.headerListBytesMax), '`ResourceExhausted`'],
@@ -60,7 +61,7 @@ export function limitSections(): Sections {
       `${error('tooManyRequests')}, from three quarters of it`,
     ],
     ['Unread responses in total', size(limits.unreadBytesMax), 'The connection with the most is closed'],
-    ['Time without reading a response', `${limits.answerStallMsMax / 1000} s`, error('answerNotTaken')],
+    ['Time without reading a response', `${limits.responseStallMsMax / 1000} s`, error('answerNotTaken')],
     ['Incomplete JSON request bodies (shared)', size(limits.jsonBodiesBytesMax), 'HTTP status 429'],
   ];
   return { limits: table(['Limit', 'Value', 'When exceeded'], rows) };

@@ -1,5 +1,5 @@
 /** The metrics reference, from a scrape of a real member, so that it covers metrics wherever they are registered. */
-import { ProcessCluster } from '../../cluster/cluster.ts';
+import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { code, prose, type Sections, table } from './markdown.ts';
 
 export async function metricSections(): Promise<Sections> {

@@ -1,7 +1,7 @@
 /** The server reference, from the flag tables and the programs' help. */
 import { execFileSync } from 'node:child_process';
-import { type MemberFlag, spellingsOf } from '../../src/ops/config-flag.ts';
-import { memberFlags } from '../../src/ops/config-flags.ts';
+import { type MemberFlag, namesAndAliases } from '../../src/ops/config/flags/definition.ts';
+import { memberFlags } from '../../src/ops/config/flags/flags.ts';
 import { root } from '../steps.ts';
 import { code, codeBlock, prose, type Sections, table } from './markdown.ts';
 
@@ -9,25 +9,25 @@ export function serverSections(): Sections {
   return {
     flags: table(['Flag and variable', 'Default', 'Description'], flagsWith('used').map(flagRow)),
     'ignored flags': tableByReason(flagsWith('silent', 'warned')),
-    'rejected flags': tableByReason(flagsWith('refused')),
+    'rejected flags': tableByReason(flagsWith('rejected')),
     restore: help('dist/bin/leasehold.js', 'restore'),
     launcher: help('dist/bin/cluster.js'),
   };
 }
 
-function flagsWith(...fates: readonly MemberFlag['fate'][]): readonly MemberFlag[] {
-  return memberFlags.filter(({ fate }) => fates.includes(fate));
+function flagsWith(...levels: readonly MemberFlag['support'][]): readonly MemberFlag[] {
+  return memberFlags.filter(({ support }) => levels.includes(support));
 }
 
-function flagRow({ name, older, fallback, text, own }: MemberFlag): readonly string[] {
+function flagRow({ name, alias, defaultValue, text, isExtension }: MemberFlag): readonly string[] {
   const variable = `LEASEHOLD_${name.toUpperCase().replaceAll('-', '_')}`;
-  const notes = `${own ? '. Not in etcd.' : ''}${older === undefined ? '' : `. Alias: --${older}.`}`;
-  return [`${code(`--${name}`)}<br>${code(variable)}`, code(fallback), prose(text + notes)];
+  const notes = `${isExtension ? '. Not in etcd.' : ''}${alias === undefined ? '' : `. Alias: --${alias}.`}`;
+  return [`${code(`--${name}`)}<br>${code(variable)}`, code(defaultValue), prose(text + notes)];
 }
 
 function tableByReason(flags: readonly MemberFlag[]): string {
   const rows = [...new Set(flags.map(({ text }) => text))].map((reason) => {
-    const names = flags.filter(({ text }) => text === reason).flatMap(spellingsOf);
+    const names = flags.filter(({ text }) => text === reason).flatMap(namesAndAliases);
     return [names.map((name) => code(`--${name}`)).join(', '), prose(reason)];
   });
   return table(['Flags', 'Reason'], rows);

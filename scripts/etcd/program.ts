@@ -1,6 +1,6 @@
 /**
- * The etcd for comparisons in tests and benchmarks: the newest release of a series, built once from the Go module proxy into
- * `.cache/etcd-…/`, or the one in `BENCH_ETCD`. Owns that folder.
+ * Provides the etcd that tests and benchmarks compare against: the one in `BENCH_ETCD`, or the latest release of a series, built once from
+ * the Go module proxy into `.cache/etcd-…/`.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
@@ -10,46 +10,48 @@ import { goEnvironment } from '../go-environment.ts';
 
 export interface Etcd {
   readonly program: string;
-  /** Its own version text, such as `3.7.4`. */
+  /** The version that it reports, such as `3.7.4`. */
   readonly version: string;
 }
 
-/** No etcd is available; the text gives the reason and the remedy. */
-export class NoEtcd extends Error {}
+/** The message gives the reason and the fix. */
+export class EtcdUnavailableError extends Error {}
 
 const series = '3.7';
-/** The programs, and their modules. */
-const parts = { etcd: 'server', etcdctl: 'etcdctl', etcdutl: 'etcdutl' } as const;
+/** The Go module of each program. */
+const modules = { etcd: 'server', etcdctl: 'etcdctl', etcdutl: 'etcdutl' } as const;
 /** Minimum version for etcd's modules. */
 const goMin = { major: 1, minor: 26 };
 /** The cache folder of this tree. */
-export const cacheHere: string = fileURLToPath(new URL('../../.cache', import.meta.url));
-/** Of one command of Go. Tests wait for the build, also while a proxy hangs. */
+export const cacheDir: string = fileURLToPath(new URL('../../.cache', import.meta.url));
+/** Timeout of one `go` command, so that a hanging proxy cannot block the tests forever. */
 const stepMsMax = 20 * 60_000;
 const variable = 'BENCH_ETCD';
-const otherwise = `or name an etcd of your own with ${variable}=path`;
+const alternative = `or use your own etcd with ${variable}=path`;
 
 /** Path of the built program under `cache`. */
-export function builtEtcd(cache: string): string {
+export function builtEtcdPath(cache: string): string {
   return join(cache, `etcd-${series}`, 'etcd');
 }
 
 /** `env` has `BENCH_ETCD` and the PATH to Go; `cache` is the parent of the build folder. */
 export function findEtcd(env: NodeJS.ProcessEnv, cache: string): Etcd {
-  const named = env[variable];
-  if (named !== undefined && named !== '') return { program: resolve(named), version: versionOf(resolve(named)) };
-  const program = builtEtcd(cache);
+  const override = env[variable];
+  if (override !== undefined && override !== '')
+    return { program: resolve(override), version: readVersion(resolve(override)) };
+  const program = builtEtcdPath(cache);
   const home = dirname(program);
-  if (!Object.keys(parts).every((name) => existsSync(join(home, name)))) build(home, env);
-  return { program, version: versionOf(program) };
+  if (!Object.keys(modules).every((name) => existsSync(join(home, name)))) build(home, env);
+  return { program, version: readVersion(program) };
 }
 
-function versionOf(program: string): string {
+function readVersion(program: string): string {
   // Later code starts it by name.
-  if (basename(program) !== 'etcd') throw new NoEtcd(`${program}: a program that is called etcd is wanted`);
+  if (basename(program) !== 'etcd') throw new EtcdUnavailableError(`${program}: the executable must be named etcd`);
   const { stdout, error } = spawnSync(program, ['--version'], { encoding: 'utf8' });
   const version = /^etcd Version: (\S+)/m.exec(stdout ?? '')?.[1];
-  if (version === undefined) throw new NoEtcd(`${program} does not say its version: ${error?.message ?? 'no etcd?'}`);
+  if (version === undefined)
+    throw new EtcdUnavailableError(`${program} did not report its version: ${error?.message ?? 'no etcd?'}`);
   return version;
 }
 
@@ -57,19 +59,19 @@ function versionOf(program: string): string {
 function build(home: string, env: NodeJS.ProcessEnv): void {
   const go = goVersion(env);
   mkdirSync(dirname(home), { recursive: true });
-  const making = mkdtempSync(`${home}-`);
+  const buildDir = mkdtempSync(`${home}-`);
   const run = (...args: string[]): void => {
-    const own = goEnvironment(env, '-mod=mod');
+    const goEnv = goEnvironment(env, '-mod=mod');
     const { status, stdout, stderr, error } = spawnSync('go', args, {
-      cwd: making,
-      env: own,
+      cwd: buildDir,
+      env: goEnv,
       encoding: 'utf8',
       timeout: stepMsMax,
     });
     if (status === 0) return;
-    const why = error?.message ?? `${stdout}${stderr}`.trim();
-    throw new NoEtcd(
-      `etcd ${series} cannot be built: \`go ${args.join(' ')}\` failed; repair that, ${otherwise}\n${why}`,
+    const reason = error?.message ?? `${stdout}${stderr}`.trim();
+    throw new EtcdUnavailableError(
+      `etcd ${series} cannot be built: \`go ${args.join(' ')}\` failed; repair that, ${alternative}\n${reason}`,
     );
   };
   process.stderr.write(
@@ -78,25 +80,29 @@ function build(home: string, env: NodeJS.ProcessEnv): void {
   try {
     // Builds in a new module, as `go install` refuses etcd's modules because of their replacements.
     run('mod', 'init', 'measured');
-    run('get', ...Object.values(parts).map((module) => `go.etcd.io/etcd/${module}/v3@v${series}`));
-    for (const [name, module] of Object.entries(parts)) run('build', '-o', name, `go.etcd.io/etcd/${module}/v3`);
-    if (!existsSync(home)) renameSync(making, home);
-    // A folder from before one of the programs was wanted.
-    for (const name of Object.keys(parts))
-      if (!existsSync(join(home, name))) renameSync(join(making, name), join(home, name));
+    run('get', ...Object.values(modules).map((module) => `go.etcd.io/etcd/${module}/v3@v${series}`));
+    for (const [name, module] of Object.entries(modules)) run('build', '-o', name, `go.etcd.io/etcd/${module}/v3`);
+    if (!existsSync(home)) renameSync(buildDir, home);
+    // An existing folder may lack a program that was added to the list later.
+    for (const name of Object.keys(modules))
+      if (!existsSync(join(home, name))) renameSync(join(buildDir, name), join(home, name));
   } finally {
-    rmSync(making, { recursive: true, force: true });
+    rmSync(buildDir, { recursive: true, force: true });
   }
 }
 
 /** Version of the Go on the PATH, such as `1.26.8`. */
 function goVersion(env: NodeJS.ProcessEnv): string {
-  const wanted = `etcd ${series} is built with Go ${goMin.major}.${goMin.minor} or newer`;
-  const remedy = `install it (https://go.dev/dl), ${otherwise}`;
+  const requirement = `etcd ${series} is built with Go ${goMin.major}.${goMin.minor} or newer`;
+  const remedy = `install it (https://go.dev/dl), ${alternative}`;
   const { stdout, error } = spawnSync('go', ['version'], { env: { ...env, GOTOOLCHAIN: 'local' }, encoding: 'utf8' });
-  if (error !== undefined) throw new NoEtcd(`${wanted}, and there is no \`go\` on the PATH: ${remedy}`);
+  if (error !== undefined)
+    throw new EtcdUnavailableError(`${requirement}, and there is no \`go\` on the PATH: ${remedy}`);
   const [, version = '', major, minor] = /\bgo((\d+)\.(\d+)\S*)/.exec(stdout) ?? [];
-  const isNew = Number(major) > goMin.major || (Number(major) === goMin.major && Number(minor) >= goMin.minor);
-  if (!isNew) throw new NoEtcd(`${wanted}, and the one on the PATH is ${version || 'of no known version'}: ${remedy}`);
+  const isSupported = Number(major) > goMin.major || (Number(major) === goMin.major && Number(minor) >= goMin.minor);
+  if (!isSupported)
+    throw new EtcdUnavailableError(
+      `${requirement}, and the one on the PATH is ${version || 'of no known version'}: ${remedy}`,
+    );
   return version;
 }

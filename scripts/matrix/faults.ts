@@ -2,10 +2,10 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Place } from '../../cluster/layout.ts';
-import { addressOf, commandOn } from '../../cluster/machines.ts';
+import type { MemberSpec } from '../../cluster/launcher/layout.ts';
+import { inNamespace, memberAddress } from '../../cluster/launcher/namespaces.ts';
 
-export interface Member extends Place {
+export interface Member extends MemberSpec {
   readonly pid: number;
 }
 
@@ -27,7 +27,7 @@ export function drop(select: (target: Member, peer: Member) => readonly Packets[
     for (const member of [target, ...peers])
       nft(member, 'add table ip matrix; add chain ip matrix input { type filter hook input priority 0; }');
     for (const [from, to, match = ''] of peers.slice(0, peerCount).flatMap((peer) => select(target, peer)))
-      nft(to, `add rule ip matrix input ip saddr ${addressOf(from.name)} ${match} counter drop`);
+      nft(to, `add rule ip matrix input ip saddr ${memberAddress(from.name)} ${match} counter drop`);
     return () => {
       const counters = [target, ...peers].flatMap((member) => [
         ...nft(member, 'list ruleset').matchAll(/packets (\d+)/g),
@@ -53,7 +53,7 @@ export function connections(dialer: Member, listener: Member): readonly Packets[
 }
 
 function nft(member: Member, command: string): string {
-  const [program = '', ...args] = commandOn(member.name, ['nft', command]);
+  const [program = '', ...args] = inNamespace(member.name, ['nft', command]);
   return execFileSync(program, args, { encoding: 'utf8' });
 }
 

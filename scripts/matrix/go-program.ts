@@ -12,7 +12,7 @@ export async function buildGoProgram(): Promise<string> {
   const folder = fileURLToPath(new URL('go', import.meta.url));
   const sources = readdirSync(folder).map((name) => join(folder, name));
   const wants = ['client', 'server'].map((module) => `go.etcd.io/etcd/${module}/v3@v${newest.version}`);
-  return join(await goPrograms('matrix', { wants, sources, programs: { matrix: '.' } }), 'matrix');
+  return join(await goPrograms('matrix', { requires: wants, sources, programs: { matrix: '.' } }), 'matrix');
 }
 
 export class GoProgram {

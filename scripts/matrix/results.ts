@@ -25,19 +25,19 @@ export function isFailure({ row, product, outcome }: Result): boolean {
   return product === 'leasehold' && (outcome.lost > 0 || (row.stableLeader === true && outcome.leaderChanges > 0));
 }
 
-export function summaryOf({ row, product, outcome }: Result): string {
+export function formatSummary({ row, product, outcome }: Result): string {
   if ('error' in outcome) return `${row.name}, ${product}: ${outcome.error}`;
-  const [lost, p99, changes] = cellsOf(outcome);
+  const [lost, p99, changes] = formatCells(outcome);
   const { count, unit } = outcome.effect;
   const warning =
     outcome.hostPauseMs > 500 ? `; the host is overloaded: it paused the run for ${outcome.hostPauseMs} ms` : '';
   return `${row.name}, ${product}: ${lost} lost, p99 ${p99}, ${changes} leader changes (${count} ${unit})${warning}`;
 }
 
-export function tableOf(rows: readonly Row[], products: readonly string[], results: readonly Result[]): string {
+export function formatTable(rows: readonly Row[], products: readonly string[], results: readonly Result[]): string {
   const headings = products.flatMap((product) => [`${product}: sessions lost`, 'renewal p99', 'leader changes']);
   const cells = (row: Row, product: string): string[] =>
-    cellsOf(results.find((result) => result.row === row && result.product === product)?.outcome);
+    formatCells(results.find((result) => result.row === row && result.product === product)?.outcome);
   return [
     ['row', 'fault, or calls in flight', ...headings],
     ['---', '---', ...headings.map(() => '---:')],
@@ -47,7 +47,7 @@ export function tableOf(rows: readonly Row[], products: readonly string[], resul
     .join('');
 }
 
-function cellsOf(outcome: Outcome | undefined): string[] {
+function formatCells(outcome: Outcome | undefined): string[] {
   if (outcome === undefined || 'error' in outcome) return ['no result', '', ''];
   return [
     String(outcome.lost),

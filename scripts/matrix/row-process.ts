@@ -5,7 +5,7 @@
 
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { clientTarget } from '../../cluster/layout.ts';
+import { clientTarget } from '../../cluster/launcher/layout.ts';
 import { quantile } from '../../src/base/quantile.ts';
 import { Cluster, type Server } from '../compat/cluster.ts';
 import type { Effect, Fault, Member } from './faults.ts';

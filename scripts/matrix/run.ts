@@ -5,13 +5,13 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { machinesArguments, machinesEnvironment } from '../../cluster/machines.ts';
-import { owned } from '../compat/owned.ts';
+import { namespaceEnvironment, unshareArguments } from '../../cluster/launcher/namespaces.ts';
+import { killOnExit } from '../compat/child-processes.ts';
 import type { Outcome } from './results.ts';
 import type { Job } from './row-process.ts';
 
 const rowProcess = fileURLToPath(new URL('row-process.ts', import.meta.url));
-const unshare = ['--pid', '--kill-child', '--mount-proc', ...machinesArguments];
+const unshare = ['--pid', '--kill-child', '--mount-proc', ...unshareArguments];
 /** Time for starting the members and writing the data of a flood. */
 const setupSecondsMax = 300;
 
@@ -32,13 +32,13 @@ export async function runRow(job: Job, logFolder: string): Promise<Outcome> {
     'unshare',
     [...unshare, process.execPath, '--import', 'tsx', rowProcess, JSON.stringify(job), folder],
     {
-      env: machinesEnvironment(),
+      env: namespaceEnvironment(),
       stdio: ['ignore', 'pipe', 'inherit'],
       timeout: (job.seconds + setupSecondsMax) * 1_000,
       killSignal: 'SIGKILL',
     },
   );
-  const output = await text(owned(child).stdout);
+  const output = await text(killOnExit(child).stdout);
   copyLogs(folder, logFolder);
   process.off('exit', remove);
   remove();

@@ -2,16 +2,16 @@
 import { writeFileSync } from 'node:fs';
 import { Failure, type RunReport } from '../../test/sim/report.ts';
 import { runSchedule } from '../../test/sim/run.ts';
-import { encodeSchedule, type Schedule } from '../../test/sim/schedule.ts';
-import { type Failing, shrink } from '../../test/sim/shrink.ts';
-import { traceOf } from '../../test/sim/trace.ts';
-import { commitOfTree } from './progress.ts';
+import { encodeSchedule, type Schedule } from '../../test/sim/schedule/schedule.ts';
+import { type FailureSummary, shrink } from '../../test/sim/schedule/shrink.ts';
+import { traceSchedule } from '../../test/sim/trace.ts';
+import { currentCommit } from './progress.ts';
 
-export interface Failed {
-  readonly failing: Failing;
+export interface FailedRun {
+  readonly failing: FailureSummary;
   readonly message: string;
 }
-export interface Passed {
+export interface PassedRun {
   readonly failing: undefined;
   readonly report: RunReport;
   /** Repeats the run and writes its trace. */
@@ -19,13 +19,13 @@ export interface Passed {
 }
 
 /** Runs a schedule once. */
-export function tryOnce(schedule: Schedule): Failed | Passed {
+export function tryOnce(schedule: Schedule): FailedRun | PassedRun {
   try {
     const report = runSchedule(schedule);
     return {
       failing: undefined,
       report,
-      writeTrace: (path) => writeFileSync(path, `${traceOf(schedule).join('\n')}\n`),
+      writeTrace: (path) => writeFileSync(path, `${traceSchedule(schedule).join('\n')}\n`),
     };
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
@@ -37,42 +37,44 @@ export function tryOnce(schedule: Schedule): Failed | Passed {
 /** Reports the failure, shrinks it, and writes `repro-<invariant>-<seed>.json` and its trace. Returns the exit code. */
 export function reportFailure(
   schedule: Schedule,
-  { failing, message }: Failed,
+  { failing, message }: FailedRun,
   options: { readonly shrinkSeconds: number; readonly json: boolean; readonly file?: string | undefined },
 ): number {
-  const say = (line: string): void => {
+  const printLine = (line: string): void => {
     if (!options.json) process.stdout.write(`${line}\n`);
   };
   const seed = `0x${schedule.seed.toString(16)}`;
-  say(`FAILED ${failing.invariant} at ${(failing.atMs / 1_000).toFixed(3)} s of seed ${seed} (${schedule.profile})`);
-  say(message);
+  printLine(
+    `FAILED ${failing.invariant} at ${(failing.atMs / 1_000).toFixed(3)} s of seed ${seed} (${schedule.profile})`,
+  );
+  printLine(message);
 
   const endMs = performance.now() + options.shrinkSeconds * 1_000;
-  const small = shrink(
+  const shrunk = shrink(
     schedule,
     failing,
     (candidate) => tryOnce(candidate).failing,
     () => performance.now() >= endMs,
   );
   const name = `repro-${failing.invariant.replaceAll(' ', '-')}-${schedule.seed.toString(16)}`;
-  writeFileSync(`${name}.json`, encodeSchedule(small.schedule));
-  writeFileSync(`${name}.trace`, `${traceOf(small.schedule).join('\n')}\n`);
+  writeFileSync(`${name}.json`, encodeSchedule(shrunk.schedule));
+  writeFileSync(`${name}.trace`, `${traceSchedule(shrunk.schedule).join('\n')}\n`);
 
-  const sizeOf = ({ faults, ops, members }: Schedule): string =>
+  const describeSize = ({ faults, ops, members }: Schedule): string =>
     `${faults.length} faults, ${ops.length} operations, ${members} members`;
-  const after = `${small.tries} tries${small.timedOut ? ', out of time' : ''}`;
-  say(`shrunk from ${sizeOf(schedule)} to ${sizeOf(small.schedule)} (${after})`);
-  say(`written: ${name}.json, ${name}.trace (test/sim/trace.ts explains its lines)`);
+  const after = `${shrunk.tries} tries${shrunk.timedOut ? ', out of time' : ''}`;
+  printLine(`shrunk from ${describeSize(schedule)} to ${describeSize(shrunk.schedule)} (${after})`);
+  printLine(`written: ${name}.json, ${name}.trace (test/sim/trace.ts explains its lines)`);
   const { file } = options;
   const which = file === undefined ? `--profile=${schedule.profile} --seed=${seed}` : `--schedule=${file}`;
   const again = `npm run sim -- ${which}`;
-  const commit = commitOfTree();
+  const commit = currentCommit();
   if (options.json) {
     const { invariant, atMs } = failing;
     process.stdout.write(
       `${JSON.stringify({ invariant, atMs, seed, commit, message, repro: `${name}.json`, again })}\n`,
     );
   }
-  say(`commit ${commit}; replay: ${again}   or, shrunk: npm run sim -- --schedule=${name}.json`);
+  printLine(`commit ${commit}; replay: ${again}   or, shrunk: npm run sim -- --schedule=${name}.json`);
   return 1;
 }

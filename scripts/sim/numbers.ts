@@ -1,18 +1,23 @@
-/** Numbers on the simulators' command lines: seeds and counts. `refuse` ends the program with one line. */
+/** Parses seeds and counts on the simulators' command lines. `usageError` prints a message and exits. */
 
 /** Parses a seed, in hexadecimal after `0x` or in decimal. */
-export function seedOf(text: string, refuse: (why: string) => never): bigint {
+export function parseSeed(text: string, usageError: (message: string) => never): bigint {
   try {
     return BigInt.asUintN(64, BigInt(text));
   } catch {
-    return refuse(`--seed=${text} is no whole number`);
+    return usageError(`--seed=${text} is not a whole number`);
   }
 }
 
-/** The value of a counting flag, at least `least`. */
-export function countOf(name: string, given: string | number, least: 0 | 1, refuse: (why: string) => never): number {
-  const value = Number(given);
-  return Number.isInteger(value) && value >= least
+/** Parses an integer flag that must be at least `min`. */
+export function parseCount(
+  name: string,
+  text: string | number,
+  min: 0 | 1,
+  usageError: (message: string) => never,
+): number {
+  const value = Number(text);
+  return Number.isInteger(value) && value >= min
     ? value
-    : refuse(`--${name} must be a whole number, ${least} or more`);
+    : usageError(`--${name} must be a whole number, ${min} or more`);
 }

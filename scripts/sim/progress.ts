@@ -2,13 +2,13 @@
 import { spawnSync } from 'node:child_process';
 import { Coverage } from '../../test/sim/coverage.ts';
 import type { RunReport } from '../../test/sim/report.ts';
-import type { SeedPassed } from '../../test/sim/seed-said.ts';
+import type { SeedPassed } from '../../test/sim/seed-result.ts';
 import { root } from '../steps.ts';
 
 export class Progress {
   readonly #count: number;
   readonly #json: boolean;
-  readonly #began = performance.now();
+  readonly #startMs = performance.now();
   readonly #coverage = new Coverage();
   readonly #sum = { seeds: 0, simulatedMs: 0, faultsMs: 0, cpuMs: 0, calls: 0, events: 0, entries: 0, crashes: 0 };
 
@@ -23,13 +23,13 @@ export class Progress {
     coverage.add(report);
     const { simulatedMs, callCount: calls, events, entries, crashes } = report;
     const { faultsMs } = report.schedule;
-    this.#take({ simulatedMs, faultsMs, cpuMs, calls, events, entries, crashes });
+    this.#accumulate({ simulatedMs, faultsMs, cpuMs, calls, events, entries, crashes });
     this.#coverage.addJson(coverage.toJson());
   }
 
   /** Adds a run in a child process. */
   add(passed: SeedPassed): void {
-    this.#take(passed);
+    this.#accumulate(passed);
     this.#coverage.addJson(passed.coverage);
     if (this.#json || !process.stdout.isTTY) return;
     const { seeds, simulatedMs } = this.#sum;
@@ -40,13 +40,13 @@ export class Progress {
   /** Prints the final line or object. `clean` means that no seed failed. */
   finish(first: string, profile: string, withCoverage: boolean, clean = true): void {
     const { seeds, simulatedMs, faultsMs, calls, crashes, entries } = this.#sum;
-    const seconds = (performance.now() - this.#began) / 1_000;
+    const seconds = (performance.now() - this.#startMs) / 1_000;
     const faults = this.#coverage.total;
-    const perSecond = (what: number): number => (faultsMs === 0 ? 0 : (what * 1_000) / faultsMs);
-    const commit = commitOfTree();
+    const perSecond = (count: number): number => (faultsMs === 0 ? 0 : (count * 1_000) / faultsMs);
+    const commit = currentCommit();
     if (this.#json) {
-      const figures = { ...this.#sum, seconds, simulatedPerCpu: this.#rate(), faults, ...this.#coverage.toJson() };
-      process.stdout.write(`${JSON.stringify({ first, profile, clean, commit, ...figures })}\n`);
+      const stats = { ...this.#sum, seconds, simulatedPerCpu: this.#rate(), faults, ...this.#coverage.toJson() };
+      process.stdout.write(`${JSON.stringify({ first, profile, clean, commit, ...stats })}\n`);
       return;
     }
     if (process.stdout.isTTY && this.#count > 1) process.stdout.write('\r\x1b[K');
@@ -62,7 +62,7 @@ export class Progress {
     );
   }
 
-  #take(run: Omit<SeedPassed, 'type' | 'seed' | 'coverage'>): void {
+  #accumulate(run: Omit<SeedPassed, 'type' | 'seed' | 'coverage'>): void {
     const sum = this.#sum;
     sum.seeds++;
     sum.simulatedMs += run.simulatedMs;
@@ -80,8 +80,8 @@ export class Progress {
   }
 }
 
-/** Short commit of the tree, with a + if it is changed. */
-export function commitOfTree(): string {
+/** The abbreviated commit hash, followed by + if the working tree is dirty. */
+export function currentCommit(): string {
   const git = (...args: string[]): string => spawnSync('git', args, { cwd: root, encoding: 'utf8' }).stdout ?? '';
   const commit = git('rev-parse', '--short', 'HEAD').trim();
   return commit === '' ? 'unknown' : `${commit}${git('status', '--porcelain', '-uno').trim() === '' ? '' : '+'}`;

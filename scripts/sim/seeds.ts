@@ -1,8 +1,8 @@
-/** Runs seeds in child processes, each with its share, and stops them all at the first failure. */
+/** Distributes seeds over child processes, and stops them all at the first failure. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import type { SeedFailed, SeedPassed, SeedSaid } from '../../test/sim/seed-said.ts';
+import type { SeedFailed, SeedPassed, SeedResult } from '../../test/sim/seed-result.ts';
 import { root } from '../steps.ts';
 
 export interface SeedRange {
@@ -13,11 +13,14 @@ export interface SeedRange {
 }
 
 /** Resolves to the first failure, if any. */
-export async function runSeeds(range: SeedRange, passed: (seed: SeedPassed) => void): Promise<SeedFailed | undefined> {
+export async function runSeeds(
+  range: SeedRange,
+  onPassed: (seed: SeedPassed) => void,
+): Promise<SeedFailed | undefined> {
   const children: ChildProcess[] = [];
   let failed: SeedFailed | undefined;
-  const fail = (what: SeedFailed): void => {
-    failed ??= what;
+  const fail = (failure: SeedFailed): void => {
+    failed ??= failure;
     for (const child of children) child.kill();
   };
   const jobs = Math.min(range.jobs, range.count);
@@ -25,7 +28,7 @@ export async function runSeeds(range: SeedRange, passed: (seed: SeedPassed) => v
     Array.from({ length: jobs }, (_, job) => {
       const child = start(range, job, jobs);
       children.push(child);
-      return follow(child, passed, fail, () => failed !== undefined);
+      return readOutput(child, onPassed, fail, () => failed !== undefined);
     }),
   );
   return failed;
@@ -38,18 +41,18 @@ function start({ profile, first, count }: SeedRange, job: number, jobs: number):
   return spawn(process.execPath, args, { cwd: root, stdio: ['ignore', 'pipe', 'inherit'] });
 }
 
-function follow(
+function readOutput(
   child: ChildProcess,
-  passed: (seed: SeedPassed) => void,
+  onPassed: (seed: SeedPassed) => void,
   failed: (seed: SeedFailed) => void,
   stopping: () => boolean,
 ): Promise<void> {
   const lines = child.stdout === null ? undefined : createInterface({ input: child.stdout });
   lines?.on('line', (line) => {
     if (!line.startsWith('{')) return;
-    const said = JSON.parse(line) as SeedSaid;
-    if (said.type === 'passed') passed(said);
-    else failed(said);
+    const result = JSON.parse(line) as SeedResult;
+    if (result.type === 'passed') onPassed(result);
+    else failed(result);
   });
   return new Promise((resolve, reject) => {
     child.on('error', reject);

@@ -1,14 +1,14 @@
-/** Checks that pages which the project's files name exist in the project. */
+/** Checks that every Markdown file cited in the project exists. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join, sep } from 'node:path';
 import type { Problem, Source } from './source.ts';
 
-/** Name of a page, unless a command writes to it. */
+/** Matches a Markdown file name, unless it is the target of a shell redirection. */
 const page = /(?<![\w*{}$>]|> )[\w./-]*\w\.md\b/g;
-/** Projects whose own pages may be named after them. */
-const others = /gRPC|LevelDB|NNNN/;
+/** Lines that cite another project's documents, or a placeholder. */
+const external = /gRPC|LevelDB|NNNN/;
 
-/** Checks comments, texts and pages. */
+/** Checks both source files and Markdown files. */
 export function checkCitations(root: string, sources: readonly Source[]): readonly Problem[] {
   const pages = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md', 'docs', 'examples', 'cluster']
     .filter((path) => existsSync(join(root, path)))
@@ -23,8 +23,8 @@ export function checkCitations(root: string, sources: readonly Source[]): readon
       .split('\n')
       .flatMap((line, i) =>
         [...line.matchAll(page)]
-          .filter(([named]) => !known.has(basename(named)) && !others.test(line))
-          .map(([named]) => ({ file: path, line: i + 1, reason: `names ${named}, which is not in the project` })),
+          .filter(([cited]) => !known.has(basename(cited)) && !external.test(line))
+          .map(([cited]) => ({ file: path, line: i + 1, reason: `names ${cited}, which is not in the project` })),
       ),
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Invariants by id. `docs/internals/invariants.md` is a table: id, sentence, tests. Every id that a header or an assert in `src/` names
- * must be a row, every row must be named there, and its tests must exist.
+ * Cross-checks invariant ids with the table in `docs/internals/invariants.md`. Every id in a header or assertion in `src/` must have a row.
+ * Every row must be referenced in `src/`, and its tests must exist.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ const notIds: readonly string[] = ['V8'];
 interface Row {
   readonly id: string;
   readonly line: number;
-  readonly tested: readonly string[];
+  readonly tests: readonly string[];
 }
 
 /** Checks ids used in `src/` against the page, and the page against the tree. */
@@ -28,16 +28,16 @@ export function checkInvariants(root: string, sources: readonly Source[]): reado
   const known = new Set(rows.map((row) => row.id));
   const problems: Problem[] = [];
   for (const row of rows) problems.push(...checkRow(root, row, rows));
-  const named = new Set<string>();
+  const referenced = new Set<string>();
   for (const source of sources.filter((one) => one.path.startsWith('src/'))) {
-    for (const use of usesOf(source)) {
-      named.add(use.id);
+    for (const use of findReferences(source)) {
+      referenced.add(use.id);
       if (!known.has(use.id))
         problems.push({ file: source.path, line: use.line, reason: `${use.id} is not in ${page}` });
     }
   }
   for (const { id, line } of rows) {
-    if (!named.has(id)) problems.push({ file: page, line, reason: `${id}: no header or assert in src/ names it` });
+    if (!referenced.has(id)) problems.push({ file: page, line, reason: `${id}: no header or assert in src/ names it` });
   }
   return problems;
 }
@@ -47,9 +47,9 @@ function checkRow(root: string, row: Row, rows: readonly Row[]): readonly Proble
   const add = (reason: string): void =>
     void problems.push({ file: page, line: row.line, reason: `${row.id}: ${reason}` });
   if (rows.find((other) => other.id === row.id) !== row) add('listed twice');
-  if (row.tested.length === 0) add('names no test');
-  for (const file of row.tested) {
-    if (!file.startsWith('test/')) add(`${file} is no test`);
+  if (row.tests.length === 0) add('names no test');
+  for (const file of row.tests) {
+    if (!file.startsWith('test/')) add(`${file} is not a test`);
     else if (!existsSync(join(root, file))) add(`test ${file} does not exist`);
   }
   return problems;
@@ -62,7 +62,7 @@ function readRows(text: string): readonly Row[] {
     const cells = line.split('|').map((cell) => cell.trim());
     const id = cells[1] ?? '';
     if (!line.startsWith('|') || !/^[ARLFKWDSV]\d{1,2}$/.test(id)) return;
-    rows.push({ id, line: i + 1, tested: pathsIn(cells.slice(3).join(' ')) });
+    rows.push({ id, line: i + 1, tests: pathsIn(cells.slice(3).join(' ')) });
   });
   return rows;
 }
@@ -72,7 +72,7 @@ function pathsIn(cell: string): readonly string[] {
 }
 
 /** Ids in the header comment and at the start of an assert's text. */
-function usesOf(source: Source): readonly { readonly id: string; readonly line: number }[] {
+function findReferences(source: Source): readonly { readonly id: string; readonly line: number }[] {
   const uses: { id: string; line: number }[] = [];
   const header = ts.getLeadingCommentRanges(
     source.text,
@@ -89,9 +89,9 @@ function usesOf(source: Source): readonly { readonly id: string; readonly line: 
   }
   walk(source.tree, (node) => {
     if (!ts.isCallExpression(node) || node.expression.getText(source.tree) !== 'assert') return;
-    const why = node.arguments[1];
-    if (why === undefined || !ts.isStringLiteralLike(why)) return;
-    const id = /^([ARLFKWDSV]\d{1,2})\b/.exec(why.text)?.[1];
+    const message = node.arguments[1];
+    if (message === undefined || !ts.isStringLiteralLike(message)) return;
+    const id = /^([ARLFKWDSV]\d{1,2})\b/.exec(message.text)?.[1];
     if (id !== undefined) uses.push({ id, line: lineOf(source, node) });
   });
   return uses;

@@ -1,81 +1,84 @@
-/**
- * Which folder may import which, without cycles. A folder that is missing from the table is an error, so a new one must declare its place.
- */
+/** Checks the imports between layers. A file belongs to the layer with the longest matching folder, and every file must belong to one. */
 import { isBuiltin } from 'node:module';
-import { folderOf, type Import, importsOf, type Problem, type Source } from './source.ts';
+import { type Import, importsOf, type Problem, type Source } from './source.ts';
 
 interface Layer {
-  /** Folders that it may import from, besides itself. */
+  /** The other layers that it may import from. */
   readonly uses: readonly string[];
-  /** Folders from which it may import only types. */
+  /** The layers from which it may import only types. */
   readonly types: readonly string[];
-  /** Below the purity line: no packages, no Node modules. */
+  /** Part of the deterministic core, which imports no packages or Node modules. */
   readonly pure: boolean;
 }
 
 const pure = (uses: readonly string[], types: readonly string[] = []): Layer => ({ uses, types, pure: true });
 const impure = (uses: readonly string[], types: readonly string[] = []): Layer => ({ uses, types, pure: false });
-const core: readonly string[] = ['base', 'store', 'raft', 'state', 'primary', 'watch', 'node'];
+const formats = ['base', 'storage/format'];
+/** The lease table and the rest of the state machine import each other's files. */
+const state = [...formats, 'state', 'lessor'];
+const core = [...state, 'raft', 'lessor/primary', 'state/watch', 'node'];
+const sockets = ['transport/tls', 'transport/socket'];
+const grpc = ['transport/grpc', 'transport/http2', 'transport/socket'];
+const api = ['api', 'api/wire', 'ops'];
 
-/** The tree's floors, lowest first. */
+/** The layers by their folder in `src/`, lowest first. */
 export const layers: ReadonlyMap<string, Layer> = new Map([
   ['base', pure([])],
-  ['store', pure(['base'])],
-  ['raft', pure(['base', 'store'])],
-  ['state', pure(['base', 'store'])],
-  ['primary', pure(['base', 'store', 'state'])],
-  ['watch', pure(['base', 'store'], ['state'])],
-  ['lock', pure(['base', 'state', 'watch'])],
-  ['node', pure(['base', 'store', 'raft', 'state', 'primary', 'watch'])],
-  ['h2', pure(['base'])],
-  ['etcd-file', pure(['base', 'store', 'state'])],
+  ['storage/format', pure(['base'])],
+  ['raft', pure(formats)],
+  ['state', pure(state)],
+  ['lessor', pure(state)],
+  ['lessor/primary', pure(state)],
+  ['state/watch', pure(formats, ['state'])],
+  ['state/lock', pure([...state, 'state/watch'])],
+  ['node', pure(core)],
+  ['transport/http2', pure(['base'])],
+  ['storage/bbolt', pure(state)],
   ['platform', impure([])],
-  ['disk', impure(['base', 'platform', 'store', 'raft', 'state', 'node', 'etcd-file'])],
-  ['peer', impure(['base', 'store', 'raft', 'state', 'node', 'tls', 'socket'])],
-  ['socket', impure(['base'])],
-  ['tls', impure(['base', 'platform', 'client'])],
-  ['ops', impure(['base', 'platform', 'store', 'tls'], ['node', 'state', 'raft'])],
-  ['wire', impure(['base', 'store', 'state', 'watch', 'ops'], ['node', 'client'])],
-  ['services', impure(['base', 'store', 'state', 'watch', 'lock', 'node', 'ops', 'wire'], ['raft'])],
-  ['grpc', impure(['base', 'h2', 'ops', 'wire', 'tls', 'socket'])],
-  ['gateway', impure(['base', 'store', 'state', 'node', 'ops', 'wire', 'services', 'grpc', 'h2', 'socket'], ['tls'])],
-  // Uses the client because a new member asks a discovery service for the others.
+  ['client', impure([])],
+  ['storage', impure([...state, 'platform', 'raft', 'node', 'storage/bbolt'])],
+  ['transport/socket', impure(['base'])],
+  ['transport/tls', impure(['base', 'platform', 'client'])],
+  ['transport/peer', impure([...state, ...sockets, 'raft', 'node'])],
+  ['ops', impure([...formats, 'platform', 'transport/tls'], ['node', 'state', 'raft'])],
+  ['api/wire', impure([...state, 'state/watch', 'ops'], ['node', 'client'])],
+  ['api', impure([...state, ...api, 'state/watch', 'state/lock', 'node'], ['raft'])],
+  ['transport/grpc', impure([...sockets, 'base', 'transport/http2', 'ops', 'api/wire'])],
+  ['api/gateway', impure([...state, ...api, ...grpc, 'node', 'platform'], ['transport/tls'])],
+  // A new member uses the client to query a discovery service.
   [
     'server',
     impure([
       ...core,
-      'disk',
-      'peer',
-      'wire',
-      'services',
-      'grpc',
-      'gateway',
-      'ops',
+      ...api,
+      ...sockets,
+      'storage',
+      'transport/peer',
+      'transport/grpc',
+      'api/gateway',
       'client',
-      'tls',
-      'socket',
       'platform',
     ]),
   ],
-  ['restore', impure([...core, 'platform', 'etcd-file', 'disk', 'ops', 'server'])],
-  ['client', impure([])],
-  // The lines of `why`, for the tool and for the page: without Node.
-  ['why', impure([])],
-  // The page that members serve. It runs in a browser and knows only their JSON.
-  ['console', impure(['why'])],
-  // Tests without a server: whole members answer the library's calls.
-  ['testing', impure([...core, 'disk', 'peer', 'wire', 'services', 'ops', 'server', 'client'])],
-  // The floors below the client are for `leasectl log`, which loads them when it runs.
-  ['cli', impure(['base', 'platform', 'store', 'raft', 'disk', 'etcd-file', 'client', 'tls', 'why'])],
-  ['programs', impure(['base', 'platform', 'ops', 'server', 'restore', 'cli'])],
-  // Only settings that must be made before a program loads.
+  ['server/restore', impure([...core, 'platform', 'storage/bbolt', 'storage', 'ops', 'server'])],
+  // These two run in a browser.
+  ['cli/why', impure([])],
+  ['console', impure(['cli/why'])],
+  ['testing', impure([...core, ...api, 'storage', 'transport/peer', 'server', 'client'])],
+  // `leasectl log` and `leasectl snapshot` read a member's files.
+  ['cli', impure([...formats, 'platform', 'raft', 'storage', 'storage/bbolt', 'client', 'transport/tls', 'cli/why'])],
+  ['programs', impure(['base', 'platform', 'ops', 'server', 'server/restore', 'cli'])],
   ['bin', impure(['programs'])],
 ]);
 
-/** Folders inside the purity line. */
+/** Returns the folder of a file's layer. */
+function layerFolder(path: string): string | undefined {
+  const [root, folder, subfolder] = path.split('/');
+  return root === 'src' ? [`${folder}/${subfolder}`, `${folder}`].find((name) => layers.has(name)) : undefined;
+}
+
 export function isPure(path: string): boolean {
-  const folder = folderOf(path);
-  return folder !== undefined && layers.get(folder)?.pure === true;
+  return layers.get(layerFolder(path) ?? '')?.pure === true;
 }
 
 /** Checks every import under `src/` against the table. */
@@ -83,7 +86,7 @@ export function checkLayers(sources: readonly Source[]): readonly Problem[] {
   const problems: Problem[] = [];
   for (const source of sources) {
     if (!source.path.startsWith('src/')) continue;
-    const folder = folderOf(source.path);
+    const folder = layerFolder(source.path);
     const layer = folder === undefined ? undefined : layers.get(folder);
     if (folder === undefined || layer === undefined) {
       problems.push({ file: source.path, line: 1, reason: `folder is not in the table of scripts/tidy/layers.ts` });
@@ -99,7 +102,7 @@ export function checkLayers(sources: readonly Source[]): readonly Problem[] {
 }
 
 /** Folders of `src/` that `cluster/` may import from. Members are processes to it, reached through their ports. */
-const clusterUses: readonly string[] = ['base', 'disk', 'ops', 'platform', 'tls', 'wire'];
+const clusterUses: readonly string[] = ['base', 'storage', 'ops', 'platform', 'transport/tls', 'api/wire'];
 
 /** `cluster/` may import `src/`, and tests and scripts may import `cluster/`. */
 export function checkCluster(sources: readonly Source[]): readonly Problem[] {
@@ -108,7 +111,8 @@ export function checkCluster(sources: readonly Source[]): readonly Problem[] {
     .flatMap((source) =>
       importsOf(source)
         .filter(
-          ({ target = 'cluster/' }) => !target.startsWith('cluster/') && !clusterUses.includes(folderOf(target) ?? ''),
+          ({ target = 'cluster/' }) =>
+            !target.startsWith('cluster/') && !clusterUses.includes(layerFolder(target) ?? ''),
         )
         .map(({ target, line }) => ({ file: source.path, line, reason: `cluster must not import from ${target}` })),
     );
@@ -137,8 +141,8 @@ function outsideReason(path: string, layer: Layer, one: Import): string | undefi
     const bare = !one.specifier.startsWith('node:') && isBuiltin(one.specifier);
     return bare ? `Node modules are imported as node:${one.specifier}` : undefined;
   }
-  if (one.specifier === 'node:zlib' && path === 'src/base/crc.ts') return undefined;
-  if (one.specifier === 'msgpackr/pack' && path === 'src/state/msgpack.ts') return undefined;
+  if (one.specifier === 'node:zlib' && path === 'src/base/binary/crc.ts') return undefined;
+  if (one.specifier === 'msgpackr/pack' && path === 'src/state/commands/msgpack.ts') return undefined;
   const what = one.specifier.startsWith('node:') ? 'a Node module' : 'a package';
   return `imports ${what} (${one.specifier}) inside the purity line`;
 }
@@ -146,9 +150,9 @@ function outsideReason(path: string, layer: Layer, one: Import): string | undefi
 function insideReason(folder: string, layer: Layer, one: Import): string | undefined {
   const target = one.target ?? '';
   if (!target.startsWith('src/')) return `imports ${target}, which is outside src/`;
-  const to = folderOf(target);
+  const to = layerFolder(target);
   if (!target.endsWith('.ts')) return `imports ${one.specifier} without its .ts extension`;
-  if (to === undefined) return `imports ${target}, which is in no room`;
+  if (to === undefined) return `imports ${target}, which is in no layer`;
   if (to === folder || layer.uses.includes(to)) return undefined;
   if (layer.types.includes(to))
     return one.typeOnly ? undefined : `${folder} may import only types from ${to} (${target})`;

@@ -1,6 +1,6 @@
 /**
- * The purity line: code inside is synchronous, uses neither clock nor randomness, and keeps no state at module level. Bans apply by name,
- * so a local variable called `process` is refused too.
+ * Checks that the deterministic core is pure: synchronous, without clocks, randomness or mutable module-level state. Globals are banned by
+ * name, so a local variable called `process` is rejected too.
  */
 import ts from 'typescript';
 import { isPure } from './layers.ts';
@@ -21,13 +21,12 @@ const bannedNames: ReadonlyMap<string, string> = new Map(
     process: 'no process',
     console: 'no output',
     fetch: 'no I/O',
-    crypto: 'no chance',
+    crypto: 'no randomness',
     globalThis: 'no globals',
     require: 'no dynamic loading',
   }),
 );
 
-/** Checks every file inside the purity line. */
 export function checkPurity(sources: readonly Source[]): readonly Problem[] {
   return sources.filter((source) => isPure(source.path)).flatMap(checkFile);
 }
@@ -35,7 +34,7 @@ export function checkPurity(sources: readonly Source[]): readonly Problem[] {
 function checkFile(source: Source): readonly Problem[] {
   const problems: Problem[] = [];
   const add = (node: ts.Node, reason: string): void => {
-    problems.push({ file: source.path, line: lineOf(source, node), reason: `${reason}, inside the purity line` });
+    problems.push({ file: source.path, line: lineOf(source, node), reason: `${reason}: not allowed in the pure core` });
   };
   walk(source.tree, (node) => {
     if (node.kind === ts.SyntaxKind.AsyncKeyword) add(node, 'async');
@@ -99,9 +98,9 @@ function mutableReason(source: Source, declaration: ts.VariableDeclaration): str
   if (ts.isNewExpression(value)) {
     const text = value.getText(source.tree);
     if (text === 'new Uint8Array(0)') return undefined;
-    // Scratch memory: no call reads what an earlier one has left.
-    const coder = text.startsWith('new Packr(') && source.path === 'src/state/msgpack.ts';
-    const halves = /^new \w+Array\b/.test(text) && source.path === 'src/base/halves.ts';
+    // These are scratch buffers, which carry no state from one call to the next.
+    const coder = text.startsWith('new Packr(') && source.path === 'src/state/commands/msgpack.ts';
+    const halves = /^new \w+Array\b/.test(text) && source.path === 'src/base/binary/int64.ts';
     return coder || halves ? undefined : `new ${value.expression.getText(source.tree)}(…) without a readonly type`;
   }
   if (ts.isArrayLiteralExpression(value)) return 'an array without a readonly type';

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, posix, relative } from 'node:path';
 import ts from 'typescript';
 
-/** A violation: its place and the reason. */
+/** A violation of a rule. */
 export interface Problem {
   readonly file: string;
   readonly line: number;
@@ -39,7 +39,6 @@ export function readSources(root: string, folders: readonly string[]): readonly 
   return paths.sort().map((path) => parseSource(path, readFileSync(join(root, path), 'utf8')));
 }
 
-/** Parses one file. */
 export function parseSource(path: string, text: string): Source {
   return { path, text, tree: ts.createSourceFile(path, text, ts.ScriptTarget.ES2023, true) };
 }
@@ -49,18 +48,12 @@ export function lineOf(source: Source, node: ts.Node): number {
   return source.tree.getLineAndCharacterOfPosition(node.getStart(source.tree)).line + 1;
 }
 
-/** The first folder under `src/`, or undefined: `src/raft/log.ts` is in `raft`. */
-export function folderOf(path: string): string | undefined {
-  const parts = path.split('/');
-  return parts[0] === 'src' && parts.length > 2 ? parts[1] : undefined;
-}
-
 /** Every static import and re-export of a file, and `import('…')` with a literal. */
 export function importsOf(source: Source): readonly Import[] {
   const found: Import[] = [];
   const add = (specifier: string, typeOnly: boolean, node: ts.Node): void => {
-    const own = specifier.startsWith('.');
-    const target = own ? posix.normalize(posix.join(posix.dirname(source.path), specifier)) : undefined;
+    const isRelative = specifier.startsWith('.');
+    const target = isRelative ? posix.normalize(posix.join(posix.dirname(source.path), specifier)) : undefined;
     found.push({ specifier, target, typeOnly, line: lineOf(source, node) });
   };
   walk(source.tree, (node) => {

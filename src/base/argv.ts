@@ -1,40 +1,39 @@
 /**
- * Parses command lines as etcd's programs do: `--flag value`, `--flag=value`, `-f value`, booleans that may stand alone; `--` ends the
- * flags. Pure: it knows no flags of its own and prints nothing; mistakes are returned as values.
+ * Parses command lines as etcd's programs do: `--flag value`, `--flag=value`, `-f value` and boolean flags without a value. `--` ends the
+ * flags. The parser prints nothing and returns errors as values.
  */
 
-/** One flag a program takes. */
 export interface FlagSpec {
   readonly name: string;
   /** One letter, for `-w json`. */
   readonly short?: string;
-  /** A switch may stand alone and takes a value only with `=`. */
+  /** A switch is a boolean flag. It takes a value only in the form `--flag=value`. */
   readonly kind: 'value' | 'switch';
 }
 
-/** A parsed command line. Of a flag given twice, the last value wins. */
+/** If a flag is given twice, the last value wins. */
 export interface ParsedArgv {
   readonly type: 'parsed';
   readonly flags: ReadonlyMap<string, string>;
   readonly args: readonly string[];
   /** Number of `args` after `--`. */
-  readonly behindDashes: number;
+  readonly argsAfterDashes: number;
 }
 
-/** A mistake in a command line; `flag` is as typed, without dashes. */
-export type ArgvMistake =
+/** A usage error. `flag` is the name as typed, without dashes. */
+export type ArgvError =
   | { readonly type: 'unknownFlag'; readonly flag: string; readonly nearest: string | undefined }
   | { readonly type: 'missingValue'; readonly flag: string };
 
-/** Parses `argv` (without the program's name). Flags may stand before, between and after arguments. */
-export function parseArgv(argv: readonly string[], specs: readonly FlagSpec[]): ParsedArgv | ArgvMistake {
+/** Parses `argv` (without the program name). Flags and arguments may be mixed in any order. */
+export function parseArgv(argv: readonly string[], specs: readonly FlagSpec[]): ParsedArgv | ArgvError {
   const flags = new Map<string, string>();
   const args: string[] = [];
-  let behindDashes = 0;
+  let argsAfterDashes = 0;
   for (let i = 0; i < argv.length; i++) {
     const word = argv[i] ?? '';
     if (word === '--') {
-      behindDashes = argv.length - i - 1;
+      argsAfterDashes = argv.length - i - 1;
       args.push(...argv.slice(i + 1));
       break;
     }
@@ -51,7 +50,7 @@ export function parseArgv(argv: readonly string[], specs: readonly FlagSpec[]): 
         flag: typed,
         nearest: nearestName(
           typed,
-          specs.map((one) => one.name),
+          specs.map((candidate) => candidate.name),
         ),
       };
     if (equals >= 0) flags.set(spec.name, word.slice(equals + 1));
@@ -63,7 +62,7 @@ export function parseArgv(argv: readonly string[], specs: readonly FlagSpec[]): 
       i++;
     }
   }
-  return { type: 'parsed', flags, args, behindDashes };
+  return { type: 'parsed', flags, args, argsAfterDashes };
 }
 
 /** `-name` is accepted like `--name`, as Go's flag package does; a single letter is a short name first. */
@@ -86,7 +85,7 @@ export function nearestName(typed: string, names: readonly string[]): string | u
   return best;
 }
 
-/** Insertions, deletions and substitutions between two words (Levenshtein). */
+/** Returns the Levenshtein distance. */
 function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, i) => i);
   for (let i = 1; i <= a.length; i++) {
@@ -114,18 +113,18 @@ const unitMs: readonly (readonly [string, number])[] = [
 
 /** Parses a Go duration ("5s", "300ms", "1m30s") to milliseconds, or returns undefined. Only "0" needs no unit. */
 export function parseDurationMs(text: string): number | undefined {
-  const whole = text.replace(/^\+/, '');
-  if (whole === '0') return 0;
-  const parts = [...whole.matchAll(/(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h)/g)];
-  if (parts.length === 0 || parts.map((part) => part[0]).join('') !== whole) return undefined;
+  const unsigned = text.replace(/^\+/, '');
+  if (unsigned === '0') return 0;
+  const parts = [...unsigned.matchAll(/(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h)/g)];
+  if (parts.length === 0 || parts.map((part) => part[0]).join('') !== unsigned) return undefined;
   return parts.reduce(
     (sum, [, count, unit]) => sum + Number(count) * (unitMs.find(([name]) => name === unit)?.[1] ?? 0),
     0,
   );
 }
 
-/** Parses a whole number as Go's flags do: `0x…`, `0o…` and `0b…`, `_` between digits, and a sign. Undefined for other text. */
-export function parseWhole(text: string): number | undefined {
+/** Parses an integer as Go's flag package does: `0x…`, `0o…`, `0b…`, `_` between digits, and a sign. Returns undefined if invalid. */
+export function parseInteger(text: string): number | undefined {
   const [, sign, digits = ''] =
     /^([+-]?)(0[xX][\da-fA-F]+|0[oO][0-7]+|0[bB][01]+|\d+)$/.exec(text.replace(/(\w)_(?=\w)/g, '$1')) ?? [];
   if (digits === '') return undefined;
@@ -134,8 +133,8 @@ export function parseWhole(text: string): number | undefined {
   return sign === '-' ? -number : number;
 }
 
-/** Go's `strconv.ParseBool`; undefined for other text. */
-export function parseSwitch(text: string): boolean | undefined {
+/** Like Go's `strconv.ParseBool`. Returns undefined if invalid. */
+export function parseBool(text: string): boolean | undefined {
   if (['1', 't', 'T', 'true', 'TRUE', 'True'].includes(text)) return true;
   if (['0', 'f', 'F', 'false', 'FALSE', 'False'].includes(text)) return false;
   return undefined;

@@ -1,19 +1,19 @@
 /**
- * Assertions that stay on in production. A failed assert means *our own* state is wrong: the process exits and the log
- * replays. Nothing a client or a peer can send may reach one; such input is refused as a value.
+ * Assertions, which stay enabled in production. A failure means that the member's own state is wrong: the process exits and replays its log
+ * on restart. Input from clients or peers must never fail an assertion; return an error for it instead.
  */
 
-/** Thrown when an invariant of our own does not hold. Never caught inside the purity line. */
+/** Thrown when an internal invariant is violated. The deterministic core never catches it. */
 export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure';
 }
 
-/** Fails loudly when `condition` is false. `why` names the invariant, e.g. `'R9: next > match'`. */
-export function assert(condition: boolean, why: string): asserts condition {
-  if (!condition) throw new AssertionFailure(why);
+/** Throws if `condition` is false. `invariant` states what must hold, e.g. `'R9: next > match'`. */
+export function assert(condition: boolean, invariant: string): asserts condition {
+  if (!condition) throw new AssertionFailure(invariant);
 }
 
-/** Ends a `switch` over a union: the compiler proves it exhaustive, and a value that slips through at run time throws. */
+/** Makes the compiler check that a `switch` is exhaustive. Throws if reached at run time. */
 export function unreachable(value: never): never {
   throw new AssertionFailure(`unreachable: ${String(value)}`);
 }

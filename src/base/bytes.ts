@@ -1,36 +1,33 @@
 /**
- * Byte strings. Inside the core a key is a `ByteString`: a JavaScript string whose every code unit is one byte
- * (latin-1). V8 stores it at one byte a character, a `Map` finds it in O(1), and `<` on two of them *is* byte order
- * (the UTF-16 trap of ordinary strings cannot arise, as no code unit exceeds 255).
+ * Byte strings and memory allocation. The core represents a key as a `ByteString`: a JavaScript string with one byte per code unit
+ * (Latin-1). V8 stores it compactly, it works as a `Map` key, and `<` compares two of them in byte order.
  */
 
-/** One byte per code unit; compare with `<`, look up in a `Map`. Made by `byteString`, undone by `bytesOf`. */
+/** Convert with `byteString` and `toBytes`. */
 export type ByteString = string;
 
-/** The bytes as a `ByteString`. Copies. */
+/** Copies bytes into a `ByteString`. */
 export function byteString(bytes: Uint8Array): ByteString {
   const buffer: Buffer & { latin1Slice?(): string } = asBuffer(bytes);
-  // What `toString` calls, after looking at its arguments for as long again. It has no documentation.
+  // `toString` calls this undocumented method, but takes twice as long because it checks its arguments.
   return buffer.latin1Slice?.() ?? buffer.toString('latin1');
 }
 
-/** The bytes of a `ByteString`. Copies. */
-export function bytesOf(text: ByteString): Uint8Array {
+/** Copies a `ByteString` into a byte array. */
+export function toBytes(text: ByteString): Uint8Array {
   return Buffer.from(text, 'latin1');
 }
 
-/** Byte order of two arrays: negative, zero or positive. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b);
 }
 
-/** Byte order of two byte strings: negative, zero or positive. */
 export function compareByteStrings(a: ByteString, b: ByteString): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** A little-endian int32, for bytes that have no `DataView`. */
-export function wordAt(bytes: Uint8Array, at: number): number {
+/** Reads a little-endian int32 without a `DataView`. */
+export function readInt32LE(bytes: Uint8Array, at: number): number {
   const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
   return low | ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24);
 }
@@ -40,34 +37,33 @@ export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** The empty byte array; shared, as it has nothing to change. */
 export const emptyBytes: Uint8Array = new Uint8Array(0);
 
 /**
- * Cleared memory for the state and a loaded log. It is shared, though with nobody: V8 collects garbage again and again while other memory
- * outside its heap exceeds 64 MB.
+ * Allocates zeroed memory for the state or a loaded log. It is a `SharedArrayBuffer` because V8 does not count those as external memory.
+ * More than 64 MB of external memory triggers repeated garbage collections.
  */
-export function stateMemory(byteCount: number): SharedArrayBuffer {
+export function allocStateMemory(byteCount: number): SharedArrayBuffer {
   return new SharedArrayBuffer(byteCount);
 }
 
 /**
- * The same for large pieces that come and go. V8 takes memory that may grow from the system itself, page by page, and gives it back. The
- * other kind comes from C's heap, which keeps what is freed. Name the length of views of it: others follow the memory's, and are slow.
+ * Like `allocStateMemory`, for large allocations that are freed again. V8 maps growable buffers directly and returns their pages to the OS,
+ * whereas malloc retains freed memory. Give views an explicit length, because length-tracking views are slow.
  */
-export function statePages(byteCount: number): SharedArrayBuffer {
+export function allocStatePages(byteCount: number): SharedArrayBuffer {
   return new SharedArrayBuffer(byteCount, { maxByteLength: byteCount });
 }
 
-/** Uncleared memory for long-lived data. It lies outside Node's shared slabs of 8 KiB, since one small piece keeps its whole slab alive. */
-export function longLivedBytes(count: number): Buffer {
+/** Allocates uninitialized memory outside Node's 8 KiB buffer pool, where one small buffer would keep a whole slab alive. */
+export function allocLongLived(count: number): Buffer {
   return Buffer.allocUnsafeSlow(count);
 }
 
-/** A copy in such memory. */
+/** Copies `bytes` into memory outside Node's buffer pool. */
 export function longLivedCopy(bytes: Uint8Array): Uint8Array {
   if (bytes.length === 0) return emptyBytes;
-  const copy = longLivedBytes(bytes.length);
+  const copy = allocLongLived(bytes.length);
   copy.set(bytes);
   return copy;
 }

@@ -1,7 +1,7 @@
 /**
- * The data format: one number for everything a release may write to disk, to the log and to other members. A member's IDENTITY names the
- * highest format its directory may hold, and is written before any data in that format; programs that know only lower ones refuse the
- * directory untouched. Owns the table of formats; `disk` raises the number.
+ * The data format is a single version number for everything that a release writes to disk, to the log and to peers. A member's IDENTITY
+ * file records the highest format that its directory may contain, and is updated before any such data is written. A release that does not
+ * support the format rejects the directory without modifying it.
  */
 
 /** This program's release. */
@@ -14,7 +14,7 @@ export interface DataFormat {
   readonly allows: string;
 }
 
-/** Ascending, without a gap; new rows at the end. */
+/** Consecutive and ascending. Append new formats at the end. */
 export const dataFormats: readonly DataFormat[] = [
   { number: 1, release: '0.1.0', allows: 'log format 1, image format 3, peer protocol 1' },
   {
@@ -28,38 +28,38 @@ export const dataFormats: readonly DataFormat[] = [
   { number: 6, release: '0.3.0', allows: 'revision bumps in the log' },
 ];
 
-/** Format of a directory whose image was converted from an older image format; releases before 0.1.0 delete such an image. */
-export const takenOverImageDataFormat = 2;
+/** Required once the backend has been migrated from an older backend format. Releases before 0.1.0 would delete it. */
+export const migratedBackendDataFormat = 2;
 
-/** Format of the first entry that changes the member list; 0.1.0 refuses it in messages, and stops at it in a log. */
+/** Required for membership changes. Release 0.1.0 rejects such an entry in a message, and stops at one in its log. */
 export const changedMembersDataFormat = 2;
 
-/** Format of the first change of users or roles: a member that cannot read it would let everybody in. */
+/** Required for users and roles. A member that cannot read them would not enforce authentication. */
 export const usersDataFormat = 3;
 
-/** Format of what etcd lacks. The state remembers when it began, see decision 0037. */
+/** Required for extensions to etcd's features. The state records when they were enabled (decision 0037). */
 export const extrasDataFormat = 4;
 
-/** Format of an image with version files. It concerns one member's disk alone, see decision 0041. */
+/** Required for a backend with version files. It affects only the local disk (decision 0041). */
 export const versionFilesDataFormat = 5;
 
-/** Format of the `bump` command and of an image that awaits one. Only recovered clusters use it, see decision 0053. */
+/** Required for the `bump` command and a backend with a pending bump. Only recovered clusters use it (decision 0053). */
 export const bumpDataFormat = 6;
 
-/** Whether a directory in this format takes version files: no release reads it and not them, so they close no way back. */
+/** Whether version files may be written. Every release that reads such a format also reads them, so they prevent no downgrade. */
 export function allowsVersionFiles(format: number): boolean {
   return format >= extrasDataFormat;
 }
 
-/** The format that other members must read, beside a directory in this one. */
+/** Returns the format that peers must support if the local directory has `format`. */
 export function sharedDataFormat(format: number): number {
   return format === versionFilesDataFormat ? extrasDataFormat : format;
 }
 
-/** First byte of a commands entry: by the newest that is in it. */
+/** The first byte of a commands entry. It is determined by the newest feature that the entry uses. */
 export const entryFormats = { plain: 1, withUsers: 2, withExtras: 3, withBump: 4 } as const;
 
-/** The data format that a log needs before it holds a commands entry with this first byte. */
+/** Returns the data format required to store a commands entry with this first byte. */
 export function dataFormatOfEntry(entryFormat: number | undefined): number {
   if (entryFormat === entryFormats.withBump) return bumpDataFormat;
   if (entryFormat === entryFormats.withExtras) return extrasDataFormat;
@@ -70,17 +70,18 @@ export function dataFormatOfEntry(entryFormat: number | undefined): number {
 export const oldestDataFormat = 1;
 export const newestDataFormat = 6;
 
-/** The first release that knows `format`; undefined for formats of later programs. */
+/** Returns the first release that supports `format`, or undefined if it is newer than this release. */
 export function releaseOfDataFormat(format: number): string | undefined {
   return dataFormats.find(({ number }) => number === format)?.release;
 }
 
 /**
- * Error text for data in an unknown format: which release wrote it, and the remedy. `what` names the kind of format, `newest` is the
- * highest known one of that kind, `writer` the release that wrote the data, if recorded.
+ * Builds the error message for an unsupported format. `kind` names the kind of format, `newest` is its highest supported number, and
+ * `writer` is the release that wrote the data, if known.
  */
-export function unknownFormatText(what: string, format: number, newest: number, writer?: string): string {
-  const who = writer === undefined ? `${format > newest ? 'a newer' : 'an older'} leasehold` : `leasehold ${writer}`;
+export function unknownFormatMessage(kind: string, format: number, newest: number, writer?: string): string {
+  const writerName =
+    writer === undefined ? `${format > newest ? 'a newer' : 'an older'} leasehold` : `leasehold ${writer}`;
   const remedy = 'start the leasehold that wrote it, or restore a backup';
-  return `written in ${what} ${format} by ${who}, this is ${release}; ${remedy}`;
+  return `written in ${kind} ${format} by ${writerName}, this is ${release}; ${remedy}`;
 }

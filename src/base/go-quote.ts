@@ -1,6 +1,6 @@
-/** Quotes characters as Go's strconv does, so that replies and output match etcd's to the letter. */
+/** Quotes characters as Go's strconv does, so that responses and output match etcd's exactly. */
 
-const named: ReadonlyMap<number, string> = new Map([
+const namedEscapes: ReadonlyMap<number, string> = new Map([
   [0x07, '\\a'],
   [0x08, '\\b'],
   [0x09, '\\t'],
@@ -11,11 +11,11 @@ const named: ReadonlyMap<number, string> = new Map([
   [0x5c, '\\\\'],
 ]);
 
-/** A code point inside single or double quotes (`quote`): printable characters stay, all others are escaped. */
-export function goRune(code: number, quote: '"' | "'"): string {
+/** Escapes a code point for use inside `quote` characters. Other printable characters are unchanged. */
+export function escapeGoRune(code: number, quote: '"' | "'"): string {
   const char = String.fromCodePoint(code);
   if (char === quote) return `\\${quote}`;
-  const name = named.get(code);
+  const name = namedEscapes.get(code);
   if (name !== undefined) return name;
   if (code < 0x20 || code === 0x7f) return `\\x${code.toString(16).padStart(2, '0')}`;
   if (code < 0x7f || /^[\p{L}\p{M}\p{N}\p{P}\p{S}]$/u.test(char)) return char;

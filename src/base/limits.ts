@@ -1,79 +1,76 @@
-/**
- * The limits that users meet, and those that several files share, each with its unit in the name. A test reaches each.
- */
+/** User-visible limits, and limits that several modules share. Each name includes its unit, and each limit is covered by a test. */
 
-/** Payload bytes of one Raft entry; a turn with more makes several entries. */
+/** Payload bytes of one Raft entry. A larger batch of commands is split into several entries. */
 export const entryPayloadBytesMax = 1024 * 1024;
-/** Bytes of uncommitted entries a leader keeps before it replies `busy`: the largest request and others beside it. */
+/** Bytes of uncommitted entries above which the leader replies `busy`. It fits the largest request plus other traffic. */
 export const uncommittedBytesMax = 128 * 1024 * 1024;
 /** Entry payload bytes in one append message. */
 export const appendBytesMax = 1024 * 1024;
 /** Followers learn a higher commit index with the next append, or after this long. Those with waiting clients learn it at once. */
 export const commitNoticeMsMax = 1;
-/** Unanswered appends to one follower. */
+/** Unacknowledged appends to one follower. */
 export const appendsInFlightMax = 256;
 /**
- * Committed payload bytes applied in one turn, unless a single entry is larger; the rest waits for the next turn. This is enough to expire
- * a thousand leases, which takes some 5 ms of CPU. Nothing else runs meanwhile, and members that share cores take two to four times as
- * long.
+ * Committed payload bytes applied per turn, unless a single entry is larger. This is enough to expire a thousand leases, which blocks the
+ * event loop for about 5 ms, or two to four times as long on shared cores.
  */
 export const applyBytesPerTurnMax = 16 * 1024;
-/** Payload bytes of one entry with the leader's own commands, unless a single command is larger: an entry is applied in one turn. */
-export const dutyEntryBytesMax = 16 * 1024;
+/** Payload bytes of one entry of leader-generated commands, unless a single command is larger. It lets the entry be applied in one turn. */
+export const leaderEntryBytesMax = 16 * 1024;
 /** Payload bytes of decoded entries that a follower keeps until they are committed; entries beyond it are decoded again. */
 export const decodedBytesMax = 8 * 1024 * 1024;
-/** A turn waits while each further poll of the sockets brings more inputs, up to this many polls and this long. */
-export const turnLooksMax = 4;
+/** A turn is delayed while polling the sockets keeps producing input, for at most this many polls and this long. */
+export const turnPollsMax = 4;
 export const turnGatherMsMax = 1;
 /**
- * After the leader replies, clients' commands wait for the ones likely to follow: up to this long, for this many turns (as clocks may
- * stand still) and until this many have come; and only if the reply is no older than the last limit.
+ * After the leader responds, it briefly holds new commands to batch them with those likely to follow. The wait is bounded by time, by turns
+ * (in case the clock does not advance) and by batch size. It applies only if the response is at most `gatherFreshMsMax` old.
  */
 export const gatherMsMax = 1;
 export const gatherTurnsMax = 100;
 export const gatherCommandsMax = 64;
 export const gatherFreshMsMax = 4;
-/** Work handled in one turn: a renewal is one, a command several. */
+/** Work units per turn. A renewal counts as one and a command as several. */
 export const inputsPerTurnMax = 2_000;
-/** Entries kept behind the image's applied index, so that a slightly lagging member needs no snapshot. */
+/** Entries retained below the backend's applied index, so that a slightly lagging member needs no snapshot. */
 export const logTrailingEntriesMax = 10_000;
-/** Their payload bytes: all members keep them in memory, and read them at startup. */
+/** Payload bytes of those retained entries. Every member keeps them in memory and reads them at startup. */
 export const logTrailingBytesMax = 24 * 1024 * 1024;
-/** Log kept by a member that waits for an image, and by a leader for one that is behind, at most: payload bytes, and entries. */
+/** Log retained by a member that is waiting for a snapshot, and by a leader for a lagging follower. */
 export const logWaitingBytesMax = 256 * 1024 * 1024;
 export const logWaitingEntriesMax = 1_000_000;
 
-/** Interval between comparisons of members' states: while entries are applied or a reply is missing, and while the cluster is idle. */
+/** Interval between state digest comparisons: while entries are being applied or a reply is missing, and while the cluster is idle. */
 export const compareEveryMs = 5_000;
 export const compareIdleMs = 60_000;
-/** A new leader whose state no other member compares sends its image after this long all the same. */
-export const lendUncomparedMs = 2_000;
-/** Interval between a member's checks of the keys in its memory, and versions checked per heartbeat interval: a million take minutes. */
-export const recountEveryMs = 600_000;
-export const recountVersionsMax = 500;
-/** Interval between log lines about states that differ without a majority. */
-export const disputeEveryMs = 60_000;
+/** After this long, a new leader sends snapshots even if no other member has confirmed its digest. */
+export const unverifiedSnapshotDelayMs = 2_000;
+/** Interval between checks of the keys in memory, and versions checked per heartbeat interval. A million versions take minutes. */
+export const memoryCheckEveryMs = 600_000;
+export const memoryCheckVersionsMax = 500;
+/** Interval between log messages about a digest mismatch in which no digest has a majority. */
+export const mismatchLogEveryMs = 60_000;
 
-/** A client's request, as etcd's --max-request-bytes, and the largest value of that flag. */
+/** Default and largest value of --max-request-bytes. */
 export const requestBytesMax = 1_572_864;
 export const requestBytesLargest = 64 * 1024 * 1024;
-/** Bytes received beyond the largest request that may enter the log, so that the reply can say "too large" in etcd's words. */
+/** Extra bytes accepted by the transport, so that a slightly oversized request gets etcd's "too large" error. */
 export const receiveSlackBytes = 512 * 1024;
 /** Operations in one list of a txn, as etcd's --max-txn-ops. */
 export const txnOpsMax = 128;
 /**
- * Nested txns, the outermost included. etcd allows the same depth at its default --max-txn-ops, as each level there leaves fewer operations
- * to the next. Bounds every recursion over a txn.
+ * Nesting depth of txns, including the outermost. It bounds every recursion over a txn. etcd allows the same depth with its default
+ * --max-txn-ops, because each level reduces the operations allowed in the next.
  */
 export const txnDepthMax = 129;
-/** Nested messages: each txn takes two levels, and the contents of its innermost list a few more. */
+/** Nesting depth of protobuf messages. Each txn uses two levels, and the innermost operations a few more. */
 export const messageDepthMax = 2 * txnDepthMax + 4;
-/** Largest TTL, as etcd's lessor (seconds). */
+/** The same as etcd's MaxLeaseTTL. */
 export const leaseTtlSecondsMax = 9_000_000_000;
 
 /**
- * Leases alive at once; their table takes up to a gigabyte. No lease has a slot beyond it: a snapshot that names one is refused before such
- * a table is allocated.
+ * Live leases. Their table uses up to 1 GB. This also bounds slot numbers: a snapshot with a higher slot is rejected before the table is
+ * allocated.
  */
 export const leasesMax = 2 ** 24;
 /** Leases in one `expire`, `checkpoint` or `clear` command. */
@@ -84,39 +81,39 @@ export const expireKeysPerCommandMax = 4_000;
 export const expireCommandsInFlightMax = 8;
 /** Leases checkpointed per second. */
 export const checkpointLeasesPerSecondMax = 10_000;
-/** Interval between checkpoint decisions. Each covers all leases that the rate allows by then, as every entry has a fixed cost. */
+/** Interval between checkpoint batches. Each batch is as large as the rate limit allows, because every entry has a fixed cost. */
 export const checkpointEveryMs = 100;
 /** Leases promoted in one slice of a turn. */
 export const promotionSliceLeasesMax = 10_000;
 /** Largest step of the lessor clock in one turn; the rest of a longer stall does not count. */
 export const lessorClockStepMsMax = 250;
 
-/** Changes that one `sweep` command examines after a compaction … */
+/** Changes that one `sweep` command examines after a compaction. */
 export const sweepChangesMax = 1_000;
-/** … or this many bytes of records that it removes, but at least one record. */
+/** Record bytes that one `sweep` command removes, unless a single record is larger. */
 export const sweepBytesMax = 1024 * 1024;
-/** Interval between two sweeps, which leaves most of the machine's time to other work. */
+/** Interval between sweeps, which leaves most of the time for other work. */
 export const sweepEveryMs = 10;
 
-/** The image is written at the latest after this long … */
-export const imageFlushMsMax = 1_000;
-/** … or this many bytes … */
-export const imageFlushBytesMax = 1024 * 1024;
-/** … and its operations are built and handed to LevelDB this many per step of the event loop, at 1 to 2 µs each. */
-export const imageOpsPerStepMax = 250;
+/** Pending changes are flushed to the backend after this long. */
+export const backendFlushMsMax = 1_000;
+/** They are flushed earlier once they reach this size. */
+export const backendFlushBytesMax = 1024 * 1024;
+/** Backend operations built and passed to LevelDB per event loop iteration. Each takes 1 to 2 µs. */
+export const backendOpsPerStepMax = 250;
 
-/** Requests of a member's own clients that wait for an outcome, a round or a leader. */
+/** Requests from local clients that are waiting for an outcome, a heartbeat round or a leader. */
 export const waitingRequestsMax = 100_000;
-/** Bytes of commands among them. One counts a quarter of it at most, so that others may wait too. */
+/** Total command bytes of those requests. One command counts for at most a quarter, so it cannot exclude all others. */
 export const waitingBytesMax = 64 * 1024 * 1024;
 /** Bytes queued to one peer before messages are dropped; one message never counts more than half of it. */
 export const peerQueueBytesMax = 64 * 1024 * 1024;
 /** One frame between peers. */
 export const peerFrameBytesMax = 8 * 1024 * 1024;
-/** A longer frame travels in parts of this size, with other frames in between. */
+/** Larger frames are split into parts of this size, which are interleaved with other frames. */
 export const peerPartBytes = 128 * 1024;
-/** One frame that is joined from parts: an entry may take twice the bytes of its request. */
-export const peerJoinedBytesMax = 2 * requestBytesLargest + receiveSlackBytes;
+/** Size of a reassembled frame. An entry may be twice as large as its request. */
+export const peerReassembledBytesMax = 2 * requestBytesLargest + receiveSlackBytes;
 
 /** Shared limit on the bytes of requests in progress or queued on one member. Each request counts 4 KiB more than its size. */
 export const pendingRequestBytesMax = 320 * 1024 * 1024;
@@ -124,14 +121,17 @@ export const pendingRequestBytesMax = 320 * 1024 * 1024;
 export const connectionBacklogBytesMax = 32 * 1024 * 1024;
 /** Shared limit on waiting Lock and Campaign requests on one member. Each 16 KiB of a request counts as another one. */
 export const lockWaitersMax = 12_500;
-/** Attempts to remove the key of a cancelled call from a queue, an election timeout apart; after that its lease must end it. */
+/**
+ * Attempts, one election timeout apart, to delete the key of a cancelled Lock or Campaign request. After that, the key remains until its
+ * lease expires or is revoked.
+ */
 export const queueLeaveAttemptsMax = 5;
 
 /** Watchers per stream. */
 export const watchersPerStreamMax = 10_000;
 /** Shared limit on watchers on one member. Each KiB of a watcher's keys counts as another one. */
 export const watchersMax = 250_000;
-/** Encoded event bytes that the transport has not taken, per watch stream, before the stream is paused. */
+/** Encoded event bytes buffered per watch stream before the stream is paused. */
 export const watchStreamBufferBytesMax = 4 * 1024 * 1024;
 
 /** Shared limit on client connections; lower if the process may open fewer files. */
@@ -140,37 +140,36 @@ export const connectionsMax = 20_000;
 export const streamsPerConnectionMax = 10_000;
 /** Shared limit on HTTP/2 streams per client port. An idle stream takes about 6 KB of memory. */
 export const streamsMax = 100_000;
-/** A stream counts against that limit once for each this many bytes of request headers. */
+/** A stream counts against `streamsMax` once per this many bytes of request headers. */
 export const streamHeaderBytes = 2_048;
 /** Commands forwarded by followers that a leader holds before it proposes them. */
 export const forwardedCommandsMax = 100_000;
-/** Bytes of these commands, counted like those above. */
+/** Total bytes of those commands, counted as for `waitingBytesMax`. */
 export const forwardedBytesMax = 64 * 1024 * 1024;
-/** Received batches that a leader remembers per follower; it ignores later copies of older ones. */
+/** Forwarded batches that the leader remembers per follower to detect duplicates. Older batches are ignored. */
 export const forwardBatchesRememberedMax = 1_024;
 
 /** Revisions read in one pull of a watcher; a longer history takes several pulls. */
 export const watchRevisionsPerPullMax = 4_096;
 
 /**
- * Size of one segment file of the log. 16 MiB, because a fresh member fills two of them with zeros at its first start, three members may
- * share one machine, and the log is dropped in whole segments; rolling over costs two extra syncs per segment.
+ * Size of a WAL segment. It is small because a new member zero-fills two segments, three members may share a host, and the log is deleted
+ * in whole segments. Each rollover costs two extra syncs.
  */
 export const walSegmentBytes = 16 * 1024 * 1024;
-/** Zeros written and synced at a time while a segment is created: the log's own sync waits for no more than this. */
+/** Zeros written and synced at a time when preallocating a segment. This bounds the delay for concurrent WAL syncs. */
 export const walFillBytes = 512 * 1024;
 
 /** Connections on the peer port; beyond it, the oldest with an unfinished handshake is closed. */
 export const peerConnectionsMax = 256;
-/** Unidentified ones among them per address; beyond it, the oldest of that address is closed. */
-export const peerStrangersPerAddressMax = 32;
-/** The first frame each way: all that a member reads from an unidentified peer. */
+/** Unauthenticated peer connections per address. Beyond this, the oldest from that address is closed. */
+export const unauthenticatedPeersPerAddressMax = 32;
+/** Size of the first frame in each direction, which is all that a member reads from an unauthenticated peer. */
 export const peerFirstFrameBytesMax = 1024;
-/** From connection to a finished handshake. */
 export const peerHandshakeMsMax = 5_000;
 /** Bytes queued to a disconnected peer. */
 export const peerConnectingBytesMax = 1024 * 1024;
-/** Bytes handed to one peer socket and not yet taken by the kernel; the rest waits in our own queue. */
+/** Bytes written to a peer socket that the kernel has not yet accepted. Further data waits in the peer's send queue. */
 export const peerSocketBytesMax = 256 * 1024;
 /** Payload bytes of one frame of a snapshot stream, unless a single record is larger. */
 export const snapshotFrameBytesMax = 256 * 1024;
@@ -180,112 +179,119 @@ export const clearCommandsInFlightMax = 64;
 /** Slots that one turn moves or examines in a timing wheel; the next turn follows at once and continues. */
 export const leaseMovesPerTurnMax = 20_000;
 /** Slots examined in one search for the next deadline; a longer search is left to the tick. */
-export const deadlineLooksMax = 64;
+export const deadlineScanSlotsMax = 64;
 
-/** Unanswered keep-alives of one stream before reading from it pauses. */
+/** Pending keep-alives per stream before the server stops reading from it. */
 export const keepAlivesPerStreamMax = 10_000;
-/** Leases named in one message of our own keep-alive stream, in either direction. */
+/** Leases per message of leasehold's batched keep-alive stream, in either direction. */
 export const leasesPerKeepAliveMax = 1_000;
-/** Approximate bytes returned by one pull of a watcher; a stream with many lagging watchers serves them in turns of this size. */
+/** Approximate bytes returned by one pull. A stream serves its unsynced watchers round-robin in batches of this size. */
 export const watchPullBytesMax = 256 * 1024;
-/** Pulls of all watch streams in a row before other work gets the event loop. */
+/** Consecutive pulls, across all watch streams, before yielding to the event loop. */
 export const watchPullsPerTurnMax = 64;
-/** Default interval of progress notices to idle watchers that request them, and the shortest one. */
+/** Default and minimum interval of watch progress notifications. */
 export const watchProgressMsDefault = 600_000;
 export const watchProgressMsMin = 100;
-/** A longer run of events is read and encoded for each watcher separately, because the last run stays in memory until the next. */
-export const watchRunBytesMax = 1024 * 1024;
+/**
+ * Largest batch of events that is cached for other watchers. Larger batches are read and encoded per watcher, because the cached batch
+ * stays in memory until it is replaced.
+ */
+export const watchCachedBatchBytesMax = 1024 * 1024;
 /** Bytes of encoded events cached for other watchers of the same events. */
-export const watchEventBytesKeptMax = 8 * 1024 * 1024;
-/** From connection to the first complete request (HTTP/1.1), or to preface and settings (HTTP/2). */
+export const watchEventCacheBytesMax = 8 * 1024 * 1024;
+/** Timeout for a connection's first complete request (HTTP/1.1), or for its preface and settings (HTTP/2). */
 export const firstRequestMsMax = 10_000;
 /**
- * Idle time of an HTTP/1.1 connection between requests; time for a request from head to answer, and for an answer that its client does not
- * read.
+ * HTTP/1.1 timeouts. The first applies between requests. The second applies from request headers to response, and to a response that the
+ * client does not read.
  */
 export const httpIdleMsMax = 130_000;
 export const httpRequestMsMax = 60_000;
-/** Time to finish an answer after an HTTP/1.1 client closes its sending side: it may be gone. */
+/** Time allowed to finish a response after an HTTP/1.1 client half-closes, since the client may have disconnected. */
 export const httpHalfClosedMsMax = 5_000;
-/** Idle time of an HTTP/2 connection without streams, and the time its client has to answer a GOAWAY. */
+/** Idle timeout of an HTTP/2 connection without streams, and the time its client has to react to GOAWAY. */
 export const grpcIdleMsMax = 300_000;
-export const grpcGoodbyeMsMax = 2_000;
-/** Bytes a client may send on one stream, and on a whole connection, before the first are read. */
+export const grpcGoawayMsMax = 2_000;
+/** HTTP/2 receive windows. */
 export const streamWindowBytes = 256 * 1024;
 export const connectionWindowBytes = 4 * 1024 * 1024;
-/** Header fields of a request as HPACK counts them, unpacked; one packed header block, and the frames it may span. */
+/** Decoded size of a request's headers as HPACK counts it, encoded size of a header block, and frames per header block. */
 export const headerListBytesMax = 64 * 1024;
 export const headerBlockBytesMax = 64 * 1024;
 export const continuationsMax = 64;
-/** Frames per second without a request on one HTTP/2 connection; a request or reply in between starts the count anew. */
+/** Frames per second that carry no request, per HTTP/2 connection. A request or response resets the count. */
 export const idleFramesPerSecondMax = 10_000;
 /** SETTINGS frames per second on one HTTP/2 connection. */
 export const settingsPerSecondMax = 100;
-/** Calls a client may cancel before any reply to them: at once, and additionally per second. */
-export const callsGivenUpMax = 10_000;
-export const callsGivenUpPerSecondMax = 1_000;
-/** Unread answers to PING, SETTINGS and the like on one HTTP/2 connection: as many as one read can cause. */
+/** RPCs that a client may cancel before they get a response: burst size and rate. */
+export const cancelledCallsMax = 10_000;
+export const cancelledCallsPerSecondMax = 1_000;
+/** Unread responses to PING, SETTINGS and other control frames per HTTP/2 connection. One socket read can cause this many. */
 export const controlBytesMax = 96 * 1024;
-/** Bytes handed to a client's socket and not taken by the kernel; further answers wait in their own streams. */
+/** Bytes written to a client socket that the kernel has not yet accepted. Further responses wait in their streams. */
 export const clientSocketBytesMax = 256 * 1024;
-/** Bytes of a status text on the wire. */
+/** Encoded size of a gRPC status message. */
 export const statusTextBytesMax = 4_096;
-/** The same for a client whose unread answers leave no room for more. */
-export const statusTextCrampedBytesMax = 256;
+/** The same limit for a client that has reached its limit of unread responses. */
+export const statusTextCongestedBytesMax = 256;
 /**
- * Bytes of unread answers and incomplete requests: of one connection, unless it is a single answer, and of all connections; beyond the
- * latter one connection is closed.
+ * Bytes of unread responses and incomplete requests, per connection (a single response may exceed it) and in total. When the total is
+ * exceeded, one connection is closed.
  */
 export const unreadBytesPerConnectionMax = 64 * 1024 * 1024;
 export const unreadBytesMax = 256 * 1024 * 1024;
-/** Memory charged for a waiting message besides its bytes: its place in two lists, a view of memory and, mostly, the memory behind it. */
+/** Memory overhead charged per queued message: two list entries, a view and usually its backing buffer. */
 export const waitingMessageBytes = 256;
-/** A client may read nothing of a long answer for this long. */
-export const answerStallMsMax = 60_000;
-/** Bytes of a long answer encoded at a time. */
-export const answerPartBytes = 64 * 1024;
-/** Bytes of unary answers encoded in a row before other work gets the event loop; a single answer may be larger. */
-export const answerBytesPerTurnMax = 128 * 1024;
-/** Reads in a row, as the size of an answer is unknown until it is built. */
+/** Timeout for a client that stops reading a large response. */
+export const responseStallMsMax = 60_000;
+/** Bytes of a large response encoded at a time. */
+export const responsePartBytes = 64 * 1024;
+/** Bytes of unary responses encoded before yielding to the event loop. A single response may be larger. */
+export const responseBytesPerTurnMax = 128 * 1024;
+/** Reads executed before yielding. They need their own limit because a response's size is unknown until it is built. */
 export const readsPerTurnMax = 64;
-/** Keys and values in the answer to a command, or to a read, counted as in the quota: a txn may ask for the same again and again. */
-export const answerBytesMax = 640 * 1024 * 1024;
+/**
+ * Size of the keys and values in the response to a command, and to a read, with etcd's per-key quota overhead. A txn can request the same
+ * range many times.
+ */
+export const responseBytesMax = 640 * 1024 * 1024;
 export const readBytesMax = 2 ** 31 - 1;
-/** Characters of one answer, or of one message of a stream, as JSON: V8 has no string of more than 2^29. */
-export const jsonAnswerCharsMax = 250_000_000;
-/** Head of an HTTP/1.1 request. */
-export const httpHeadBytesMax = 16 * 1024;
+/** Length of one JSON response or stream message. V8 strings are limited to 2^29 characters. */
+export const jsonResponseCharsMax = 250_000_000;
+/** Request line and headers of an HTTP/1.1 request. */
+export const httpHeaderBytesMax = 16 * 1024;
 
-/** Unanswered payload bytes to one follower; a single larger entry still goes alone. */
+/** Unacknowledged payload bytes to one follower. A single larger entry is sent on its own. */
 export const appendBytesInFlightMax = 16 * 1024 * 1024;
-/** Entry payload bytes in one write of the log, which one turn copies and sums up in some 4 ms; the rest goes with the next one. */
+/** Entry payload bytes per WAL write. Copying and checksumming this much takes about 4 ms. */
 export const walWriteBytesMax = 2 * 1024 * 1024;
 /** Messages the Raft core holds until a write is on disk; beyond it the oldest are dropped, as on a lossy network. */
 export const heldMessagesMax = 1_024;
 
-/** Records read from the image at a time: LevelDB's binding makes their buffers in one step, at 3 to 10 µs a record. */
-export const imageScanRecordsMax = 250;
-/** Work, counted in small records, that one turn does to load the state of a received snapshot. */
+/** Records read from the backend at a time. The LevelDB binding creates their buffers synchronously, at 3 to 10 µs per record. */
+export const backendScanRecordsMax = 250;
+/** Work per turn when loading a received snapshot. The unit is the cost of loading one small record. */
 export const snapshotStepsPerTurnMax = 500;
-/** Pause after a failed snapshot transfer: each attempt opens the image. */
+/** Delay before retrying a failed snapshot transfer, because each attempt opens the backend. */
 export const snapshotRetryMs = 500;
-/** Received snapshot bytes that are written to the staged image as one synced batch. */
+/** Received snapshot bytes written to the staging backend in one synced batch. */
 export const snapshotStageBytesMax = 4 * 1024 * 1024;
 /**
- * Free disk space reserved for deletes, revokes and expiry. It fits, at once, the log's next segment (16 MiB), the image's current write
- * and the next (some 1 MiB each), and the tables that LevelDB writes before it deletes those they replace (26 MiB).
+ * Free disk space reserved for deletes, revokes and expiry. It fits the next WAL segment (16 MiB), the current and next backend write
+ * (about 1 MiB each), and the temporary output of a LevelDB compaction (26 MiB).
  */
 export const diskReserveBytes = 64 * 1024 * 1024;
 /**
- * Time a disk may be down to its reserve before its member raises an alarm for the cluster; at half of the reserve it does so at once.
- * Until then only this member refuses growth, and it drops the log kept for slow followers, which often frees enough.
+ * How long free space may stay below the reserve before the member raises a cluster-wide alarm. Below half the reserve it does so
+ * immediately. Until then, only this member rejects writes that grow the state. It also drops the log retained for slow followers, which
+ * often frees enough.
  */
 export const diskLowMsMax = 1_000;
 /** Elements of one list in a peer message: bounds the memory that a small frame can make a member allocate. */
 export const peerListElementsMax = 1024 * 1024;
-/** Interval between pings of an HTTP/2 connection, and the timeout of their answers, after which it is closed. */
+/** Interval between HTTP/2 pings, and the time to wait for the acknowledgement before closing the connection. */
 export const grpcPingMs = 60_000;
-export const grpcPingAnswerMsMax = 10_000;
+export const grpcPingAckMsMax = 10_000;
 
 /** Length of a JSON body relative to its binary message: base64, names and white space make it longer. */
 export const jsonBytesPerMessageByteMax = 2;
@@ -293,9 +299,9 @@ export const jsonBytesPerMessageByteMax = 2;
 export const jsonBodiesBytesMax = 80 * 1024 * 1024;
 /** Nested braces and brackets of a JSON body, as in Go's encoding/json. */
 export const jsonDepthMax = 10_000;
-/** Alarms raised at once. etcd has no limit, and raises one for any member id that a client names. */
+/** Active alarms. etcd has no limit, and accepts an alarm for any member id. */
 export const alarmsMax = 256;
-/** Snapshots sent to clients at once: each holds a snapshot of the image, for which LevelDB keeps old files. */
+/** Concurrent snapshot downloads. Each holds a read snapshot of the backend, which prevents LevelDB from deleting old files. */
 export const snapshotStreamsMax = 2;
 /** A snapshot stream ends if its client reads nothing for this long. */
 export const snapshotStallMsMax = 60_000;

@@ -1,9 +1,8 @@
 /**
- * A seeded random stream (sfc32). The only source of chance inside the purity line: a node is a function of its inputs and its seed. Fork
- * one stream per concern, so that extra draws for one do not shift another.
+ * A seeded pseudorandom generator (sfc32). It is the deterministic core's only source of randomness, so a node's behaviour depends only on
+ * its inputs and seed. Fork one stream per purpose, so that using one does not affect the others.
  */
 
-/** A deterministic stream of random numbers. */
 export class Prng {
   #a: number;
   #b: number;
@@ -22,7 +21,7 @@ export class Prng {
     for (let i = 0; i < 15; i++) this.uint32();
   }
 
-  /** A whole number in [0, 2^32). */
+  /** An integer in [0, 2^32). */
   uint32(): number {
     const t = (((this.#a + this.#b) | 0) + this.#d) | 0;
     this.#d = (this.#d + 1) | 0;
@@ -38,7 +37,7 @@ export class Prng {
     return this.uint32() / 0x100000000;
   }
 
-  /** A whole number in [0, limit); `limit` at least 1. */
+  /** An integer in [0, limit). `limit` must be at least 1. */
   below(limit: number): number {
     return Math.floor(this.unit() * limit);
   }
@@ -48,22 +47,21 @@ export class Prng {
     return this.unit() < p;
   }
 
-  /** A whole number in [low, high], both included. */
+  /** An integer in [low, high]. */
   between(low: number, high: number): number {
     return low + this.below(high - low + 1);
   }
 
-  /** One of `items`, which is not empty. */
+  /** `items` must not be empty. */
   pick<T>(items: readonly T[]): T {
     return items[this.below(items.length)] as T;
   }
 
-  /** A uint64. */
   uint64(): bigint {
     return (BigInt(this.uint32()) << 32n) | BigInt(this.uint32());
   }
 
-  /** A new stream that depends on this one's present state and on `label`. */
+  /** Derives a new stream from the current state and `label`. */
   fork(label: string): Prng {
     return new Prng(this.uint64(), label);
   }

@@ -1,11 +1,11 @@
 /**
- * A limit that all clients share, such as the number of watchers. Near the limit it refuses the heaviest clients and keeps the remaining
- * capacity for light ones. Nothing is taken away from a client (V6, decision 0050).
+ * A limit that all clients share, such as the number of watchers. Near the limit it rejects the heaviest clients and keeps the remaining
+ * capacity for light ones. It never revokes what a client has acquired (V6, decision 0050).
  *
  * Each connection has an account, and accounts are grouped by user or address.
  */
 
-/** Below this fraction of the capacity nobody is refused. */
+/** Below this fraction of the capacity, all clients are admitted. */
 const unrestrictedFraction = 0.8;
 /** Light connections of a heavy group are admitted up to this fraction. The rest is reserved for light groups. */
 const heavyGroupFraction = 0.9;
@@ -29,7 +29,7 @@ export class Account {
     this.groupName = groupName;
   }
 
-  /** Returns false, and changes nothing, if the amount is refused. */
+  /** Returns false, and changes nothing, if the request is rejected. */
   acquire(amount = 1): boolean {
     return this.#limit.acquire(this, amount);
   }
@@ -41,14 +41,14 @@ export class Account {
 
 export class SharedLimit {
   readonly capacity: number;
-  readonly #onRefused: ((groupName: string) => void) | undefined;
+  readonly #onRejected: ((groupName: string) => void) | undefined;
   readonly #groups = new Map<string, Group>();
   #activeGroups = 0;
   #used = 0;
 
-  constructor(capacity: number, onRefused?: (groupName: string) => void) {
+  constructor(capacity: number, onRejected?: (groupName: string) => void) {
     this.capacity = capacity;
-    this.#onRefused = onRefused;
+    this.#onRejected = onRejected;
   }
 
   get used(): number {
@@ -62,7 +62,7 @@ export class SharedLimit {
   acquire(account: Account, amount: number): boolean {
     const group = this.#group(account.groupName);
     if (!this.#admits(account, group, amount)) {
-      this.#onRefused?.(account.groupName);
+      this.#onRejected?.(account.groupName);
       return false;
     }
     this.#add(account, group, amount);
@@ -92,8 +92,8 @@ export class SharedLimit {
   }
 
   #group(name: string): Group {
-    const known = this.#groups.get(name);
-    if (known !== undefined) return known;
+    const existing = this.#groups.get(name);
+    if (existing !== undefined) return existing;
     if (this.#groups.size > 2 * this.#activeGroups + unusedGroupsMax)
       for (const [other, { used }] of this.#groups) if (used === 0) this.#groups.delete(other);
     const group = { used: 0, activeAccounts: 0 };
@@ -102,7 +102,10 @@ export class SharedLimit {
   }
 }
 
-/** Half of an equal share: if each newcomer takes that much, the free capacity falls only with the square root of their number. */
+/**
+ * A client is light if it uses at most half of an equal share of the free capacity. If every new client takes that much, the free capacity
+ * falls only with the square root of their number.
+ */
 function isLight(used: number, free: number, competitors: number): boolean {
   return 2 * competitors * used <= free;
 }

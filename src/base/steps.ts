@@ -1,71 +1,67 @@
 /**
- * Long work in short steps: a generator that pauses about once a millisecond, so that its caller may do other things in between. Work that
- * is short never pauses. Pure: the caller decides when the next step comes.
+ * Cooperative scheduling for long computations. They are written as generators (`Steps`) that yield about once per millisecond, so that the
+ * caller can do other work between steps. Short computations never yield. The caller decides when to resume.
  */
 
-import { type GrowingList, Pages, type Sequence } from './pages.ts';
+import { type GrowingList, PagedList, type Sequence } from './collections/paged-list.ts';
 
-/** Keys that a read looks at between two pauses, and comparisons of a sort. */
+/** Keys read per step, and comparisons per step of a sort. */
 export const keysPerStep = 256;
 const comparesPerStep = 2_048;
-/** Changes that a command makes between two pauses, and the steps of commands in one turn. */
+/** Changes applied per step, and apply steps per turn. */
 export const changesPerStep = 48;
 export const applyStepsPerTurnMax = 8;
-/** The first steps of a process make fewer changes, as V8 still interprets their code. */
+/** The first steps after startup are smaller, because V8 has not yet compiled their code. */
 export const coldSteps = 64;
 export const changesPerColdStep = 8;
-/** A turn of the event loop begins no further step after this long, as counts do not bound code that V8 has yet to optimize. */
+/** No new step starts after this much time in one turn. Counts alone do not bound the time of unoptimized code. */
 export const stepsMsMax = 1.5;
 
-/** The work of copying, summing or comparing a value, where that of a small one is 1. */
-export function workOfValue(bytes: number): number {
+/** Returns the cost of copying, hashing or comparing a value, relative to a small value. */
+export function valueCost(bytes: number): number {
   return 1 + (bytes >>> 11);
 }
 
-/** Yields at each pause whether the rest still reads the state. */
+/** A resumable computation. It yields true if the remaining steps still read the state. */
 export type Steps<T> = Generator<boolean, T, void>;
 
-/** Does all the work at once. */
-export function finish<T>(steps: Generator<unknown, T, void>): T {
+export function runToCompletion<T>(steps: Generator<unknown, T, void>): T {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
   }
 }
 
-/** Decides when work of many small parts pauses. */
-export class Pauses {
+/** Counts units of work to decide when a generator should yield. */
+export class PauseCounter {
   readonly #every: number;
-  #left: number;
+  #remaining: number;
 
   /** Pauses after `every` units of work. */
   constructor(every: number) {
     this.#every = every;
-    this.#left = every;
+    this.#remaining = every;
   }
 
-  /** Counts work after which no pause is possible. */
+  /** Counts one unit at a point where the caller cannot yield. */
   count(): void {
-    this.#left -= 1;
+    this.#remaining -= 1;
   }
 
-  /** Counts work that was done. Returns whether to pause. */
+  /** Counts completed work, and returns whether the caller should yield. */
   due(units = 1): boolean {
-    this.#left -= units;
-    if (this.#left > 0) return false;
-    this.#left = this.#every;
+    this.#remaining -= units;
+    if (this.#remaining > 0) return false;
+    this.#remaining = this.#every;
     return true;
   }
 }
 
-/**
- * A sorted copy, with equal items in their order. Long ones are made with `newList`. `weight`: how many times the usual work a comparison
- * may be.
- */
-export function* sorting<T>(
+/** Returns a stably sorted copy. `newList` creates the storage for long results. `weight` is the relative cost of one comparison. */
+export function* sortInSteps<T>(
   items: Sequence<T>,
   compare: (a: T, b: T) => number,
-  newList: () => GrowingList<T> = () => new Pages<T>(),
+  newList: () => GrowingList<T> = () => new PagedList<T>(),
   weight = 1,
 ): Steps<Sequence<T>> {
   const { length } = items;
@@ -79,23 +75,24 @@ export function* sorting<T>(
     for (const item of part.sort(compare)) sorted.push(item);
     yield false;
   }
-  const pauses = new Pauses(compares);
-  let room = newList();
+  const pauses = new PauseCounter(compares);
+  let scratch = newList();
   for (let width = run; width < length; width *= 2) {
-    for (let from = 0; from < length; from += 2 * width) yield* merging(sorted, room, from, width, compare, pauses);
-    [sorted, room] = [room, sorted];
+    for (let from = 0; from < length; from += 2 * width)
+      yield* mergeRuns(sorted, scratch, from, width, compare, pauses);
+    [sorted, scratch] = [scratch, sorted];
   }
   return sorted;
 }
 
 /** Merges two sorted runs of `from`, each of at most `width` items, into `to`. */
-function* merging<T>(
+function* mergeRuns<T>(
   from: Sequence<T>,
   to: GrowingList<T>,
   start: number,
   width: number,
   compare: (a: T, b: T) => number,
-  pauses: Pauses,
+  pauses: PauseCounter,
 ): Steps<void> {
   const middle = Math.min(start + width, from.length);
   const end = Math.min(middle + width, from.length);

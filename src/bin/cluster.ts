@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** Starts the program behind `npm start`, `cluster/program.ts`. */
+/** Entry point of `npm start`, which runs the local cluster launcher. */
 import { run } from './program.ts';
 
 run('cluster');

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** Starts the program `leasectl`, `src/programs/leasectl.ts`. */
+/** Entry point of `leasectl`. */
 import { run } from './program.ts';
 
 run('leasectl');

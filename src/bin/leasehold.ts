@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /**
- * Starts the program `leasehold`, `src/programs/leasehold.ts`. Owns the number of libuv's threads: the log's writes and syncs, LevelDB,
- * snapshots and name look-ups share them, and the default of four is too few. libuv reads the number when it first needs a thread. ES
- * modules are loaded by these threads, so the build makes CommonJS of this folder, and this file sets the number first.
+ * Entry point of `leasehold`. Enlarges libuv's thread pool, because four threads are too few for the WAL, LevelDB, snapshots and DNS
+ * lookups together. libuv reads the size when it first needs a thread, and loading an ES module needs one. The build therefore emits the
+ * entry points as CommonJS.
  */
 import { run } from './program.ts';
 

@@ -1,14 +1,14 @@
-/** Runs a user's program with the tool's standard streams: under a lock, or for an event. */
+/** Runs a user's program with leasectl's standard streams, for `lock` and `watch`. */
 import { type SpawnOptions, spawn } from 'node:child_process';
 import { onAbort } from '../client/abort.ts';
 
-/** How a program failed: Go's text and the matching exit code. */
+/** A program's failure, with the message that Go would print and the matching exit code. */
 export interface ChildFailure {
   readonly text: string;
   readonly code: number;
 }
 
-/** Go's names of signals. */
+/** Signal names as Go prints them. */
 const signalNames: Readonly<Record<string, string>> = {
   SIGHUP: 'hangup',
   SIGINT: 'interrupt',

@@ -1,4 +1,4 @@
-/** Tab completion: the suggestions, and the shell scripts that ask for them. */
+/** Computes tab completions, and holds the shell scripts that request them. */
 import type { Command } from './context.ts';
 import type { Flag } from './flags.ts';
 import { globalFlags } from './global-flags.ts';
@@ -32,19 +32,22 @@ compdef _leasectl leasectl
 
 type Candidate = readonly [string, string];
 
-/** Completions of the last word, with descriptions: commands, flags, or values of a flag. */
-export function candidates(typed: readonly string[], commands: readonly Command[]): readonly Candidate[] {
+/** Returns the commands, flags or flag values that complete the last word, with descriptions. */
+export function findCompletions(typed: readonly string[], commands: readonly Command[]): readonly Candidate[] {
   const last = typed.at(-1) ?? '';
   const before = typed.slice(0, -1).filter((word) => !word.startsWith('-'));
   const command = commands.find(({ name }) => `${before.join(' ')} `.startsWith(`${name} `));
   const flags = [...(command?.flags ?? []), ...globalFlags];
   const values = valuesAfter(typed.at(-2), flags);
-  if (values !== undefined) return matching(values, last);
+  if (values !== undefined) return filterByPrefix(values, last);
   const [, flag = '', value] = /^(--?[\w-]+)=(.*)$/s.exec(last) ?? [];
   if (value !== undefined)
-    return matching(valuesAfter(flag, flags) ?? [], value).map(([word, what]) => [`${flag}=${word}`, what]);
+    return filterByPrefix(valuesAfter(flag, flags) ?? [], value).map(([word, description]) => [
+      `${flag}=${word}`,
+      description,
+    ]);
   if (last.startsWith('-'))
-    return matching(
+    return filterByPrefix(
       flags.map(({ name, summary }) => [`--${name}`, summary]),
       last,
     );
@@ -55,15 +58,15 @@ export function candidates(typed: readonly string[], commands: readonly Command[
     const word = words[before.length];
     return word === undefined ? [] : [[word, words.length > before.length + 1 ? '' : summary]];
   });
-  return matching([...new Map(next)], last);
+  return filterByPrefix([...new Map(next)], last);
 }
 
-/** Values of the flag before the cursor; undefined if it has no fixed set. */
+/** Returns the choices of the flag before the cursor, or undefined if it has no fixed set. */
 function valuesAfter(word: string | undefined, flags: readonly Flag[]): readonly Candidate[] | undefined {
   const flag = flags.find(({ name, short }) => word === `--${name}` || (short !== undefined && word === `-${short}`));
   return flag?.choices?.map((choice): Candidate => [choice, '']);
 }
 
-function matching(all: readonly Candidate[], begun: string): readonly Candidate[] {
-  return all.filter(([word]) => word.startsWith(begun));
+function filterByPrefix(all: readonly Candidate[], prefix: string): readonly Candidate[] {
+  return all.filter(([word]) => word.startsWith(prefix));
 }

@@ -1,12 +1,12 @@
-/** The endpoints of a command, and the options of its client. */
+/** Derives a command's endpoints, credentials and client options from its flags. */
 import type { ClientOptions } from '../client/options.ts';
 import { parseEndpoint } from '../client/transport/endpoint.ts';
 import type { TlsOptions } from '../client/transport/grpc-channel.ts';
 import type { Credentials } from '../client/transport/tokens.ts';
 import { badArgs, Exit, exitCodes } from './exit.ts';
-import type { Values } from './global-flags.ts';
+import type { FlagValues } from './global-flags.ts';
 
-/** etcd closes connections that ping more often than every 5 s. Go's clients do not ping more often either, whatever their options say. */
+/** etcd closes connections that ping more often than every 5 s. Go clients enforce a minimum interval too. */
 const pingMsMin = 6_000;
 
 /** A server from a DNS SRV record. */
@@ -17,20 +17,19 @@ interface Server {
 
 export type ResolveServers = (name: string) => Promise<readonly Server[]>;
 
-/** Who connects, and how. */
-export interface Caller {
+export interface SecurityOptions {
   readonly auth: Credentials | undefined;
-  /** Undefined: only endpoints with `https://` use TLS. */
+  /** If undefined, only `https://` endpoints use TLS. */
   readonly tls: TlsOptions | undefined;
 }
 
-/** The endpoints as given. Throws an `Exit` for an invalid one. */
-export function givenEndpoints(values: Values): readonly string[] {
+/** Parses `--endpoints`. Throws an `Exit` if an endpoint is invalid. */
+export function parseEndpoints(values: FlagValues): readonly string[] {
   const list = values
     .text('endpoints')
     .split(',')
-    .map((one) => one.trim().replace(/^"(.*)"$/, '$1'))
-    .filter((one) => one !== '');
+    .map((endpoint) => endpoint.trim().replace(/^"(.*)"$/, '$1'))
+    .filter((endpoint) => endpoint !== '');
   if (list.length === 0) throw new Exit(exitCodes.badConnection, 'etcdclient: no available endpoints');
   for (const endpoint of list) checkEndpoint(endpoint);
   return list;
@@ -46,24 +45,28 @@ export function checkEndpoint(endpoint: string): void {
 }
 
 /** Endpoints from the SRV records `_etcd-client-ssl._tcp.DOMAIN` and `_etcd-client._tcp.DOMAIN` of `--discovery-srv`, as in etcdctl. */
-export async function discoveredEndpoints(values: Values, resolve: ResolveServers): Promise<readonly string[]> {
+export async function discoverEndpoints(values: FlagValues, resolve: ResolveServers): Promise<readonly string[]> {
   const suffix = values.text('discovery-srv-name') === '' ? '' : `-${values.text('discovery-srv-name')}`;
   const schemes = values.isOn('insecure-discovery') ? ['https', 'http'] : ['https'];
-  const found = await Promise.allSettled(
+  const lookups = await Promise.allSettled(
     schemes.map(async (scheme) => {
       const service = `_etcd-client${scheme === 'https' ? '-ssl' : ''}${suffix}`;
       const servers = await resolve(`${service}._tcp.${values.text('discovery-srv')}`);
       return servers.map(({ name, port }) => `${scheme}://${name.replace(/\.$/, '')}:${port}`);
     }),
   );
-  const lists = found.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
+  const lists = lookups.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
   if (lists.length > 0) return lists.flat();
-  const why = found.flatMap((each) => (each.status === 'rejected' ? [(each.reason as Error).message] : [])).at(-1);
-  throw new Exit(exitCodes.error, `no endpoints in DNS: ${why}; name them with --endpoints`);
+  const reason = lookups.flatMap((each) => (each.status === 'rejected' ? [(each.reason as Error).message] : [])).at(-1);
+  throw new Exit(exitCodes.error, `no endpoints in DNS: ${reason}; name them with --endpoints`);
 }
 
 /** Options for the client library. */
-export function clientOptions(values: Values, endpoints: readonly string[], { auth, tls }: Caller): ClientOptions {
+export function clientOptions(
+  values: FlagValues,
+  endpoints: readonly string[],
+  { auth, tls }: SecurityOptions,
+): ClientOptions {
   return {
     endpoints,
     timeout: values.ms('command-timeout'),
@@ -75,15 +78,15 @@ export function clientOptions(values: Values, endpoints: readonly string[], { au
   };
 }
 
-/** User and password, or token. `secret` asks for a missing password. */
-export async function credentials(
+/** Returns the token, or else the user and password. Prompts for a missing password. */
+export async function resolveCredentials(
   { user, password, token }: { readonly user: string; readonly password: string; readonly token: string },
-  secret: (prompt: string) => Promise<string>,
+  promptSecret: (prompt: string) => Promise<string>,
 ): Promise<Credentials | undefined> {
   if (token !== '') return { token };
   if (user === '') return undefined;
   if (password !== '') return { user, password };
   const colon = user.indexOf(':');
-  if (colon < 0) return { user, password: await secret('Password: ') };
+  if (colon < 0) return { user, password: await promptSecret('Password: ') };
   return { user: user.slice(0, colon), password: user.slice(colon + 1) };
 }

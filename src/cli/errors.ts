@@ -1,21 +1,21 @@
-/** Texts for failed calls, as in etcdctl: the server's if it answered, Go's if no answer came in time. */
+/** Formats request errors as etcdctl does: the server's message if it responded, or Go's message for a timeout. */
 import type { LeaseError } from '../client/errors.ts';
 
-/** Go's text, which scripts look for. */
-export const tooLate = 'context deadline exceeded';
+/** Scripts match on this message of Go's. */
+export const deadlineExceeded = 'context deadline exceeded';
 
-/** The text after `Error: `. */
-export function errorText(error: LeaseError): string {
-  return isOwnDeadline(error) ? tooLate : error.message;
+/** Returns the text to print after `Error: `. */
+export function formatError(error: LeaseError): string {
+  return isClientTimeout(error) ? deadlineExceeded : error.message;
 }
 
-/** Why no answer came, if known. It supplements `tooLate`. */
-export function reasonOf(error: LeaseError): string | undefined {
-  if (error.code !== 'unavailable' || !isOwnDeadline(error)) return undefined;
+/** Returns the reason why no response arrived, if known. It supplements `deadlineExceeded`. */
+export function timeoutReason(error: LeaseError): string | undefined {
+  if (error.code !== 'unavailable' || !isClientTimeout(error)) return undefined;
   return error.message.split('; ').slice(1).join('; ') || undefined;
 }
 
-function isOwnDeadline({ code, message, cause }: LeaseError): boolean {
+function isClientTimeout({ code, message, cause }: LeaseError): boolean {
   if (message.startsWith('etcdserver:')) return false;
   return code === 'timeout' || (code === 'unavailable' && cause === undefined);
 }

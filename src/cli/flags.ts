@@ -2,19 +2,18 @@
  * Parses flags as etcdctl's library does: `--flag value`, `--flag=value`, `-f value`, `-fvalue`, `-f=value`, switches without a value,
  * lists in several parts, and `--` before arguments that are not flags. Checks values by kind, whatever their source.
  */
-import { nearestName, parseDurationMs, parseSwitch } from '../base/argv.ts';
+import { nearestName, parseBool, parseDurationMs } from '../base/argv.ts';
 import { badUsage } from './exit.ts';
-import { parseInt64, quoteGo } from './go-text.ts';
+import { parseInt64, quoteGo } from './output/go-format.ts';
 
 /** `seconds` accepts a whole number, as in etcdctl, or a duration. */
 type FlagKind = 'text' | 'switch' | 'number' | 'duration' | 'seconds' | 'list';
 
-/** A flag of one command or of all. */
 export interface Flag {
   readonly name: string;
   readonly short?: string;
   readonly kind: FlagKind;
-  readonly fallback: string;
+  readonly defaultValue: string;
   readonly summary: string;
   /** Possible values, for completion. */
   readonly choices?: readonly string[];
@@ -22,35 +21,35 @@ export interface Flag {
 
 /** A switch that is off by default. */
 export function switchFlag(name: string, summary: string, short?: string): Flag {
-  return { name, kind: 'switch', fallback: 'false', summary, ...(short === undefined ? {} : { short }) };
+  return { name, kind: 'switch', defaultValue: 'false', summary, ...(short === undefined ? {} : { short }) };
 }
 
 /** A flag with a value. */
-export function valueFlag(name: string, fallback: string, summary: string, kind: FlagKind = 'text'): Flag {
-  return { name, kind, fallback, summary };
+export function valueFlag(name: string, defaultValue: string, summary: string, kind: FlagKind = 'text'): Flag {
+  return { name, kind, defaultValue, summary };
 }
 
-/** A parsed command line. Of a repeated flag the last value counts; lists collect all. */
+/** A parsed command line. If a flag is repeated, the last value wins, except that lists are concatenated. */
 export interface CommandLine {
   readonly flags: ReadonlyMap<string, string>;
   readonly args: readonly string[];
   /** Number of `args` after `--`. */
-  readonly behindDashes: number;
+  readonly argsAfterDashes: number;
 }
 
-/** Parses `argv`. Flags may come before, between and after arguments. Throws an `Exit` that names the mistake. */
-export function readLine(argv: readonly string[], known: readonly Flag[]): CommandLine {
+/** Parses `argv`. Flags may come before, between and after arguments. Throws an `Exit` for an unknown flag or a missing value. */
+export function parseCommandLine(argv: readonly string[], known: readonly Flag[]): CommandLine {
   const flags = new Map<string, string>();
   const args: string[] = [];
-  let behindDashes = 0;
+  let argsAfterDashes = 0;
   const set = ({ name, kind }: Flag, value: string): void => {
-    const before = flags.get(name);
-    flags.set(name, kind === 'list' && before !== undefined ? `${before},${value}` : value);
+    const previous = flags.get(name);
+    flags.set(name, kind === 'list' && previous !== undefined ? `${previous},${value}` : value);
   };
   for (let i = 0; i < argv.length; i++) {
     const word = argv[i] ?? '';
     if (word === '--') {
-      behindDashes = argv.length - i - 1;
+      argsAfterDashes = argv.length - i - 1;
       args.push(...argv.slice(i + 1));
       break;
     }
@@ -59,8 +58,8 @@ export function readLine(argv: readonly string[], known: readonly Flag[]): Comma
       continue;
     }
     for (let rest: string | undefined = word; rest !== undefined; ) {
-      const { flag, value, more }: Typed = typed(rest, known) ?? rejectFlag(rest, known, args);
-      rest = more;
+      const { flag, value, remainder }: FlagMatch = matchFlag(rest, known) ?? rejectFlag(rest, known, args);
+      rest = remainder;
       if (value !== undefined) set(flag, value);
       else if (flag.kind === 'switch') set(flag, 'true');
       else {
@@ -70,17 +69,17 @@ export function readLine(argv: readonly string[], known: readonly Flag[]): Comma
       }
     }
   }
-  return { flags, args, behindDashes };
+  return { flags, args, argsAfterDashes };
 }
 
-interface Typed {
+interface FlagMatch {
   readonly flag: Flag;
   readonly value?: string | undefined;
   /** Further switches in the same word: `-il` means `-i -l`. */
-  readonly more?: string | undefined;
+  readonly remainder?: string | undefined;
 }
 
-function typed(word: string, known: readonly Flag[]): Typed | undefined {
+function matchFlag(word: string, known: readonly Flag[]): FlagMatch | undefined {
   const equals = word.indexOf('=');
   const name = word.slice(word.startsWith('--') ? 2 : 1, equals < 0 ? undefined : equals);
   const value = equals < 0 ? undefined : word.slice(equals + 1);
@@ -89,7 +88,9 @@ function typed(word: string, known: readonly Flag[]): Typed | undefined {
   if (exact !== undefined) return { flag: exact, value };
   const first = isShort ? known.find(({ short }) => short !== undefined && name.startsWith(short)) : undefined;
   if (first === undefined) return undefined;
-  return first.kind === 'switch' ? { flag: first, more: `-${word.slice(2)}` } : { flag: first, value: word.slice(2) };
+  return first.kind === 'switch'
+    ? { flag: first, remainder: `-${word.slice(2)}` }
+    : { flag: first, value: word.slice(2) };
 }
 
 /** `args` are the arguments before the unknown flag. */
@@ -110,9 +111,9 @@ function rejectFlag(word: string, known: readonly Flag[], args: readonly string[
 
 /** Throws an `Exit` if the flag does not accept the text. */
 export function checkFlag({ name, kind }: Flag, text: string): void {
-  const mistake = mistakeIn(kind, text);
-  if (mistake === undefined) return;
-  throw badUsage(`invalid argument ${quoteGo(Buffer.from(text))} for "--${name}" flag: ${mistake}`);
+  const error = validateValue(kind, text);
+  if (error === undefined) return;
+  throw badUsage(`invalid argument ${quoteGo(Buffer.from(text))} for "--${name}" flag: ${error}`);
 }
 
 /** The value of a checked `seconds` flag. A duration is rounded up. */
@@ -121,11 +122,11 @@ export function parseSeconds(text: string): bigint {
   return BigInt(ms === undefined ? text : Math.ceil(ms / 1_000));
 }
 
-function mistakeIn(kind: FlagKind, text: string): string | undefined {
-  if (kind === 'switch' && parseSwitch(text) === undefined) return 'use true or false';
+function validateValue(kind: FlagKind, text: string): string | undefined {
+  if (kind === 'switch' && parseBool(text) === undefined) return 'use true or false';
   if (kind === 'duration' && parseDurationMs(text) === undefined) return 'use a duration such as 5s or 300ms';
   const needsNumber = kind === 'number' || (kind === 'seconds' && parseDurationMs(text) === undefined);
   if (!needsNumber) return undefined;
   const parsed = parseInt64(text, 10);
-  return parsed.ok ? undefined : parsed.why;
+  return parsed.ok ? undefined : parsed.error;
 }

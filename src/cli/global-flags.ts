@@ -1,11 +1,11 @@
-/** Flags of every command. A value comes from the command line, else from `LEASECTL_*`, else from `ETCDCTL_*`. */
-import { parseDurationMs, parseSwitch } from '../base/argv.ts';
+/** Defines the global flags. A value comes from the command line, else from `LEASECTL_*`, else from `ETCDCTL_*`. */
+import { parseBool, parseDurationMs } from '../base/argv.ts';
 import { checkFlag, type Flag, switchFlag, valueFlag } from './flags.ts';
-import { formats } from './output/answer.ts';
+import { formats } from './output/output.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** In the order of help. */
+/** Listed in the order in which help shows them. */
 export const globalFlags: readonly Flag[] = [
   valueFlag(
     'endpoints',
@@ -27,7 +27,7 @@ export const globalFlags: readonly Flag[] = [
   valueFlag('cert', '', 'Client certificate file'),
   valueFlag('key', '', 'Private key of --cert'),
   switchFlag('insecure-skip-tls-verify', 'Do not verify the certificates of members'),
-  { ...switchFlag('insecure-transport', 'Use no TLS for endpoints without a scheme'), fallback: 'true' },
+  { ...switchFlag('insecure-transport', 'Use no TLS for endpoints without a scheme'), defaultValue: 'true' },
   valueFlag('user', '', 'User as name or name:password; prompts for a missing password'),
   valueFlag('password', '', 'The password of --user'),
   valueFlag('auth-jwt-token', '', 'Authenticate with this token instead of --user'),
@@ -35,45 +35,45 @@ export const globalFlags: readonly Flag[] = [
   valueFlag('discovery-srv-name', '', 'Suffix of the service name in the SRV query'),
   {
     ...switchFlag('insecure-discovery', 'False: use only TLS SRV records, and require the domain in certificates'),
-    fallback: 'true',
+    defaultValue: 'true',
   },
   { ...switchFlag('help', 'Help for a command'), short: 'h' },
 ];
 
-/** etcdctl's flags without effect here. */
+/** Flags that are accepted for compatibility with etcdctl, but have no effect. */
 const ignoredFlags: readonly Flag[] = [
   ...['max-request-bytes', 'max-recv-bytes'].map((name) => valueFlag(name, '0', '', 'number')),
   switchFlag('debug', ''),
 ];
 
 /** All flags that every command accepts. */
-export const everywhere: readonly Flag[] = [...globalFlags, ...ignoredFlags];
+export const allGlobalFlags: readonly Flag[] = [...globalFlags, ...ignoredFlags];
 
 /** Values of a command's flags and of the global ones. An empty variable counts as unset. */
-export class Values {
-  readonly #own: readonly Flag[];
+export class FlagValues {
+  readonly #commandFlags: readonly Flag[];
   readonly #given: ReadonlyMap<string, string>;
   readonly #env: Environment;
 
   /** Throws an `Exit` for an invalid value. */
   constructor(own: readonly Flag[], given: ReadonlyMap<string, string>, env: Environment) {
-    this.#own = own;
+    this.#commandFlags = own;
     this.#given = given;
     this.#env = env;
-    for (const flag of [...own, ...everywhere]) checkFlag(flag, this.text(flag.name));
+    for (const flag of [...own, ...allGlobalFlags]) checkFlag(flag, this.text(flag.name));
   }
 
   text(name: string): string {
-    const own = this.#own.find((flag) => flag.name === name);
+    const own = this.#commandFlags.find((flag) => flag.name === name);
     const variable = name.toUpperCase().replaceAll('-', '_');
     const fromEnv =
       own !== undefined ? '' : this.#env[`LEASECTL_${variable}`] || this.#env[`ETCDCTL_${variable}`] || '';
-    const fallback = (own ?? everywhere.find((flag) => flag.name === name))?.fallback ?? '';
-    return this.#given.get(name) ?? (fromEnv === '' ? fallback : fromEnv);
+    const defaultValue = (own ?? allGlobalFlags.find((flag) => flag.name === name))?.defaultValue ?? '';
+    return this.#given.get(name) ?? (fromEnv === '' ? defaultValue : fromEnv);
   }
 
   isOn(name: string): boolean {
-    return parseSwitch(this.text(name)) === true;
+    return parseBool(this.text(name)) === true;
   }
 
   number(name: string): bigint {
@@ -84,10 +84,10 @@ export class Values {
     return parseDurationMs(this.text(name)) ?? 0;
   }
 
-  /** Whether the user set it, by flag or, for those of every command, by variable. */
+  /** Whether the user set the flag, on the command line or, for a global flag, in the environment. */
   isGiven(name: string): boolean {
     const variable = name.toUpperCase().replaceAll('-', '_');
-    if (this.#given.has(name) || this.#own.some((flag) => flag.name === name)) return this.#given.has(name);
+    if (this.#given.has(name) || this.#commandFlags.some((flag) => flag.name === name)) return this.#given.has(name);
     return !!this.#env[`LEASECTL_${variable}`] || !!this.#env[`ETCDCTL_${variable}`];
   }
 }

@@ -1,21 +1,21 @@
-/** Text of `--help`: all commands in groups, or one command with description, examples and flags. Colours only on a terminal. */
-import type { Command, Group } from './context.ts';
+/** Renders `--help`: an overview of all commands, or the description, examples and flags of one command. */
+import type { Command, CommandGroup } from './context.ts';
 import type { Flag } from './flags.ts';
 import { globalFlags } from './global-flags.ts';
-import type { Style } from './style.ts';
+import type { Style } from './output/style.ts';
 
-/** Flags on the first page. */
-const firstFlags = ['endpoints', 'write-out', 'command-timeout', 'user'];
+/** The global flags that the overview lists. */
+const overviewFlags = ['endpoints', 'write-out', 'command-timeout', 'user'];
 
-const firstSteps = [
+const overviewExamples = [
   'put greeting hello',
   'get greeting',
   'lease grant 60  # then: put worker/7 alive --lease=<the ID that it printed>',
   'watch --prefix worker/',
 ];
 
-/** The first page: all commands, each family on one line. */
-export function overview(groups: readonly Group[], style: Style): string {
+/** Lists all commands, with one line per family. */
+export function overviewHelp(groups: readonly CommandGroup[], style: Style): string {
   const sections = groups.map(({ title, commands }) => {
     const families = new Map<string, Command[]>();
     for (const command of commands) {
@@ -28,25 +28,24 @@ export function overview(groups: readonly Group[], style: Style): string {
     });
     return section(title, rows, style);
   });
-  const flags = globalFlags.filter(({ name }) => firstFlags.includes(name));
+  const flags = globalFlags.filter(({ name }) => overviewFlags.includes(name));
   return [
     `leasectl is a client for leasehold and etcd v3. It accepts etcdctl's commands and flags.\n\n${usage('<command> [flags]', style)}\n`,
     ...sections,
     section('Global flags', flags.map(flagRow), style),
-    section('Examples', firstSteps.map(exampleRow), style),
+    section('Examples', overviewExamples.map(exampleRow), style),
     `${style.name('leasectl <command> --help')} describes a command. ${style.name('leasectl options')} lists all global flags.\n`,
   ].join('\n');
 }
 
 /** The commands of a family such as `lease` or `member`. */
 export function familyHelp(family: string, commands: readonly Command[], style: Style): string {
-  const own = commands.filter(({ name }) => name.startsWith(`${family} `));
-  const rows = own.map(({ name, summary }): Row => [name, summary]);
-  const more = `${style.name(`leasectl ${family} <command> --help`)} shows examples and flags.\n`;
-  return [`${usage(`${family} <command> [flags]`, style)}\n`, section('Commands', rows, style), more].join('\n');
+  const subcommands = commands.filter(({ name }) => name.startsWith(`${family} `));
+  const rows = subcommands.map(({ name, summary }): Row => [name, summary]);
+  const footer = `${style.name(`leasectl ${family} <command> --help`)} shows examples and flags.\n`;
+  return [`${usage(`${family} <command> [flags]`, style)}\n`, section('Commands', rows, style), footer].join('\n');
 }
 
-/** Help of one command. */
 export function commandHelp({ name, summary, about, examples = [], flags, ...command }: Command, style: Style): string {
   const words = [name, command.usage, '[flags]'].filter((word) => word !== '').join(' ');
   return [
@@ -58,7 +57,6 @@ export function commandHelp({ name, summary, about, examples = [], flags, ...com
   ].join('\n');
 }
 
-/** All global flags. */
 export function optionsHelp(style: Style): string {
   return [
     section('Global flags', globalFlags.map(flagRow), style),
@@ -78,22 +76,22 @@ function section(title: string, rows: readonly Row[], style: Style): string {
   const lines = rows.map(([left, right]) => {
     const gap = ' '.repeat(Math.max(2, width + 2 - left.length));
     const indent = 2 + left.length + gap.length;
-    const lines = broken(right, style.columns - indent).join(`\n${' '.repeat(indent)}`);
+    const lines = wrap(right, style.columns - indent).join(`\n${' '.repeat(indent)}`);
     return right === '' ? `  ${style.name(left)}\n` : `  ${style.name(left)}${gap}${lines}\n`;
   });
   return `${style.title(title)}\n${lines.join('')}`;
 }
 
 /** Wraps a text at `columns`, unless that is too narrow for words. */
-function broken(text: string, columns: number): readonly string[] {
+function wrap(text: string, columns: number): readonly string[] {
   if (text.length <= columns || columns < 20) return [text];
   const at = text.lastIndexOf(' ', columns);
-  return at <= 0 ? [text] : [text.slice(0, at), ...broken(text.slice(at + 1), columns)];
+  return at <= 0 ? [text] : [text.slice(0, at), ...wrap(text.slice(at + 1), columns)];
 }
 
 function exampleRow(example: string): Row {
-  const [, line = example, what] = /^(.*?)\s{2}(#[^\n]*)$/s.exec(example) ?? [];
-  return [`leasectl ${line}`, what ?? ''];
+  const [, line = example, comment] = /^(.*?)\s{2}(#[^\n]*)$/s.exec(example) ?? [];
+  return [`leasectl ${line}`, comment ?? ''];
 }
 
 const words: Readonly<Record<Flag['kind'], string>> = {
@@ -105,8 +103,8 @@ const words: Readonly<Record<Flag['kind'], string>> = {
   list: ' LIST',
 };
 
-function flagRow({ name, short, kind, fallback, summary }: Flag): Row {
-  const isUsual = ['', '0', 'false'].includes(fallback);
+function flagRow({ name, short, kind, defaultValue, summary }: Flag): Row {
+  const hasZeroDefault = ['', '0', 'false'].includes(defaultValue);
   const left = `${short === undefined ? '    ' : `-${short}, `}--${name}${words[kind]}`;
-  return [left, isUsual ? summary : `${summary} (${fallback})`];
+  return [left, hasZeroDefault ? summary : `${summary} (${defaultValue})`];
 }

@@ -1,17 +1,17 @@
-/** TLS of a command's connections: reads the files that etcdctl's flags name, and prints certificate errors. */
+/** Loads the TLS files that the flags name, and prints certificate errors. */
 import { readFileSync } from 'node:fs';
 import type { ClientOptions } from '../client/options.ts';
 import { grpcConnect } from '../client/transport/grpc-channel.ts';
 import type { NamedTlsOptions } from '../client/transport/tls.ts';
 import { badArgs } from './exit.ts';
-import type { Values } from './global-flags.ts';
-import type { Sink } from './output/answer.ts';
+import type { FlagValues } from './global-flags.ts';
+import type { Sink } from './output/output.ts';
 
 /**
- * Undefined if no flag asks for TLS; endpoints with `https://` use it all the same. `prefix`: of the flags, as `dest-`. Throws an `Exit`
- * for a file that cannot be read.
+ * Returns undefined if no flag enables TLS, in which case only `https://` endpoints use it. `prefix` selects a set of flags, such as
+ * `dest-`. Throws an `Exit` if a file cannot be read.
  */
-export function tlsOf(values: Values, prefix = ''): NamedTlsOptions | undefined {
+export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions | undefined {
   const label = (name: string): string => `--${prefix}${name} ${values.text(`${prefix}${name}`)}`.trim();
   const file = (name: string): Buffer | undefined => {
     const path = values.text(`${prefix}${name}`);
@@ -24,18 +24,18 @@ export function tlsOf(values: Values, prefix = ''): NamedTlsOptions | undefined 
   };
   const [ca, cert, key] = [file('cacert'), file('cert'), file('key')];
   if ((cert === undefined) !== (key === undefined))
-    throw badArgs(`--${prefix}cert and --${prefix}key go together; give both, or neither`);
-  const skips = prefix === '' && values.isOn('insecure-skip-tls-verify');
-  const isAsked = ca !== undefined || cert !== undefined || skips || !values.isOn(`${prefix}insecure-transport`);
+    throw badArgs(`--${prefix}cert and --${prefix}key must be given together`);
+  const skipVerify = prefix === '' && values.isOn('insecure-skip-tls-verify');
+  const isEnabled = ca !== undefined || cert !== undefined || skipVerify || !values.isOn(`${prefix}insecure-transport`);
   // SRV records can be forged, so the certificate must name the domain that the user gave.
   const serverName = prefix === '' && !values.isOn('insecure-discovery') ? values.text('discovery-srv') : '';
-  if (!isAsked && serverName === '') return undefined;
+  if (!isEnabled && serverName === '') return undefined;
   return {
     names: { ca: label('cacert'), cert: label('cert'), key: label('key') },
     ...(serverName === '' ? {} : { serverName }),
     ...(ca === undefined ? {} : { ca }),
     ...(cert === undefined || key === undefined ? {} : { cert, key }),
-    ...(skips ? { verify: false } : {}),
+    ...(skipVerify ? { verify: false } : {}),
   };
 }
 
@@ -50,7 +50,7 @@ export function withCertificateErrors(options: ClientOptions, sink: Sink): Clien
     tls: options.tls,
     // The command's options have these in milliseconds.
     pingMs: Number(options.ping),
-    pingAnswerMs: Number(options.pingTimeout),
+    pingTimeoutMs: Number(options.pingTimeout),
     onCertificateError: (message) => printReason(sink, message),
   });
   return { ...options, connect };

@@ -1,77 +1,80 @@
 /**
- * Listening to AbortSignals. The library keeps at most one listener on a signal, however many parts wait for it, and removes it after the
- * last. So long-lived signals collect no listeners, and Node warns of no leak.
+ * Utilities for AbortSignals. The library adds at most one listener to a signal, however many callbacks wait for it, and removes it after
+ * the last one. Long-lived signals therefore accumulate no listeners, and Node does not warn of a leak.
  */
 import { onSettled } from './settled.ts';
 
-/** The steps that wait for one signal, and the listener that runs them. */
-interface Waiting {
-  readonly steps: Set<() => void>;
+/** The callbacks registered for one signal, and the listener that runs them. */
+interface Subscription {
+  readonly callbacks: Set<() => void>;
   readonly run: () => void;
 }
 
-const waitingFor = new WeakMap<AbortSignal, Waiting>();
+const subscriptions = new WeakMap<AbortSignal, Subscription>();
 
-/** Calls `step` when the signal fires, or at once if it has. Returns a function that cancels this. `step` must not throw. */
-export function onAbort(signal: AbortSignal, step: () => void): () => void {
+/**
+ * Calls `callback` when the signal aborts, or immediately if it already has. Returns a function that unsubscribes. `callback` must not
+ * throw.
+ */
+export function onAbort(signal: AbortSignal, callback: () => void): () => void {
   if (signal.aborted) {
-    step();
+    callback();
     return () => {};
   }
-  const { steps, run } = waitingFor.get(signal) ?? listen(signal);
-  // A new function each time, so that the same step may be registered twice.
-  const own = (): void => step();
-  steps.add(own);
+  const { callbacks, run } = subscriptions.get(signal) ?? listen(signal);
+  // The wrapper allows the same callback to be registered twice.
+  const wrapper = (): void => callback();
+  callbacks.add(wrapper);
   return () => {
-    if (!steps.delete(own) || steps.size > 0) return;
-    waitingFor.delete(signal);
+    if (!callbacks.delete(wrapper) || callbacks.size > 0) return;
+    subscriptions.delete(signal);
     signal.removeEventListener('abort', run);
   };
 }
 
-function listen(signal: AbortSignal): Waiting {
-  const steps = new Set<() => void>();
+function listen(signal: AbortSignal): Subscription {
+  const callbacks = new Set<() => void>();
   const run = (): void => {
-    waitingFor.delete(signal);
-    for (const step of steps) step();
-    steps.clear();
+    subscriptions.delete(signal);
+    for (const callback of callbacks) callback();
+    callbacks.clear();
   };
-  const waiting = { steps, run };
-  waitingFor.set(signal, waiting);
+  const subscription = { callbacks, run };
+  subscriptions.set(signal, subscription);
   signal.addEventListener('abort', run, { once: true });
-  return waiting;
+  return subscription;
 }
 
 /** Settles as the promise does, or rejects with the signal's reason as soon as it fires. A later rejection of the promise is ignored. */
 export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const leave = onSettled(promise, {
-      done: (value) => {
-        undo();
+    const stopWaiting = onSettled(promise, {
+      onFulfilled: (value) => {
+        unsubscribe();
         resolve(value);
       },
-      failed: (error) => {
-        undo();
+      onRejected: (error) => {
+        unsubscribe();
         reject(error);
       },
     });
-    const undo = onAbort(signal, () => {
-      leave();
+    const unsubscribe = onAbort(signal, () => {
+      stopWaiting();
       reject(signal.reason);
     });
   });
 }
 
-/** Runs `step` with a signal that aborts with the first of `signals`. Unlike `AbortSignal.any`, it leaves nothing attached afterwards. */
+/** Runs `callback` with a signal that aborts when any of `signals` does. Unlike `AbortSignal.any`, it leaves no listener attached. */
 export async function withAnySignal<T>(
   signals: readonly (AbortSignal | undefined)[],
-  step: (signal: AbortSignal) => Promise<T>,
+  callback: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const any = new AbortController();
-  const undoes = signals.map((signal) => signal && onAbort(signal, () => any.abort(signal.reason)));
+  const combined = new AbortController();
+  const unsubscribes = signals.map((signal) => signal && onAbort(signal, () => combined.abort(signal.reason)));
   try {
-    return await step(any.signal);
+    return await callback(combined.signal);
   } finally {
-    for (const undo of undoes) undo?.();
+    for (const unsubscribe of unsubscribes) unsubscribe?.();
   }
 }

@@ -1,14 +1,14 @@
 /**
  * Leases, locks, elections, a service registry and watches for Node.js. Start with {@link Client}.
  *
- * @privateRemarks Keeps V10.
+ * @privateRemarks Invariant: V10.
  * @module leasehold/client
  */
 import { type CompactOptions, Kv, type PutSettings } from './kv/kv.ts';
 import type { DeleteOptions, ListOptions, PutOptions, ReadOptions } from './kv/operations.ts';
 import type { ScanOptions } from './kv/pages.ts';
+import type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 import { Txn } from './kv/txn.ts';
-import type { Deleted, KeyValue, Listing, Written } from './kv/views.ts';
 import { LeaseClient } from './lease/lease-client.ts';
 import { deleteKeys } from './lock/cleanup.ts';
 import type { Election, ElectionOptions } from './lock/election.ts';
@@ -16,14 +16,14 @@ import type { Held } from './lock/held.ts';
 import { Locking } from './lock/locking.ts';
 import type { LockCallback, LockOptions, SemaphoreOptions } from './lock/locks.ts';
 import type { Session, SessionOptions } from './lock/session.ts';
-import { type ClientOptions, settingsOf } from './options.ts';
-import type { RegistrationParts } from './registry/keeping.ts';
-import { planOf, type RegisterSettings, Registration } from './registry/registration.ts';
+import { type ClientOptions, resolveOptions } from './options.ts';
+import type { RegistrationContext } from './registry/registrar.ts';
+import { fixedKeyPlan, type RegisterSettings, Registration } from './registry/registration.ts';
 import { Registry, type RegistryOptions } from './registry/registry.ts';
+import { Balancer } from './transport/balancer.ts';
 import { type CallSettings, Calls } from './transport/calls.ts';
 import { preferLeader } from './transport/leader-hint.ts';
-import { discover, type MemberInfo, memberList } from './transport/member-list.ts';
-import { Members } from './transport/members.ts';
+import { discover, listMembers, type MemberInfo } from './transport/member-list.ts';
 import { Streams } from './transport/streams.ts';
 import { Tokens } from './transport/tokens.ts';
 import type { Codec, KeyLike, KeyRange, ValueLike } from './values.ts';
@@ -37,6 +37,7 @@ export type { Guard } from './kv/guard.ts';
 export type { CompactOptions, PutSettings } from './kv/kv.ts';
 export type { DeleteOptions, LeaseLike, ListOptions, PutOptions, ReadOptions, SortTarget } from './kv/operations.ts';
 export type { ScanOptions } from './kv/pages.ts';
+export type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 export type {
   AnyOperations,
   Branch,
@@ -49,17 +50,16 @@ export type {
   TxnOperations,
   TxnResult,
 } from './kv/txn.ts';
-export type { Deleted, KeyValue, Listing, Written } from './kv/views.ts';
 export type { ClaimOptions } from './lease/claim.ts';
-export type { LostReason, Renewed } from './lease/kept.ts';
+export type { LeaseStory } from './lease/explain.ts';
 export type { Lease, LeaseLostEvent, LeaseOptions } from './lease/lease.ts';
 export type { Granted, GrantOptions, TimeToLive } from './lease/lease-calls.ts';
 export type { LeaseInfo, ScanLeasesOptions } from './lease/scan.ts';
-export type { LeaseStory } from './lease/story.ts';
+export type { LostReason, Renewed } from './lease/tracked-lease.ts';
 export type { CampaignOptions, Election, ElectionOptions } from './lock/election.ts';
 export type { Held } from './lock/held.ts';
-export type { Leader } from './lock/leaders.ts';
 export type { LockCallback, LockOptions, SemaphoreOptions } from './lock/locks.ts';
+export type { Leader } from './lock/observe.ts';
 export type { Session, SessionOptions } from './lock/session.ts';
 export type { Term } from './lock/term.ts';
 export type { ClientOptions } from './options.ts';
@@ -84,26 +84,26 @@ export type { Watch, WatchOptions } from './watch/watch.ts';
 /** How long `close` tries to delete the keys of waiters. */
 const closeMsMax = 1_000;
 
-/** A client of one cluster. Options: `ClientOptions`. Close it after use, or create it with `await using`. */
+/** A client for one cluster, configured with `ClientOptions`. Close it after use, or create it with `await using`. */
 export class Client extends LeaseClient implements AsyncDisposable {
   readonly #kv: Kv;
   readonly #locking: Locking;
-  readonly #members: Members;
+  readonly #balancer: Balancer;
   readonly #closed: AbortController;
-  /** For the requests that `close` itself sends. */
+  /** Sends the requests that `close` itself makes. */
   readonly #closingCalls: Calls;
   #closing: Promise<void> | undefined;
 
-  /** Throws a `LeaseError` (`invalid_argument`) that names the wrong option. Connects on the first call. */
+  /** Creates a client, which connects on its first call. Throws a `LeaseError` (`invalid_argument`) that names any invalid option. */
   constructor(options: ClientOptions) {
-    const { endpoints, connect, clock, auth, timeoutMs, connectMs, namespace, ...how } = settingsOf(options);
-    const members = new Members(endpoints, connect, clock, connectMs);
+    const { endpoints, connect, clock, auth, timeoutMs, connectMs, namespace, ...routing } = resolveOptions(options);
+    const members = new Balancer(endpoints, connect, clock, connectMs);
     const tokens = auth === undefined ? undefined : new Tokens(members, auth, clock);
     const closed = new AbortController();
     const calls = new Calls(members, clock, tokens, timeoutMs, closed.signal);
     const streams = new Streams(members, calls);
-    if (how.prefer === 'leader') preferLeader(clock, members, calls);
-    if (how.discover) discover(clock, members, calls, endpoints, how.secure);
+    if (routing.prefer === 'leader') preferLeader(clock, members, calls);
+    if (routing.discover) discover(clock, members, calls, endpoints, routing.secure);
     super({
       calls,
       streams,
@@ -113,19 +113,19 @@ export class Client extends LeaseClient implements AsyncDisposable {
       closed: closed.signal,
       explain: (message) => members.explain(message),
     });
-    this.#members = members;
+    this.#balancer = members;
     this.#closed = closed;
     this.#closingCalls = new Calls(members, clock, tokens, closeMsMax);
     this.#kv = new Kv(this.core, this.leasedTxns);
     this.#locking = new Locking(this.leaseParts, this.lanes, (ttl, settings) => this.lease({ ttl, ...settings }));
   }
 
-  /** Reads one key; undefined if it does not exist. */
+  /** Reads one key. Returns undefined if it does not exist. */
   get<T = Uint8Array>(key: KeyLike, options: ReadOptions<T> & CallSettings = {}): Promise<KeyValue<T> | undefined> {
     return this.#kv.get(key, options);
   }
 
-  /** Lists the keys of a range in one answer. For large ranges, `scan` reads page by page. */
+  /** Lists the keys of a range in a single request. Use `scan` to read large ranges page by page. */
   list<T = Uint8Array>(range: KeyRange, options: ListOptions<T> & CallSettings = {}): Promise<Listing<T>> {
     return this.#kv.list(range, options);
   }
@@ -165,7 +165,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   /**
    * Watches a key or a range, from now or from a given revision. Each event arrives once and in order, even if members fail. The watch
    * starts at once. If events were compacted, a `resync` event brings all current keys instead. The loop throws if the client is closed or
-   * a member refuses for good; it never just ends. Close a watch that you do not read to its end.
+   * a member returns a permanent error; it never ends silently. Close a watch that you do not read to its end.
    * @example
    * for await (const event of client.watch({ prefix: 'workers/' }, { signal })) {
    *   if (event.type === 'put') add(event.keyText, event.kv.text);
@@ -177,23 +177,23 @@ export class Client extends LeaseClient implements AsyncDisposable {
     return new Watch(this.lanes, range, options);
   }
 
-  /** A map that mirrors a range until it is closed. Resolves once it holds all current keys. */
+  /** Creates a local map that mirrors a range until it is closed. Resolves once it holds all current keys. */
   view<T = Uint8Array>(range: KeyRange, codec?: Codec<T>, settings: CallSettings = {}): Promise<View<T>> {
     return View.open(this.lanes, range, codec, settings);
   }
 
-  /** Members of the cluster. */
+  /** Lists the members of the cluster. */
   members(settings?: CallSettings): Promise<readonly MemberInfo[]> {
-    return memberList(this.core.calls, settings);
+    return listMembers(this.core.calls, settings);
   }
 
-  /** One lease for all locks, terms and registrations of a process, kept alive until it is closed or lost. */
+  /** Creates a session: one lease that locks, terms and registrations can share, kept alive until it is closed or lost. */
   session(options?: SessionOptions): Promise<Session> {
     return this.#locking.session(options);
   }
 
   /**
-   * Waits for an exclusive lock, first come, first served, also through outages. Locks are not reentrant. Rejects with `cancelled`,
+   * Waits for an exclusive lock, first come, first served, even across outages. Locks are not reentrant. Rejects with `cancelled`,
    * `timeout` or `lease_lost` if the wait ends early, which leaves no key behind.
    *
    * Without a callback, returns the lock for you to release. With one, runs it, releases the lock and returns its result, even if the
@@ -204,16 +204,16 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * });
    * await using held = await client.lock('report');
    */
-  lock<T>(name: KeyLike, body: LockCallback<T>): Promise<T>;
-  lock<T>(name: KeyLike, options: LockOptions, body: LockCallback<T>): Promise<T>;
+  lock<T>(name: KeyLike, callback: LockCallback<T>): Promise<T>;
+  lock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T>;
   lock(name: KeyLike, options?: LockOptions): Promise<Held>;
   lock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
     return this.#locking.locks.acquire('lock', name, args);
   }
 
   /** Like `lock`, but if the lock is not free, returns undefined without waiting or running the callback. */
-  tryLock<T>(name: KeyLike, body: LockCallback<T>): Promise<T | undefined>;
-  tryLock<T>(name: KeyLike, options: LockOptions, body: LockCallback<T>): Promise<T | undefined>;
+  tryLock<T>(name: KeyLike, callback: LockCallback<T>): Promise<T | undefined>;
+  tryLock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T | undefined>;
   tryLock(name: KeyLike, options?: LockOptions): Promise<Held | undefined>;
   tryLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
     return this.#locking.locks.tryAcquire('lock', name, args);
@@ -223,16 +223,16 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * Like `lock`, but shared with other readers; `lock` on the same name is the write side. A reader waits for all earlier writers, even
    * those that are still waiting, so writers do not starve.
    */
-  readLock<T>(name: KeyLike, body: LockCallback<T>): Promise<T>;
-  readLock<T>(name: KeyLike, options: LockOptions, body: LockCallback<T>): Promise<T>;
+  readLock<T>(name: KeyLike, callback: LockCallback<T>): Promise<T>;
+  readLock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T>;
   readLock(name: KeyLike, options?: LockOptions): Promise<Held>;
   readLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
     return this.#locking.locks.acquire('read lock', name, args);
   }
 
   /** Like `readLock`, but returns undefined if a writer holds the lock or waits for it. */
-  tryReadLock<T>(name: KeyLike, body: LockCallback<T>): Promise<T | undefined>;
-  tryReadLock<T>(name: KeyLike, options: LockOptions, body: LockCallback<T>): Promise<T | undefined>;
+  tryReadLock<T>(name: KeyLike, callback: LockCallback<T>): Promise<T | undefined>;
+  tryReadLock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T | undefined>;
   tryReadLock(name: KeyLike, options?: LockOptions): Promise<Held | undefined>;
   tryReadLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
     return this.#locking.locks.tryAcquire('read lock', name, args);
@@ -243,22 +243,22 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * @example
    * await client.semaphore('exports', { limit: 3 }, ({ signal }) => runExport({ signal }));
    */
-  semaphore<T>(name: KeyLike, options: SemaphoreOptions, body: LockCallback<T>): Promise<T>;
+  semaphore<T>(name: KeyLike, options: SemaphoreOptions, callback: LockCallback<T>): Promise<T>;
   semaphore(name: KeyLike, options: SemaphoreOptions): Promise<Held>;
   semaphore(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
     return this.#locking.locks.acquire('semaphore', name, args);
   }
 
   /** Like `semaphore`, but returns undefined if no slot is free. */
-  trySemaphore<T>(name: KeyLike, options: SemaphoreOptions, body: LockCallback<T>): Promise<T | undefined>;
+  trySemaphore<T>(name: KeyLike, options: SemaphoreOptions, callback: LockCallback<T>): Promise<T | undefined>;
   trySemaphore(name: KeyLike, options: SemaphoreOptions): Promise<Held | undefined>;
   trySemaphore(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
     return this.#locking.locks.tryAcquire('semaphore', name, args);
   }
 
   /**
-   * An election by its name, to campaign in or to observe. Every key that starts with the name and a `/` counts as a candidate, as with
-   * etcd's own clients: keep other keys elsewhere.
+   * Returns the election with this name, to campaign in or to observe. As in etcd's clients, every key under `<name>/` counts as a
+   * candidate, so keep other keys elsewhere.
    */
   election(name: KeyLike, options?: ElectionOptions): Election {
     return this.#locking.election(name, options);
@@ -275,10 +275,10 @@ export class Client extends LeaseClient implements AsyncDisposable {
     value: T,
     { codec, ...settings }: RegisterSettings & { codec?: Codec<T> } = {},
   ): Promise<Registration<T>> {
-    return Registration.open(this.#registrationParts(), planOf(key, value, codec), settings);
+    return Registration.open(this.#registrationParts(), fixedKeyPlan(key, value, codec), settings);
   }
 
-  /** A registry in which services register their instances and find those of others; see `Registry`. */
+  /** Returns a service registry, in which services register their instances and discover others. See `Registry`. */
   registry(options: RegistryOptions = {}): Registry {
     return new Registry(this.#registrationParts(), options);
   }
@@ -303,10 +303,10 @@ export class Client extends LeaseClient implements AsyncDisposable {
       const deleted = deleteKeys(this.#closingCalls, keys);
       await (this.core.clock.advanceUntil?.(deleted, closeMsMax) ?? deleted);
     }
-    this.#members.close();
+    this.#balancer.close();
   }
 
-  #registrationParts(): RegistrationParts {
+  #registrationParts(): RegistrationContext {
     return { ...this.leaseParts, lanes: this.lanes };
   }
 }

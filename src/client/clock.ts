@@ -1,23 +1,23 @@
 /**
- * The clock of the library: the system's, or one that a test moves. Leases are timed by the monotonic clock. The wall clock only shows that
- * the machine slept, which the monotonic clock of most systems does not count.
+ * The library's clock, which tests can replace. Leases are timed on the monotonic clock. The wall clock is used only to detect that the
+ * machine was suspended, since most monotonic clocks stop during suspension.
  */
 
 import { onAbort } from './abort.ts';
 
-/** A scheduled step. */
+/** A scheduled callback. */
 export interface Timer {
   cancel(): void;
 }
 
 export interface Clock {
-  /** Milliseconds from some fixed point; never goes back. */
+  /** Milliseconds since an arbitrary origin. Never decreases. */
   monotonicMs(): number;
   /** Milliseconds since 1970; may jump. */
   wallMs(): number;
-  /** Runs `step` once, after at least `delayMs` on the monotonic clock. A `background` timer does not keep the process running. */
-  after(delayMs: number, step: () => void, background?: 'background'): Timer;
-  /** In [0, 1); spreads retries and renewals. */
+  /** Runs `callback` once, after at least `delayMs` on the monotonic clock. A `background` timer does not keep the process running. */
+  after(delayMs: number, callback: () => void, background?: 'background'): Timer;
+  /** Returns a number in [0, 1), used to add jitter to retries and renewals. */
   random(): number;
   /** @internal Only on a simulated clock: advances time until `work` settles, for at most `withinMs`. Never rejects. */
   advanceUntil?: (work: Promise<void>, withinMs: number) => Promise<void>;
@@ -30,12 +30,12 @@ export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   random: () => Math.random(),
-  after(delayMs, step, background) {
+  after(delayMs, callback, background) {
     let timer: NodeJS.Timeout;
     const endMs = performance.now() + delayMs;
     const wait = (): void => {
-      const leftMs = endMs - performance.now();
-      timer = leftMs > timerMsMax ? setTimeout(wait, timerMsMax) : setTimeout(step, Math.max(0, leftMs));
+      const remainingMs = endMs - performance.now();
+      timer = remainingMs > timerMsMax ? setTimeout(wait, timerMsMax) : setTimeout(callback, Math.max(0, remainingMs));
       if (background !== undefined) timer.unref();
     };
     wait();
@@ -43,35 +43,35 @@ export const systemClock: Clock = {
   },
 };
 
-/** One moment on both clocks. */
+/** A simultaneous reading of both clocks. */
 export interface Instant {
   readonly monotonicMs: number;
   readonly wallMs: number;
 }
 
-export function instantOf(clock: Clock): Instant {
+export function readClocks(clock: Clock): Instant {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
 
 /**
- * The longest time that may have passed since `then`: the larger difference of the two clocks. A wall clock that jumps ahead may mean that
- * the machine slept, so it counts; one that is set back does not.
+ * Returns an upper bound on the time elapsed since `since`: the larger of the two clocks' differences. A forward jump of the wall clock
+ * counts, because the machine may have been suspended; a backward jump does not.
  */
-export function elapsedMs(clock: Clock, then: Instant): number {
-  return Math.max(clock.monotonicMs() - then.monotonicMs, clock.wallMs() - then.wallMs);
+export function elapsedMs(clock: Clock, since: Instant): number {
+  return Math.max(clock.monotonicMs() - since.monotonicMs, clock.wallMs() - since.wallMs);
 }
 
 /** Resolves after `delayMs`, or as soon as the signal fires. */
 export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal, background?: 'background'): Promise<void> {
   if (signal?.aborted === true) return Promise.resolve();
   return new Promise((resolve) => {
-    let undo = (): void => {};
+    let unsubscribe = (): void => {};
     const end = (): void => {
       timer.cancel();
-      undo();
+      unsubscribe();
       resolve();
     };
     const timer = clock.after(delayMs, end, background);
-    if (signal !== undefined) undo = onAbort(signal, end);
+    if (signal !== undefined) unsubscribe = onAbort(signal, end);
   });
 }

@@ -1,9 +1,9 @@
 /**
- * The library's only error, and the table that maps server errors to it. `code` says what went wrong, `retryable` whether a retry may help,
- * and `mayHaveApplied` whether a failed write may have happened all the same.
+ * `LeaseError` and the table that maps server errors to it. `code` identifies the error, `retryable` indicates whether a retry may help,
+ * and `mayHaveApplied` whether a failed write may still have taken effect.
  */
 
-/** Error codes. The server's texts behind them are those of etcd's rpctypes/error.go. */
+/** The codes of `LeaseError`. Server-side codes correspond to the errors in etcd's rpctypes/error.go. */
 export type ErrorCode =
   | 'lease_not_found'
   | 'lease_exists'
@@ -40,7 +40,7 @@ export type ErrorCode =
   | 'internal'
   | 'unknown';
 
-/** Properties of an error beside code and text; both flags are false by default. */
+/** Optional properties of a `LeaseError`. Both flags default to false. */
 export interface LeaseErrorOptions {
   /** The same call may succeed later or on another member. */
   readonly retryable?: boolean;
@@ -67,12 +67,12 @@ export class LeaseError extends Error {
   }
 }
 
-/** gRPC's code and text of a failed call. Internal: callers get a `LeaseError`. */
+/** A transport-level failure, with its gRPC status code and message. Callers of `Client` receive a `LeaseError` instead. */
 export class CallFailure extends Error {
   override readonly name = 'CallFailure';
   /** gRPC status code (google.rpc.Code). */
   readonly grpcCode: number;
-  /** False if certainly no byte of the request reached a member. */
+  /** False only if the request is known not to have reached a member. */
   readonly sent: boolean;
 
   constructor(grpcCode: number, details: string, sent: boolean) {
@@ -102,21 +102,21 @@ export const grpcCodes = {
   unauthenticated: 16,
 } as const;
 
-/** Whether a failed request may have been applied: `refused` means that it was not. */
-type Fate = 'refused' | 'unsettled';
+/** `refused`: the request was not applied. `unsettled`: it may have been applied. */
+type Outcome = 'refused' | 'unsettled';
 
-interface Row {
+interface ErrorMapping {
   readonly text: string;
   readonly code: ErrorCode;
   readonly retryable?: true;
-  readonly fate?: Fate;
+  readonly outcome?: Outcome;
 }
 
 /** etcd's text for a call that lacks a required token. */
-const nameless = 'user name is empty';
+const emptyUserMessage = 'user name is empty';
 
-/** Server errors by a part of their text; the first match counts. All are refusals unless a row says otherwise. */
-const rows: readonly Row[] = [
+/** Maps substrings of server messages to codes; the first match wins. The request was not applied unless `outcome` says otherwise. */
+const errorMappings: readonly ErrorMapping[] = [
   { text: 'requested lease not found', code: 'lease_not_found' },
   { text: 'lease already exists', code: 'lease_exists' },
   { text: 'too large lease TTL', code: 'lease_ttl_too_large' },
@@ -127,15 +127,15 @@ const rows: readonly Row[] = [
   { text: 'request is too large', code: 'request_too_large' },
   // gRPC's own limit: a larger message is not read at all.
   { text: 'larger than max', code: 'request_too_large' },
-  // The answer is too large to send; a write may be applied all the same.
-  { text: 'the answer is too large', code: 'request_too_large', fate: 'unsettled' },
+  // The response is too large to send, but a write may still have been applied.
+  { text: 'the answer is too large', code: 'request_too_large', outcome: 'unsettled' },
   { text: 'has been compacted', code: 'compacted' },
   { text: 'is a future revision', code: 'future_revision' },
   { text: 'database space exceeded', code: 'no_space' },
   { text: 'corrupt cluster', code: 'corrupt' },
   { text: 'too many requests', code: 'too_many_requests', retryable: true },
   { text: 'too many watchers', code: 'too_many_requests', retryable: true },
-  // etcd refuses with these before it proposes; leasehold never proposes what it refuses with them.
+  // Both etcd and leasehold return these before proposing the request.
   { text: 'etcdserver: no leader', code: 'no_leader', retryable: true },
   { text: 'etcdserver: not leader', code: 'not_leader', retryable: true },
   // The member's own Raft dropped the proposal; etcd has no code for that.
@@ -146,60 +146,60 @@ const rows: readonly Row[] = [
   { text: 'invalid auth token', code: 'invalid_auth_token', retryable: true },
   { text: 'revision of auth store is old', code: 'invalid_auth_token', retryable: true },
   { text: 'permission denied', code: 'permission_denied' },
-  // Not all members are upgraded yet: refused before it is proposed.
+  // Some members are not upgraded yet. The request is rejected before it is proposed.
   { text: 'runs a release that cannot read this change', code: 'unimplemented' },
-  { text: nameless, code: 'permission_denied' },
-  { text: 'leader changed', code: 'unavailable', retryable: true, fate: 'unsettled' },
-  { text: 'request timed out', code: 'unavailable', retryable: true, fate: 'unsettled' },
-  { text: 'server stopped', code: 'unavailable', retryable: true, fate: 'unsettled' },
+  { text: emptyUserMessage, code: 'permission_denied' },
+  { text: 'leader changed', code: 'unavailable', retryable: true, outcome: 'unsettled' },
+  { text: 'request timed out', code: 'unavailable', retryable: true, outcome: 'unsettled' },
+  { text: 'server stopped', code: 'unavailable', retryable: true, outcome: 'unsettled' },
 ];
 
-/** For texts that no row knows: the gRPC code alone decides. */
-function byCode({ grpcCode, message }: CallFailure): Row {
+/** Maps an unrecognized message by its gRPC code alone. */
+function mapGrpcCode({ grpcCode, message }: CallFailure): ErrorMapping {
   switch (grpcCode) {
-    // The caller's own cancel is handled on this side; this one means that a server or proxy went away.
+    // Cancellation by the caller is handled locally, so this code means that a server or proxy went away.
     case grpcCodes.cancelled:
-      return { text: message, code: 'unavailable', retryable: true, fate: 'unsettled' };
+      return { text: message, code: 'unavailable', retryable: true, outcome: 'unsettled' };
     case grpcCodes.invalidArgument:
       return { text: message, code: 'invalid_argument' };
     case grpcCodes.deadlineExceeded:
-      return { text: message, code: 'timeout', retryable: true, fate: 'unsettled' };
+      return { text: message, code: 'timeout', retryable: true, outcome: 'unsettled' };
     case grpcCodes.permissionDenied:
       return { text: message, code: 'permission_denied' };
     case grpcCodes.unauthenticated:
       return { text: message, code: 'auth_failed' };
     case grpcCodes.resourceExhausted:
-      return { text: message, code: 'too_many_requests', retryable: true, fate: 'unsettled' };
+      return { text: message, code: 'too_many_requests', retryable: true, outcome: 'unsettled' };
     case grpcCodes.unimplemented:
       return { text: message, code: 'unimplemented' };
     case grpcCodes.unavailable:
-      return { text: message, code: 'unavailable', retryable: true, fate: 'unsettled' };
+      return { text: message, code: 'unavailable', retryable: true, outcome: 'unsettled' };
     case grpcCodes.internal:
-      return { text: message, code: 'internal', fate: 'unsettled' };
+      return { text: message, code: 'internal', outcome: 'unsettled' };
     default:
-      return { text: message, code: 'unknown', fate: 'unsettled' };
+      return { text: message, code: 'unknown', outcome: 'unsettled' };
   }
 }
 
-/** The error for the caller of a failed call. Failed reads never have `mayHaveApplied`. */
-export function leaseError(failure: CallFailure, kind: 'read' | 'write'): LeaseError {
-  const row = rows.find(({ text }) => failure.message.includes(text)) ?? byCode(failure);
-  const mayHaveApplied = kind === 'write' && failure.sent && row.fate === 'unsettled';
-  return new LeaseError(row.code, failure.message, {
-    retryable: row.retryable === true,
+/** Converts a transport failure to the error that the caller sees. Failed reads never have `mayHaveApplied`. */
+export function toLeaseError(failure: CallFailure, kind: 'read' | 'write'): LeaseError {
+  const mapping = errorMappings.find(({ text }) => failure.message.includes(text)) ?? mapGrpcCode(failure);
+  const mayHaveApplied = kind === 'write' && failure.sent && mapping.outcome === 'unsettled';
+  return new LeaseError(mapping.code, failure.message, {
+    retryable: mapping.retryable === true,
     mayHaveApplied,
     cause: failure,
   });
 }
 
-/** The member wants a token, or does not accept the one it got: a new token may help. */
-export function asksForToken({ code, message }: LeaseError): boolean {
-  return code === 'invalid_auth_token' || message.includes(nameless);
+/** Whether the member rejected a missing or invalid auth token, so that a new token may help. */
+export function needsNewToken({ code, message }: LeaseError): boolean {
+  return code === 'invalid_auth_token' || message.includes(emptyUserMessage);
 }
 
 /** The error for calls on a closed object. */
-export function closedError(what: string, mayHaveApplied = false): LeaseError {
-  return new LeaseError('closed', `${what} is closed`, { mayHaveApplied });
+export function closedError(subject: string, mayHaveApplied = false): LeaseError {
+  return new LeaseError('closed', `${subject} is closed`, { mayHaveApplied });
 }
 
 /** The error of a call whose own signal fired; the signal's reason is its cause. */
@@ -207,7 +207,7 @@ export function cancelledError(signal: AbortSignal, mayHaveApplied = false): Lea
   return new LeaseError('cancelled', 'cancelled by the caller', { cause: signal.reason, mayHaveApplied });
 }
 
-/** The same error with other flags. Errors may be shared by several callers, so it is copied. */
+/** Returns the error with different flags. It is copied, because several callers may share it. */
 export function withFlags(error: LeaseError, flags: Omit<LeaseErrorOptions, 'cause'>): LeaseError {
   const { retryable = error.retryable, mayHaveApplied = error.mayHaveApplied } = flags;
   if (retryable === error.retryable && mayHaveApplied === error.mayHaveApplied) return error;

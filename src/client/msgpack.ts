@@ -22,28 +22,28 @@ const packr = new Packr({ useRecords: false, variableMapSize: true, encodeUndefi
  * bigints. Undefined properties are left out. `decode` throws a SyntaxError for anything but msgpack.
  */
 export function msgpack<T>(): Codec<T> {
-  return { encode: (value) => packr.pack(withIntegers(value)), decode: (bytes) => unpacked(bytes) as T };
+  return { encode: (value) => packr.pack(widenIntegers(value)), decode: (bytes) => unpack(bytes) as T };
 }
 
-function unpacked(bytes: Uint8Array): unknown {
+function unpack(bytes: Uint8Array): unknown {
   try {
     return packr.unpack(bytes);
   } catch (cause) {
-    throw new SyntaxError(`no msgpack: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
+    throw new SyntaxError(`invalid msgpack: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
   }
 }
 
-/** Makes long integers bigints: the package writes numbers beyond 32 bits as floats, which typed languages do not read as integers. */
-function withIntegers(value: unknown): unknown {
+/** Converts large integers to bigints. msgpackr writes numbers beyond 32 bits as floats, which typed languages do not read as integers. */
+function widenIntegers(value: unknown): unknown {
   if (typeof value === 'number') {
     const isLong = Number.isSafeInteger(value) && (value > 0xffff_ffff || value < -0x8000_0000);
     return isLong ? BigInt(value) : value;
   }
-  if (Array.isArray(value)) return value.map(withIntegers);
-  if (value instanceof Map) return new Map([...value].map(([key, each]) => [withIntegers(key), withIntegers(each)]));
+  if (Array.isArray(value)) return value.map(widenIntegers);
+  if (value instanceof Map) return new Map([...value].map(([key, each]) => [widenIntegers(key), widenIntegers(each)]));
   if (Object.prototype.toString.call(value) !== '[object Object]') return value;
   const object = value as { readonly toJSON?: unknown };
-  if (typeof object.toJSON === 'function') return withIntegers(object.toJSON());
+  if (typeof object.toJSON === 'function') return widenIntegers(object.toJSON());
   const members = Object.entries(object).filter(([, member]) => member !== undefined);
-  return Object.fromEntries(members.map(([name, member]) => [name, withIntegers(member)]));
+  return Object.fromEntries(members.map(([name, member]) => [name, widenIntegers(member)]));
 }

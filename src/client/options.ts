@@ -1,11 +1,11 @@
-/** The options of a client, their defaults, and their checks. Errors name the option. */
+/** Client options, with their defaults and validation. */
 import { type Clock, systemClock } from './clock.ts';
 import { LeaseError } from './errors.ts';
 import type { Connect } from './transport/channel.ts';
 import { parseEndpoint } from './transport/endpoint.ts';
 import { grpcConnect, type TlsOptions } from './transport/grpc-channel.ts';
 import type { Credentials } from './transport/tokens.ts';
-import { bytesOf, type Duration, durationMs, type KeyLike } from './values.ts';
+import { type Duration, durationMs, type KeyLike, toBytes } from './values.ts';
 
 /** Options of a client; only `endpoints` is required. */
 export interface ClientOptions {
@@ -27,21 +27,21 @@ export interface ClientOptions {
   /** Adds the client URLs that members advertise to the endpoints; off by default. */
   readonly discover?: boolean;
   /**
-   * Pings a connection in use after this silence; 6 s by default. etcd closes connections that ping more often than its
+   * Pings an active connection after this much idle time; 6 s by default. etcd closes connections that ping more often than its
    * `--grpc-keepalive-min-time`, which is 5 s.
    */
   readonly ping?: Duration;
-  /** Closes the connection if a ping is not answered within this time. By default 4 s, but no more than `ping`. */
+  /** Closes the connection if a ping is not acknowledged within this time. By default 4 s, but no more than `ping`. */
   readonly pingTimeout?: Duration;
   /** Maximum time for one attempt to connect; then the next member is tried. 3 s by default. */
   readonly connectTimeout?: Duration;
-  /** For tests: another clock, and another transport. */
+  /** For tests: `clock` and `connect` replace the system clock and the gRPC transport. */
   readonly clock?: Clock;
   readonly connect?: Connect;
 }
 
-/** Complete options. */
-export interface Settings {
+/** Options with all defaults applied. */
+export interface ResolvedOptions {
   readonly endpoints: readonly string[];
   readonly namespace: Uint8Array;
   readonly timeoutMs: number;
@@ -56,19 +56,19 @@ export interface Settings {
 }
 
 /** Checks the options and adds the defaults. Throws `invalid_argument`. */
-export function settingsOf(options: ClientOptions): Settings {
+export function resolveOptions(options: ClientOptions): ResolvedOptions {
   const { endpoints, tls, auth, prefer = 'any' } = options;
   const pingMs = durationMs(options.ping ?? 6_000, 'ping');
-  const pingAnswerMs = options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');
+  const pingTimeoutMs = options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');
   if (!Array.isArray(endpoints) || endpoints.length === 0)
-    throw new LeaseError('invalid_argument', "endpoints is empty; name at least one, as in ['127.0.0.1:2379']");
+    throw new LeaseError('invalid_argument', "endpoints is empty; specify at least one, such as ['127.0.0.1:2379']");
   for (const endpoint of endpoints) parseEndpoint(endpoint, tls !== undefined);
   if (auth !== undefined) checkCredentials(auth);
   if (prefer !== 'any' && prefer !== 'leader')
-    throw new LeaseError('invalid_argument', `prefer is ${JSON.stringify(prefer)}; write 'any' or 'leader'`);
+    throw new LeaseError('invalid_argument', `prefer is ${JSON.stringify(prefer)}; use 'any' or 'leader'`);
   return {
     endpoints: [...new Set(endpoints)],
-    namespace: bytesOf(options.namespace ?? ''),
+    namespace: toBytes(options.namespace ?? ''),
     timeoutMs: durationMs(options.timeout ?? 5_000, 'timeout'),
     connectMs: durationMs(options.connectTimeout ?? 3_000, 'connectTimeout'),
     auth,
@@ -76,7 +76,7 @@ export function settingsOf(options: ClientOptions): Settings {
     discover: options.discover ?? false,
     secure: tls !== undefined,
     clock: options.clock ?? systemClock,
-    connect: options.connect ?? grpcConnect({ tls, pingMs, pingAnswerMs }),
+    connect: options.connect ?? grpcConnect({ tls, pingMs, pingTimeoutMs }),
   };
 }
 

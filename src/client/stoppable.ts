@@ -5,7 +5,7 @@
 
 import { onAbort } from './abort.ts';
 
-/** For `for await`. `close`, `await using` or leaving the loop stops it, even during a wait. */
+/** An iterator for `for await`. Calling `close`, disposing it or leaving the loop stops it, even while it waits. */
 export interface Stoppable<T> extends AsyncIterableIterator<T, void, undefined>, AsyncDisposable {
   /** Like `close`; called when a loop is left. */
   return(): Promise<IteratorResult<T, void>>;
@@ -18,31 +18,31 @@ export function stoppable<T>(
   start: (stop: AbortSignal) => AsyncGenerator<T, void, undefined>,
 ): Stoppable<T> {
   const stop = new AbortController();
-  const undo = signal === undefined ? () => {} : onAbort(signal, () => stop.abort(signal.reason));
+  const unsubscribe = signal === undefined ? () => {} : onAbort(signal, () => stop.abort(signal.reason));
   const generator = start(stop.signal);
-  const over = async (): Promise<IteratorResult<T, void>> => {
-    undo();
+  const finish = async (): Promise<IteratorResult<T, void>> => {
+    unsubscribe();
     stop.abort();
     return await generator.return();
   };
   const close = async (): Promise<void> => {
-    await over();
+    await finish();
   };
   return {
     [Symbol.asyncIterator]() {
       return this;
     },
     async next() {
-      let over = true;
+      let finished = true;
       try {
         const result = await generator.next();
-        over = result.done === true;
+        finished = result.done === true;
         return result;
       } finally {
-        if (over) undo();
+        if (finished) unsubscribe();
       }
     },
-    return: over,
+    return: finish,
     close,
     [Symbol.asyncDispose]: close,
   };

@@ -1,6 +1,6 @@
 /**
- * Checks and converts what users pass: durations, lease ids, keys, values and ranges. Invalid ones throw a `LeaseError` with code
- * `invalid_argument` that names the mistake.
+ * Validates and converts user input: durations, lease ids, keys, values and ranges. Invalid input throws a `LeaseError` with code
+ * `invalid_argument`.
  */
 import { LeaseError } from './errors.ts';
 
@@ -23,10 +23,10 @@ export function durationMs(duration: Duration, name: string): number {
   const ms = typeof duration === 'number' ? duration : Number(digits) * (unitMs[unit] ?? Number.NaN);
   if (Number.isFinite(ms) && ms >= 0 && (digits !== '') === (typeof duration === 'string')) return ms;
   const given = typeof duration === 'number' || typeof duration === 'bigint' ? duration : JSON.stringify(duration);
-  throw invalid(`${name} ${given} is no duration; write milliseconds, or '500ms', '10s', '5m', '1h'`);
+  throw invalid(`${name} ${given} is not a duration; use milliseconds, or '500ms', '10s', '5m', '1h'`);
 }
 
-/** The wire has whole seconds; fractions are rounded up, so that a lease never gets less than requested. */
+/** etcd's protocol uses whole seconds. Fractions are rounded up, so that a lease is never shorter than requested. */
 export function ttlSeconds(ttl: Duration): bigint {
   const ms = durationMs(ttl, 'ttl');
   if (ms <= 0) throw invalid(`ttl ${JSON.stringify(ttl)} is not positive`);
@@ -36,19 +36,19 @@ export function ttlSeconds(ttl: Duration): bigint {
 const int64Max = 2n ** 63n - 1n;
 
 /** Checks a revision, version or limit: at least 0, and within 63 bits. `name` is its name in errors. */
-export function count64(value: bigint, name: string): bigint {
-  if (typeof value !== 'bigint') throw invalid(`${name} ${String(value)} is a ${typeof value}; write a bigint (7n)`);
+export function checkNonNegativeInt64(value: bigint, name: string): bigint {
+  if (typeof value !== 'bigint') throw invalid(`${name} ${String(value)} is a ${typeof value}; use a bigint (7n)`);
   if (value < 0n) throw invalid(`${name} ${value} is negative`);
   if (value > int64Max) throw invalid(`${name} ${value} does not fit into 64 bits`);
   return value;
 }
 
-export function leaseId(id: LeaseIdLike): bigint {
+export function parseLeaseId(id: LeaseIdLike): bigint {
   const text = typeof id === 'string' ? id : undefined;
   if (text !== undefined && !/^-?\d+$|^0x[0-9a-fA-F]{1,16}$/.test(text))
     throw invalid(`lease id ${JSON.stringify(id)} is neither decimal digits nor hexadecimal after 0x`);
   if (text === undefined && typeof id !== 'bigint')
-    throw invalid(`lease id ${String(id)} is a ${typeof id}; ids exceed 2^53, so write a bigint (123n) or a string`);
+    throw invalid(`lease id ${String(id)} is a ${typeof id}; ids exceed 2^53, so use a bigint (123n) or a string`);
   const value = BigInt(id);
   if (value < -int64Max - 1n || value > int64Max) throw invalid(`lease id ${String(id)} does not fit into 64 bits`);
   return value;
@@ -57,13 +57,13 @@ export function leaseId(id: LeaseIdLike): bigint {
 const utf8 = new TextEncoder();
 const text = new TextDecoder();
 
-export function bytesOf(value: KeyLike | ValueLike): Uint8Array {
+export function toBytes(value: KeyLike | ValueLike): Uint8Array {
   if (typeof value === 'string') return utf8.encode(value);
   if (value instanceof Uint8Array) return value;
   throw invalid(`${typeof value} is neither a string nor bytes`);
 }
 
-export function textOf(bytes: Uint8Array): string {
+export function decodeUtf8(bytes: Uint8Array): string {
   return text.decode(bytes);
 }
 
@@ -77,12 +77,12 @@ export interface Codec<T> {
 
 /** A codec for JSON. `decode` throws a SyntaxError for anything else. */
 export function json<T>(): Codec<T> {
-  return { encode: (value) => JSON.stringify(value), decode: (bytes) => JSON.parse(textOf(bytes)) as T };
+  return { encode: (value) => JSON.stringify(value), decode: (bytes) => JSON.parse(decodeUtf8(bytes)) as T };
 }
 
 /**
- * One key, all keys with a prefix, all from a key on, or those from one key up to another (exclusive). Combinations are refused, and so is
- * a `to` that no key precedes.
+ * A single key, all keys with a prefix, the keys from `from` up to an optional `to` (exclusive), or all keys. Combined forms are rejected,
+ * as is a `to` that no key precedes.
  */
 export type KeyRange =
   | KeyLike
@@ -97,34 +97,38 @@ export interface WireRange {
 }
 
 const zero = Uint8Array.of(0);
-const none = new Uint8Array();
+const empty = new Uint8Array();
 
 /** Puts the range under the client's namespace, which also bounds open-ended ranges. */
 export function wireRange(range: KeyRange, namespace: Uint8Array): WireRange {
   if (typeof range === 'string' || range instanceof Uint8Array) {
-    const key = bytesOf(range);
-    if (key.length === 0) throw invalid('an empty key; name all keys by {all: true} or {prefix: ""}');
-    return { key: joined(namespace, key), rangeEnd: none };
+    const key = toBytes(range);
+    if (key.length === 0) throw invalid('empty key; select all keys with {all: true} or {prefix: ""}');
+    return { key: concatBytes(namespace, key), rangeEnd: empty };
   }
-  if (typeof range !== 'object' || range === null) throw invalid(`${String(range)} is no range of keys`);
-  const ways = ['all', 'prefix', 'from'].filter((way) => way in range);
-  if (ways.length !== 1) throw invalid(`a range has one of all, prefix and from; this one has ${ways.length}`);
-  if ('to' in range && !('from' in range)) throw invalid('a range with a to needs a from');
+  if (typeof range !== 'object' || range === null) throw invalid(`${String(range)} is not a key range`);
+  const forms = ['all', 'prefix', 'from'].filter((form) => form in range);
+  if (forms.length !== 1)
+    throw invalid(`a range needs exactly one of all, prefix and from; this one has ${forms.length}`);
+  if ('to' in range && !('from' in range)) throw invalid('a range with "to" also needs "from"');
   if ('all' in range) {
-    if (range.all !== true) throw invalid('all is not true; leave it out to name other keys');
+    if (range.all !== true) throw invalid('"all" must be true; omit it to select specific keys');
     return prefixRange(namespace);
   }
-  if ('prefix' in range) return prefixRange(joined(namespace, bytesOf(range.prefix)));
-  const key = joined(namespace, bytesOf(range.from));
-  const rangeEnd = range.to === undefined ? prefixRange(namespace).rangeEnd : joined(namespace, endOf(range.to));
+  if ('prefix' in range) return prefixRange(concatBytes(namespace, toBytes(range.prefix)));
+  const key = concatBytes(namespace, toBytes(range.from));
+  const rangeEnd =
+    range.to === undefined ? prefixRange(namespace).rangeEnd : concatBytes(namespace, checkRangeEnd(range.to));
   return { key: key.length === 0 ? zero : key, rangeEnd };
 }
 
-/** On the wire an empty end means one key, and a zero byte means all keys. No key precedes either, so both are mistakes here. */
-function endOf(to: KeyLike): Uint8Array {
-  const end = bytesOf(to);
+/**
+ * On the wire, an empty range end means a single key and a zero byte means no upper bound. No key precedes either, so both are rejected.
+ */
+function checkRangeEnd(to: KeyLike): Uint8Array {
+  const end = toBytes(to);
   if (end.length === 0 || (end.length === 1 && end[0] === 0))
-    throw invalid('no key is before that to; leave it out for no end');
+    throw invalid('no key is before "to"; omit it for an open-ended range');
   return end;
 }
 
@@ -134,11 +138,11 @@ export function wireKey(key: KeyLike, namespace: Uint8Array): Uint8Array {
 }
 
 /** Whether a key is in the namespace. */
-export function isWithin(key: Uint8Array, namespace: Uint8Array): boolean {
+export function hasPrefix(key: Uint8Array, namespace: Uint8Array): boolean {
   return key.length >= namespace.length && namespace.every((byte, i) => key[i] === byte);
 }
 
-/** The key as the client's caller knows it. */
+/** Strips the namespace prefix from a key. */
 export function withoutNamespace(key: Uint8Array, namespace: Uint8Array): Uint8Array {
   return namespace.length === 0 ? key : key.subarray(namespace.length);
 }
@@ -154,14 +158,14 @@ function prefixRange(prefix: Uint8Array): WireRange {
   return { key: prefix, rangeEnd };
 }
 
-export function joined(...parts: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
-  let at = 0;
+export function concatBytes(...parts: readonly Uint8Array[]): Uint8Array {
+  const result = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
+  let offset = 0;
   for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
+    result.set(part, offset);
+    offset += part.length;
   }
-  return whole;
+  return result;
 }
 
 /** A string that identifies the bytes and sorts like them. */

@@ -1,4 +1,4 @@
-/** The few ways in which this page changes its document. Text from outside only ever becomes text. */
+/** DOM helpers. Untrusted strings are only ever inserted as text, never as markup. */
 
 /** The element of `page.html` with this id. */
 export function byId<T extends HTMLElement = HTMLElement>(id: string): T {
@@ -7,19 +7,19 @@ export function byId<T extends HTMLElement = HTMLElement>(id: string): T {
   return found as T;
 }
 
-/** A new element with a class and its content. */
+/** Creates an element with a class and children. */
 export function element<Name extends keyof HTMLElementTagNameMap>(
   name: Name,
   className = '',
   ...content: readonly (string | Node)[]
 ): HTMLElementTagNameMap[Name] {
-  const made = document.createElement(name);
-  if (className !== '') made.className = className;
-  made.append(...content);
-  return made;
+  const created = document.createElement(name);
+  if (className !== '') created.className = className;
+  created.append(...content);
+  return created;
 }
 
-/** Changes the text only if it differs, so that selections and screen readers are left in peace. */
-export function say(target: Node, text: string): void {
+/** Sets the text only if it differs, to preserve selections and avoid repeated screen reader announcements. */
+export function setText(target: Node, text: string): void {
   if (target.textContent !== text) target.textContent = text;
 }

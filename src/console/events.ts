@@ -1,11 +1,11 @@
-/** What happened and why, from the logs of all members: each event once, in plain words. Pure. */
-import type { LogLine, Look } from './member.ts';
-import { nameOf } from './text.ts';
+/** Merges the logs of all members into a deduplicated list of readable events. Performs no I/O. */
+import type { ClusterStatus, LogLine } from './api.ts';
+import { memberName } from './format.ts';
 
-/** Why a lease and its keys are gone. `deleted`: it ended with its last key. */
+/** Why a lease ended. `deleted` means that its last key was deleted. */
 export type Cause = 'expired' | 'revoked' | 'deleted';
 
-export interface Happening {
+export interface ClusterEvent {
   readonly cause?: Cause;
   readonly atMs: number;
   readonly level: string;
@@ -13,98 +13,109 @@ export interface Happening {
   readonly details: string;
 }
 
-/** Events of their own, even if they look alike; all members write of them at about the same time. Other lines may come again and again. */
-const changes = /^(elected leader|lost leader|started|stopping|added|removed|a member)/;
-const sameChangeMs = 5_000;
-const sameTroubleMs = 10 * 60_000;
-/** Steps of every start, of which `started` tells enough. */
-const dull = /^(serving|published|ready to serve|empty data directory|first formation|no member of the cluster)/;
+/** State changes, which all members log at about the same time. They are merged within a short window; other lines, within a long one. */
+const stateChanges = /^(elected leader|lost leader|started|stopping|added|removed|a member)/;
+const changeWindowMs = 5_000;
+const repeatWindowMs = 10 * 60_000;
+/** Routine startup messages, which the `started` event already covers. */
+const routineMessages =
+  /^(serving|published|ready to serve|empty data directory|first formation|no member of the cluster)/;
 /** Fields of a change that only some members know. */
-const causes = ['after', 'why'];
+const optionalFields = ['after', 'why'];
 const shownMax = 40;
 
-interface Told {
+interface MergedEvent {
   atMs: number;
   details: string;
   readonly level: string;
   text: string;
-  /** How often each member says so. */
+  /** How many times each member logged the event. */
   readonly by: Map<string, number>;
 }
 
-/** Newest first. `more`: what the page has seen itself. */
-export function happenings({ members }: Look, more: readonly Happening[]): readonly Happening[] {
-  const names = new Map(members.map((member) => [member.id, nameOf(member)]));
+/** Returns the events, newest first. `observed` are events that the page detected itself. */
+export function mergeEvents({ members }: ClusterStatus, observed: readonly ClusterEvent[]): readonly ClusterEvent[] {
+  const names = new Map(members.map((member) => [member.id, memberName(member)]));
   const lines = members.flatMap((member) =>
-    (member.report?.lines ?? []).map((line) => ({ line, by: nameOf(member), atMs: Number(line.time_ms ?? 0) })),
+    (member.report?.lines ?? []).map((line) => ({ line, by: memberName(member), atMs: Number(line.time_ms ?? 0) })),
   );
-  const all: Told[] = [];
-  const latest = new Map<string, Told>();
+  const all: MergedEvent[] = [];
+  const latest = new Map<string, MergedEvent>();
   for (const { line, by, atMs } of lines.sort((a, b) => a.atMs - b.atMs)) {
-    if (dull.test(line.text ?? '')) continue;
-    const { text, details } = sentence(line, names);
-    const isChange = changes.test(line.text ?? '');
-    const key = isChange ? `${line.text} ${factsOf(line)}` : text;
-    const known = latest.get(key);
-    // A member that comes later learns only then who leads.
-    const isLearning = line.text === 'elected leader' && known?.by.has(by) === false;
-    if (known === undefined || (atMs - known.atMs > (isChange ? sameChangeMs : sameTroubleMs) && !isLearning)) {
-      const told = { atMs, level: line.level ?? '', text, details, by: new Map([[by, 1]]) };
-      latest.set(key, told);
-      all.push(told);
+    if (routineMessages.test(line.text ?? '')) continue;
+    const { text, details } = formatLine(line, names);
+    const isChange = stateChanges.test(line.text ?? '');
+    const key = isChange ? `${line.text} ${identifyingFields(line)}` : text;
+    const existing = latest.get(key);
+    // A member that connects later logs the same election later.
+    const isLateReport = line.text === 'elected leader' && existing?.by.has(by) === false;
+    if (
+      existing === undefined ||
+      (atMs - existing.atMs > (isChange ? changeWindowMs : repeatWindowMs) && !isLateReport)
+    ) {
+      const merged = { atMs, level: line.level ?? '', text, details, by: new Map([[by, 1]]) };
+      latest.set(key, merged);
+      all.push(merged);
       continue;
     }
-    known.by.set(by, (known.by.get(by) ?? 0) + 1);
-    // Some members know more than others: whom the leader follows, and why.
-    if (text.length > known.text.length) known.text = text;
-    if (!isChange) Object.assign(known, { atMs, details });
+    existing.by.set(by, (existing.by.get(by) ?? 0) + 1);
+    // Prefer the longest text, because only some members know the previous leader and the cause.
+    if (text.length > existing.text.length) existing.text = text;
+    if (!isChange) Object.assign(existing, { atMs, details });
   }
   const fromLogs = all.map(({ by, details, ...event }) => {
     const times = Math.max(...by.values());
-    const often = times > 1 ? `${times} times` : '';
+    const repeats = times > 1 ? `${times} times` : '';
     return {
       ...event,
-      details: [details, often, `says ${[...by.keys()].sort().join(', ')}`].filter(Boolean).join(' · '),
+      details: [details, repeats, `logged by ${[...by.keys()].sort().join(', ')}`].filter(Boolean).join(' · '),
     };
   });
-  return [...fromLogs, ...more].sort((a, b) => b.atMs - a.atMs).slice(0, shownMax);
+  return [...fromLogs, ...observed].sort((a, b) => b.atMs - a.atMs).slice(0, shownMax);
 }
 
-function factsOf({ fields = '{}' }: LogLine): string {
-  return JSON.stringify(JSON.parse(fields), (name, value: unknown) => (causes.includes(name) ? undefined : value));
+function identifyingFields({ fields = '{}' }: LogLine): string {
+  return JSON.stringify(JSON.parse(fields), (name, value: unknown) =>
+    optionalFields.includes(name) ? undefined : value,
+  );
 }
 
-/** A line in words; ids of members become names. */
-function sentence(
+/** Formats a log line, replacing member IDs with names. */
+function formatLine(
   { text = '', fields = '{}' }: LogLine,
   names: ReadonlyMap<string, string>,
-): Pick<Happening, 'text' | 'details'> {
+): Pick<ClusterEvent, 'text' | 'details'> {
   const { leader, term, after, why, ...rest } = JSON.parse(fields) as Readonly<Record<string, unknown>>;
-  // Ids are texts, as all 64-bit numbers are.
-  const one = (value: unknown): string =>
+  // IDs are strings, like all 64-bit integers.
+  const formatScalar = (value: unknown): string =>
     typeof value === 'string' ? (names.get(value) ?? value) : JSON.stringify(value);
-  const shown = (value: unknown): string => [value].flat().map(one).join(', ');
-  const inTerm = term === undefined ? '' : `term ${shown(term)}`;
-  const cause = why === undefined ? '' : `: ${shown(why)}`;
+  const formatValue = (value: unknown): string => [value].flat().map(formatScalar).join(', ');
+  const inTerm = term === undefined ? '' : `term ${formatValue(term)}`;
+  const cause = why === undefined ? '' : `: ${formatValue(why)}`;
   if (text === 'elected leader')
     return {
-      text: `${shown(leader)} leads${after === undefined ? '' : ` after ${shown(after)}${cause}`}`,
+      text: `${formatValue(leader)} became leader${after === undefined ? '' : ` after ${formatValue(after)}${cause}`}`,
       details: inTerm,
     };
   if (text === 'lost leader') {
-    const who = leader === undefined ? 'The leader' : shown(leader);
-    return { text: `${who} leads no more${cause}`, details: inTerm };
+    const leaderName = leader === undefined ? 'The leader' : formatValue(leader);
+    return { text: `${leaderName} lost leadership${cause}`, details: inTerm };
   }
-  if (text === 'started') return { text: `${shown(rest['name'])} started`, details: `start ${shown(rest['boot'])}` };
+  if (text === 'started')
+    return { text: `${formatValue(rest['name'])} started`, details: `boot ${formatValue(rest['boot'])}` };
   if (text === 'request stats')
-    return { text: `Slow: ${shown(rest['response type'])}`, details: `took ${shown(rest['time spent'])}` };
-  // How often a member saw it since it last said so: the page counts itself.
-  const { times: _times, ...told } = rest;
-  const details = Object.entries({ leader, term, after, why, ...told }).filter(([, value]) => value !== undefined);
+    return { text: `Slow: ${formatValue(rest['response type'])}`, details: `took ${formatValue(rest['time spent'])}` };
+  // Drop the member's own repeat count, because the page counts repeats itself.
+  const { times: _times, ...otherFields } = rest;
+  const details = Object.entries({ leader, term, after, why, ...otherFields }).filter(
+    ([, value]) => value !== undefined,
+  );
   return {
     text: text.charAt(0).toUpperCase() + text.slice(1),
     details: details
-      .map(([name, value]) => (name.endsWith('Ms') ? `${name.slice(0, -2)} ${value} ms` : `${name} ${shown(value)}`))
+      .map(([name, value]) =>
+        name.endsWith('Ms') ? `${name.slice(0, -2)} ${value} ms` : `${name} ${formatValue(value)}`,
+      )
       .join(', '),
   };
 }

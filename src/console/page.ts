@@ -1,190 +1,208 @@
-/** The console's loop: asks a member every second, shows what it says, and says clearly why if there is nothing to show. */
-import { answering, comeBack, takeAnother } from './answering.ts';
-import { showCharts } from './charts.ts';
-import { showClients } from './clients-view.ts';
-import { byId, element, say } from './dom.ts';
-import { noteEnds, noteGivenUp, showEvents } from './events-view.ts';
-import { countDown, type LeftLease, showLeases } from './leases-view.ts';
-import { hasEnded, isSignedIn, type Look, look, type MemberLook, Refusal, signIn, signOut, soonest } from './member.ts';
-import { leaderOf, showMembers } from './members-view.ts';
-import { RateHistory } from './rates.ts';
-import { nameOf, span } from './text.ts';
-import { causeOf } from './why.ts';
-import { clearWhy, showWhy } from './why-view.ts';
+/** The console's main loop. It polls a member every second and renders the result or the error. */
 
-const askEveryMs = 1_000;
-const countEveryMs = 100;
+import {
+  ApiError,
+  type ClusterStatus,
+  fetchExpiringLeases,
+  fetchStatus,
+  hasEnded,
+  isSignedIn,
+  type MemberStatus,
+  signIn,
+  signOut,
+} from './api.ts';
+import { byId, element, setText } from './dom.ts';
+import { currentOrigin, failBack, failOver } from './failover.ts';
+import { formatDuration, memberName } from './format.ts';
+import { RateHistory } from './rates.ts';
+import { showCharts } from './views/charts.ts';
+import { showClients } from './views/clients.ts';
+import { recordExpiries, recordReleases, showEvents } from './views/events.ts';
+import { countDown, type RemovedLease, showLeases } from './views/leases.ts';
+import { findLeader, showMembers } from './views/members.ts';
+import { clearWhy, showWhy } from './views/why.ts';
+import { fetchCause } from './why.ts';
+
+const pollIntervalMs = 1_000;
+const countdownIntervalMs = 100;
 const leasesMax = 25;
-/** Leases of which the page asks, in one turn, whether they have ended. */
+/** The maximum number of removed leases that are looked up per poll. */
 const checkedMax = 10;
 
-const [summary, trouble, view, refusal] = ['summary', 'trouble', 'view', 'refusal'].map((id) => byId(id)) as [
+const [summary, errorBanner, view, signInError] = ['summary', 'trouble', 'view', 'refusal'].map((id) => byId(id)) as [
   HTMLElement,
   HTMLElement,
   HTMLElement,
   HTMLElement,
 ];
 const form = byId<HTMLFormElement>('sign-in');
-const [pause, leave] = [byId<HTMLButtonElement>('pause'), byId<HTMLButtonElement>('leave')];
-let last: Look | undefined;
+const [pauseButton, signOutButton] = [byId<HTMLButtonElement>('pause'), byId<HTMLButtonElement>('leave')];
+let lastStatus: ClusterStatus | undefined;
 /** Id of the member that served the page. */
-let own: string | undefined;
-let lastAt: string | undefined;
+let ownMemberId: string | undefined;
+let lastPollTime: string | undefined;
 let paused = false;
 const history = new RateHistory();
-/** Leases that have left the list and are not told of yet: the members' totals may be a moment older. */
-let gone: readonly LeftLease[] = [];
-const goneMsMax = 3_000;
+/** Expired leases that have no event yet, because the members' counters may lag behind the lease table. */
+let pendingExpiries: readonly RemovedLease[] = [];
+const pendingMsMax = 3_000;
 
-async function turn(): Promise<void> {
-  void comeBack();
+async function poll(): Promise<void> {
+  void failBack();
   try {
-    last = await look(last === undefined);
-    own ??= last.header.member_id;
-    lastAt = new Date().toLocaleTimeString('en-GB');
-    showMembers(last);
-    showClients(last);
-    const leader = leaderOf(last);
-    const answering = last.members.filter(({ report }) => report !== undefined).length;
-    const leads = leader === undefined ? 'nobody leads' : `${nameOf(leader)} leads`;
-    say(summary, `${answering} of ${last.members.length} members answer, ${leads}`);
-    const rates = history.add(last, performance.now());
-    const sinceMs = performance.now() - goneMsMax;
-    gone = [...gone, ...(await showSoonest())].filter(({ goneMs }) => goneMs > sinceMs);
-    noteEnds(rates, gone.slice(0, rates.ended));
-    gone = gone.slice(rates.ended);
+    lastStatus = await fetchStatus(lastStatus === undefined);
+    ownMemberId ??= lastStatus.header.member_id;
+    lastPollTime = new Date().toLocaleTimeString('en-GB');
+    showMembers(lastStatus);
+    showClients(lastStatus);
+    const leader = findLeader(lastStatus);
+    const responding = lastStatus.members.filter(({ report }) => report !== undefined).length;
+    const leaderText = leader === undefined ? 'no leader' : `${memberName(leader)} is the leader`;
+    setText(summary, `${responding} of ${lastStatus.members.length} members responding, ${leaderText}`);
+    const rates = history.add(lastStatus, performance.now());
+    const sinceMs = performance.now() - pendingMsMax;
+    pendingExpiries = [...pendingExpiries, ...(await refreshLeases())].filter(
+      ({ removedAtMs }) => removedAtMs > sinceMs,
+    );
+    recordExpiries(rates, pendingExpiries.slice(0, rates.expired));
+    pendingExpiries = pendingExpiries.slice(rates.expired);
     showCharts(history.rates);
-    showEvents(last);
+    showEvents(lastStatus);
     show(view);
-    sayWhoAnswers(last);
-    sayFrozen(last);
+    showFailover(lastStatus);
+    showFreeze(lastStatus);
   } catch (error) {
-    if (error instanceof Refusal && error.asksWho) askWho();
+    if (error instanceof ApiError && error.needsSignIn) showSignIn();
     else {
-      complain(error);
-      if (error instanceof Refusal && error.status === 0) await takeAnother(others().map(({ url }) => url));
+      showError(error);
+      if (error instanceof ApiError && error.status === 0) await failOver(otherMembers().map(({ url }) => url));
     }
   }
 }
 
-/** Returns the leases of the list that have expired, and notes those that clients ended. */
-async function showSoonest(): Promise<readonly LeftLease[]> {
+/** Updates the lease table, records the leases that clients released, and returns those that expired. */
+async function refreshLeases(): Promise<readonly RemovedLease[]> {
   try {
-    const left = showLeases(await soonest(leasesMax)).slice(0, checkedMax);
-    const ended = await Promise.all(left.map(({ id }) => hasEnded(id)));
-    const over = left.filter((_lease, at) => ended[at]);
-    const causes = await Promise.all(over.map(({ id }) => causeOf(id)));
+    const removed = showLeases(await fetchExpiringLeases(leasesMax)).slice(0, checkedMax);
+    const ended = await Promise.all(removed.map(({ id }) => hasEnded(id)));
+    const endedLeases = removed.filter((_lease, index) => ended[index]);
+    const causes = await Promise.all(endedLeases.map(({ id }) => fetchCause(id)));
     for (const cause of ['revoked', 'deleted'] as const)
-      noteGivenUp(
+      recordReleases(
         cause,
-        over.filter((_lease, at) => causes[at] === cause),
+        endedLeases.filter((_lease, index) => causes[index] === cause),
       );
-    return over.filter(({ isDue }, at) => (causes[at] === undefined ? isDue : causes[at] === 'expired'));
+    return endedLeases.filter(({ isDue }, index) =>
+      causes[index] === undefined ? isDue : causes[index] === 'expired',
+    );
   } catch (error) {
-    if (!(error instanceof Refusal) || error.asksWho) throw error;
+    if (!(error instanceof ApiError) || error.needsSignIn) throw error;
     showLeases({});
-    const why =
+    const message =
       error.status === 403
         ? 'You may not read the keys of these leases: sign in as root, or as a user who may.'
         : error.message;
-    say(byId('leases-note'), why);
+    setText(byId('leases-note'), message);
     return [];
   }
 }
 
-function askWho(): void {
-  const wasIn = isSignedIn();
+function showSignIn(): void {
+  const wasSignedIn = isSignedIn();
   signOut();
   clearWhy();
-  if (wasIn) say(refusal, 'You are signed out: the token is no longer good.');
-  say(summary, 'Sign in to see more');
-  trouble.hidden = true;
+  if (wasSignedIn) setText(signInError, 'You are signed out: the token is no longer valid.');
+  setText(summary, 'Sign in to see more');
+  errorBanner.hidden = true;
   if (form.hidden) {
     show(form);
     form.querySelector('input')?.focus();
   }
 }
 
-function sayWhoAnswers({ header, members }: Look): void {
-  trouble.hidden = answering() === '';
-  const asked = members.find(({ id }) => id === header.member_id);
-  if (!trouble.hidden && asked !== undefined)
-    say(trouble, `${ownName()} does not answer. Until it does, this page asks ${nameOf(asked)}.`);
+function showFailover({ header, members }: ClusterStatus): void {
+  errorBanner.hidden = currentOrigin() === '';
+  const queried = members.find(({ id }) => id === header.member_id);
+  if (!errorBanner.hidden && queried !== undefined)
+    setText(errorBanner, `${ownName()} is not responding. Showing data from ${memberName(queried)}.`);
 }
 
-/** Counts down with each answer. */
-function sayFrozen({ members }: Look): void {
-  const leftMs = Math.max(0, ...members.map(({ report }) => Number(report?.frozen_left_ms ?? 0)));
+/** Updates the freeze banner and its countdown. */
+function showFreeze({ members }: ClusterStatus): void {
+  const remainingMs = Math.max(0, ...members.map(({ report }) => Number(report?.frozen_left_ms ?? 0)));
   const banner = byId('frozen');
-  banner.hidden = leftMs === 0;
-  say(banner, `Leases are frozen: none runs out for another ${span(leftMs)}. Whoever dies is not replaced until then.`);
+  banner.hidden = remainingMs === 0;
+  setText(
+    banner,
+    `Lease expiry is suspended for another ${formatDuration(remainingMs)}. Failed holders are not replaced until then.`,
+  );
 }
 
-/** Nothing can be shown here now: other members may say more. */
-function complain(error: unknown): void {
-  const why = error instanceof Error ? error.message : String(error);
-  say(summary, lastAt === undefined ? '' : `As of ${lastAt}`);
-  const links = others().flatMap(({ member, url }) => {
-    const link = element('a', '', nameOf(member));
+/** Shows the error, with links to the consoles of the other members. */
+function showError(error: unknown): void {
+  const message = error instanceof Error ? error.message : String(error);
+  setText(summary, lastPollTime === undefined ? '' : `As of ${lastPollTime}`);
+  const links = otherMembers().flatMap(({ member, url }) => {
+    const link = element('a', '', memberName(member));
     link.href = new URL('/console', url).href;
     return [' ', link];
   });
-  const isSilent = error instanceof Refusal && error.status === 0;
-  trouble.replaceChildren(
-    isSilent ? `${ownName()} does not answer.` : `${ownName()} cannot show more: ${why}.`,
-    ...(links.length > 0 ? [' Look at'] : []),
+  const isUnreachable = error instanceof ApiError && error.status === 0;
+  errorBanner.replaceChildren(
+    isUnreachable ? `${ownName()} is not responding.` : `${ownName()} returned an error: ${message}.`,
+    ...(links.length > 0 ? [' Try'] : []),
     ...links,
   );
-  trouble.hidden = false;
+  errorBanner.hidden = false;
 }
 
 function ownName(): string {
-  const member = last?.members.find(({ id }) => id === own);
-  return member === undefined ? 'This member' : nameOf(member);
+  const member = lastStatus?.members.find(({ id }) => id === ownMemberId);
+  return member === undefined ? 'This member' : memberName(member);
 }
 
-/** The other members, with an address for a browser. */
-function others(): readonly { readonly member: MemberLook; readonly url: string }[] {
-  return (last?.members ?? []).flatMap((member) => {
+/** Returns the other members that have an HTTP URL. */
+function otherMembers(): readonly { readonly member: MemberStatus; readonly url: string }[] {
+  return (lastStatus?.members ?? []).flatMap((member) => {
     const url = member.client_urls?.find((each) => /^https?:/.test(each));
-    return member.id === own || url === undefined ? [] : [{ member, url }];
+    return member.id === ownMemberId || url === undefined ? [] : [{ member, url }];
   });
 }
 
-function show(what: HTMLElement): void {
-  for (const each of [view, form]) each.hidden = each !== what;
-  leave.hidden = !isSignedIn();
+function show(panel: HTMLElement): void {
+  for (const each of [view, form]) each.hidden = each !== panel;
+  signOutButton.hidden = !isSignedIn();
 }
 
 form.addEventListener('submit', (event) => {
   event.preventDefault();
-  const given = new FormData(form);
-  say(refusal, '');
-  signIn(String(given.get('name')), String(given.get('password')))
+  const data = new FormData(form);
+  setText(signInError, '');
+  signIn(String(data.get('name')), String(data.get('password')))
     .then(() => {
       form.reset();
-      return turn();
+      return poll();
     })
-    .catch((error: unknown) => say(refusal, error instanceof Error ? error.message : String(error)));
+    .catch((error: unknown) => setText(signInError, error instanceof Error ? error.message : String(error)));
 });
 byId('why-form').addEventListener('submit', (event) => {
   event.preventDefault();
   void showWhy();
 });
-leave.addEventListener('click', () => {
+signOutButton.addEventListener('click', () => {
   signOut();
-  void turn();
+  void poll();
 });
-pause.addEventListener('click', () => {
+pauseButton.addEventListener('click', () => {
   paused = !paused;
-  pause.setAttribute('aria-pressed', String(paused));
+  pauseButton.setAttribute('aria-pressed', String(paused));
 });
 
 setInterval(() => {
   if (!paused && byId('frozen').hidden) countDown();
-}, countEveryMs);
+}, countdownIntervalMs);
 
 for (;;) {
-  if (!paused && !document.hidden && form.hidden) await turn();
-  await new Promise((resolve) => setTimeout(resolve, askEveryMs));
+  if (!paused && !document.hidden && form.hidden) await poll();
+  await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
 }

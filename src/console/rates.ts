@@ -1,85 +1,85 @@
-/** Turns the members' totals into what happened between two looks, and before the first. Pure: knows no document and no clock. */
-import type { Look, Report, Totals } from './member.ts';
+/** Converts the members' cumulative counters into rates. It uses neither the DOM nor a clock. */
+import type { ClusterStatus, Report, Totals } from './api.ts';
 
-/** What happened in a second or a few. */
+/** The activity during one sampling interval. */
 export interface Rates {
   readonly atMs: number;
-  /** Renewals a second, by all members that answer. */
+  /** Renewals per second, summed over all responding members. */
   readonly renewals: number;
-  /** Leases that nobody renewed in time. */
-  readonly ended: number;
-  /** How late these ended on average, in milliseconds; 0 without any. */
+  /** The number of leases that expired. */
+  readonly expired: number;
+  /** Their average expiry lag, or 0 if none expired. */
   readonly lagMs: number;
 }
 
-export const keptMs = 5 * 60_000;
-/** Members note their totals so often. */
-const notedEveryMs = 5_000;
+export const retentionMs = 5 * 60_000;
+/** The interval at which members sample their counters. */
+const sampleIntervalMs = 5_000;
 
 export class RateHistory {
   /** Oldest first. */
   readonly rates: Rates[] = [];
   #last = new Map<string, Report>();
 
-  /** Returns what is new since the last look. */
-  add({ members }: Look, atMs: number): Rates {
+  /** Records a poll and returns the activity since the previous one. */
+  add({ members }: ClusterStatus, atMs: number): Rates {
     const before = this.#last;
     this.#last = new Map(members.flatMap(({ id, report }) => (report === undefined ? [] : [[id, report]])));
-    if (this.rates.length === 0) this.rates.push(...past([...this.#last.values()], atMs));
-    const sum = new Sum();
+    if (this.rates.length === 0) this.rates.push(...backfill([...this.#last.values()], atMs));
+    const sum = new IntervalSum();
     for (const [id, report] of this.#last) {
-      const was = before.get(id);
-      // A member that is new here has nothing to be compared with.
-      if (was !== undefined) sum.add(was, report);
+      const previous = before.get(id);
+      // A member seen for the first time has no baseline.
+      if (previous !== undefined) sum.add(previous, report);
     }
-    const rates = sum.at(atMs);
-    // Members are asked once a second, however many people look.
-    if (sum.isNews) this.rates.push(rates);
-    while (this.rates[0] !== undefined && this.rates[0].atMs < atMs - keptMs) this.rates.shift();
+    const rates = sum.toRates(atMs);
+    // The server collects reports at most once a second, so a poll may repeat the previous counters.
+    if (sum.hasAdvanced) this.rates.push(rates);
+    while (this.rates[0] !== undefined && this.rates[0].atMs < atMs - retentionMs) this.rates.shift();
     return rates;
   }
 }
 
-/** What the members have noted before the first look. */
-function past(reports: readonly Report[], atMs: number): readonly Rates[] {
-  const sums = new Map<number, Sum>();
+/** Computes rates from the samples that members took before the first poll. */
+function backfill(reports: readonly Report[], atMs: number): readonly Rates[] {
+  const sums = new Map<number, IntervalSum>();
   for (const { history = [] } of reports) {
     history.forEach((totals, at) => {
-      const was = history[at - 1];
-      if (was === undefined) return;
-      // By place, as members note at different moments of the same few seconds.
-      const back = history.length - 1 - at;
-      const sum = sums.get(back) ?? new Sum();
-      sums.set(back, sum);
-      sum.add(was, totals);
+      const previous = history[at - 1];
+      if (previous === undefined) return;
+      // Align samples by position, because members take them at slightly different times.
+      const age = history.length - 1 - at;
+      const sum = sums.get(age) ?? new IntervalSum();
+      sums.set(age, sum);
+      sum.add(previous, totals);
     });
   }
-  return [...sums].sort(([a], [b]) => b - a).map(([back, sum]) => sum.at(atMs - back * notedEveryMs));
+  return [...sums].sort(([a], [b]) => b - a).map(([age, sum]) => sum.toRates(atMs - age * sampleIntervalMs));
 }
 
-/** What all members did in the same time. */
-class Sum {
-  isNews = false;
+/** Sums the activity of all members during one interval. */
+class IntervalSum {
+  hasAdvanced = false;
   #renewals = 0;
-  #ended = 0;
+  #expired = 0;
   #lagMs = 0;
 
-  add(was: Totals, now: Totals): void {
-    const seconds = growth(was, now, 'up_ms') / 1000;
-    this.isNews ||= seconds > 0;
-    if (seconds > 0) this.#renewals += growth(was, now, 'renewals') / seconds;
-    this.#ended += growth(was, now, 'expiries');
-    this.#lagMs += growth(was, now, 'expiry_lag_ms');
+  add(previous: Totals, now: Totals): void {
+    const seconds = increase(previous, now, 'up_ms') / 1000;
+    this.hasAdvanced ||= seconds > 0;
+    if (seconds > 0) this.#renewals += increase(previous, now, 'renewals') / seconds;
+    this.#expired += increase(previous, now, 'expiries');
+    this.#lagMs += increase(previous, now, 'expiry_lag_ms');
   }
 
-  at(atMs: number): Rates {
-    const [ended, lagMs] = [this.#ended, this.#lagMs];
-    return { atMs, renewals: this.#renewals, ended, lagMs: ended === 0 ? 0 : lagMs / ended };
+  toRates(atMs: number): Rates {
+    const [expired, lagMs] = [this.#expired, this.#lagMs];
+    return { atMs, renewals: this.#renewals, expired, lagMs: expired === 0 ? 0 : lagMs / expired };
   }
 }
 
-/** A total that has shrunk belongs to a new start. */
-function growth(before: Totals, now: Totals, figure: keyof Totals): number {
-  const [was, is] = [Number(before[figure] ?? 0), Number(now[figure] ?? 0)];
-  return is < was ? is : is - was;
+/** A counter that decreased was reset by a restart. */
+function increase(before: Totals, now: Totals, counter: keyof Totals): number {
+  const [previous, current] = [Number(before[counter] ?? 0), Number(now[counter] ?? 0)];
+  return current < previous ? current : current - previous;
 }

@@ -1,154 +1,180 @@
-/** Asks members what `leasectl why` asks them, through the JSON API. A member that the browser does not reach is named as such. */
-import type { Witness } from '../why/account.ts';
-import type { Explained } from '../why/explained.ts';
-import { HoldingReader, type Holdings, type KeyEvent } from '../why/holdings.ts';
-import { inquire } from '../why/inquiry.ts';
-import type { Row } from '../why/story.ts';
-import { answering } from './answering.ts';
+/** Runs the queries of `leasectl why` through the JSON API. Members that the browser cannot reach are reported as such. */
+
+import { explain } from '../cli/why/explain.ts';
+import type { ExplainResponse } from '../cli/why/explain-response.ts';
+import { type HolderHistory, HolderTracker, type KeyEvent } from '../cli/why/holders.ts';
+import type { Row } from '../cli/why/rows.ts';
+import type { MemberReport } from '../cli/why/timeline.ts';
+import { ApiError, type ClusterStatus, callStream, callUnary, type MemberStatus } from './api.ts';
 import type { Cause } from './events.ts';
-import { ask, follow, type Look, type MemberLook, Refusal } from './member.ts';
-import { nameOf } from './text.ts';
+import { currentOrigin } from './failover.ts';
+import { memberName } from './format.ts';
 
-/** Figures, bytes and enums are texts in JSON; what is 0 or empty is left out. */
-type Texts<Name extends string> = Readonly<Partial<Record<Name, string>>>;
-type JsonKey = Texts<'key' | 'lease' | 'create_revision' | 'mod_revision'>;
+/** The JSON API encodes integers, bytes and enums as strings, and omits fields that are 0 or empty. */
+type StringFields<Name extends string> = Readonly<Partial<Record<Name, string>>>;
+type JsonKey = StringFields<'key' | 'lease' | 'create_revision' | 'mod_revision'>;
 
-interface JsonExplained extends Texts<'remembers_ms'> {
-  readonly header: Texts<'member_id'>;
-  readonly life?: Texts<'granted_ms' | 'left_ms' | 'key_count' | 'key'>;
-  readonly end?: Texts<'cause' | 'ago_ms' | 'granted_ms' | 'late_ms' | 'revision' | 'key_count' | 'key' | 'revoked_by'>;
-  readonly renewals?: Texts<'last_ago_ms' | 'address' | 'user' | 'client' | 'back_ago_ms'> & {
+interface JsonExplainResponse extends StringFields<'remembers_ms'> {
+  readonly header: StringFields<'member_id'>;
+  readonly life?: StringFields<'granted_ms' | 'left_ms' | 'key_count' | 'key'>;
+  readonly end?: StringFields<
+    'cause' | 'ago_ms' | 'granted_ms' | 'late_ms' | 'revision' | 'key_count' | 'key' | 'revoked_by'
+  >;
+  readonly renewals?: StringFields<'last_ago_ms' | 'address' | 'user' | 'client' | 'back_ago_ms'> & {
     readonly only_granted?: boolean;
   };
-  readonly incidents?: readonly Texts<'kind' | 'ago_ms' | 'member' | 'lasted_ms'>[];
+  readonly incidents?: readonly StringFields<'kind' | 'ago_ms' | 'member' | 'lasted_ms'>[];
 }
 
-interface JsonWatched extends Texts<'compact_revision' | 'cancel_reason'> {
+interface JsonWatchResponse extends StringFields<'compact_revision' | 'cancel_reason'> {
   readonly created?: boolean;
   readonly canceled?: boolean;
   readonly events?: readonly { readonly type?: string; readonly kv: JsonKey }[];
   readonly causes?: readonly string[];
 }
 
-/** In the order of their numbers in `lease.proto`. */
-const ends = ['UNKNOWN', 'EXPIRED', 'REVOKED', 'EMPTIED'];
-const clients = ['UNKNOWN', 'THERE', 'CLOSED', 'STOPPED', 'CUT', 'SILENT'];
-const kinds = ['LEADER', 'STALLED', 'INSTALLED', 'FROZEN', 'THAWED'];
-/** Of deletions and of ends of leases. */
+/** Indexed by the enum values in `lease.proto`. */
+const endCauses = ['UNKNOWN', 'EXPIRED', 'REVOKED', 'EMPTIED'];
+const clientStates = ['UNKNOWN', 'THERE', 'CLOSED', 'STOPPED', 'CUT', 'SILENT'];
+const incidentKinds = ['LEADER', 'STALLED', 'INSTALLED', 'FROZEN', 'THAWED'];
+/** Covers the causes of both key deletions and lease ends. */
 const causes: Readonly<Record<string, Cause>> = {
   EXPIRED: 'expired',
   REVOKED: 'revoked',
   DELETED: 'deleted',
   EMPTIED: 'deleted',
 };
-/** Of an expired lease a member tells only once it has heard of the client, which the page's loop does not wait for. */
-const causeMsMax = 500;
+/** A member explains an expired lease only after probing its client. The polling loop must not wait for that. */
+const causeTimeoutMs = 500;
 
-const figure = (text = '0'): bigint => BigInt(text);
-const bytesOf = (base64 = ''): Uint8Array => Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
-const base64Of = (text: string): string => btoa(String.fromCharCode(...new TextEncoder().encode(text)));
+const toBigInt = (text = '0'): bigint => BigInt(text);
+const decodeBase64 = (base64 = ''): Uint8Array => Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
+const encodeBase64 = (text: string): string => btoa(String.fromCharCode(...new TextEncoder().encode(text)));
 
-/** The lines about a lease, key or lock. */
-export async function why(name: string, { header, members }: Look): Promise<readonly Row[]> {
-  const witnessesOf = (lease: bigint) =>
-    Promise.all(members.map((member) => witnessOf(member, member.id === header.member_id, lease)));
-  return (await inquire(name, { witnessesOf, pastOf })).rows;
+/** Returns the rows that explain a lease, key or lock. */
+export async function fetchExplanation(name: string, { header, members }: ClusterStatus): Promise<readonly Row[]> {
+  const fetchReports = (lease: bigint) =>
+    Promise.all(members.map((member) => fetchReport(member, member.id === header.member_id, lease)));
+  return (await explain(name, { fetchReports, readHolderHistory })).rows;
 }
 
-/** How a lease ended, if the member says so at once. */
-export async function causeOf(id: string): Promise<Cause | undefined> {
-  const told = await ask<JsonExplained>('/v1/lease/explain', { id }, { waitMsMax: causeMsMax }).catch(() => undefined);
-  return causes[told?.end?.cause ?? ''];
+/** Returns why a lease ended, or undefined if the member does not report it promptly. */
+export async function fetchCause(id: string): Promise<Cause | undefined> {
+  const response = await callUnary<JsonExplainResponse>(
+    '/v1/lease/explain',
+    { id },
+    { waitMsMax: causeTimeoutMs },
+  ).catch(() => undefined);
+  return causes[response?.end?.cause ?? ''];
 }
 
-async function witnessOf(member: MemberLook, isAnswering: boolean, lease: bigint): Promise<Witness> {
-  const who = { id: BigInt(member.id), name: nameOf(member) };
-  const unreached = {
-    ...who,
-    silence: member.report === undefined ? 'does not answer' : 'is not reached by this browser',
+async function fetchReport(member: MemberStatus, isCurrent: boolean, lease: bigint): Promise<MemberReport> {
+  const identity = { id: BigInt(member.id), name: memberName(member) };
+  const unreachable = {
+    ...identity,
+    failure: member.report === undefined ? 'is not responding' : 'is unreachable from this browser',
   };
   const url = member.client_urls?.find((each) => /^https?:/.test(each));
-  const origin = isAnswering ? answering() : url && new URL(url).origin;
-  if (origin === undefined) return unreached;
+  const origin = isCurrent ? currentOrigin() : url && new URL(url).origin;
+  if (origin === undefined) return unreachable;
   try {
-    const told = await ask<JsonExplained>('/v1/lease/explain', { id: String(BigInt.asIntN(64, lease)) }, { origin });
-    // From here its address may be another member's.
-    return told.header.member_id === member.id ? { ...who, told: explainedOf(told), toldAtMs: Date.now() } : unreached;
+    const response = await callUnary<JsonExplainResponse>(
+      '/v1/lease/explain',
+      { id: String(BigInt.asIntN(64, lease)) },
+      { origin },
+    );
+    // From the browser's network, the advertised address may lead to a different member.
+    return response.header.member_id === member.id
+      ? { ...identity, response: parseExplainResponse(response), receivedAtMs: Date.now() }
+      : unreachable;
   } catch (error) {
-    if (!(error instanceof Refusal) || error.asksWho || error.status === 403) throw error;
-    return error.status === 404 ? { ...who, silence: 'is of a release that cannot tell' } : unreached;
+    if (!(error instanceof ApiError) || error.needsSignIn || error.status === 403) throw error;
+    return error.status === 404 ? { ...identity, failure: 'does not support this query' } : unreachable;
   }
 }
 
-function explainedOf({ remembers_ms, life, end, renewals, incidents = [] }: JsonExplained): Explained {
+function parseExplainResponse({
+  remembers_ms,
+  life,
+  end,
+  renewals,
+  incidents = [],
+}: JsonExplainResponse): ExplainResponse {
   return {
-    remembersMs: figure(remembers_ms),
+    remembersMs: toBigInt(remembers_ms),
     life: life && {
-      grantedMs: figure(life.granted_ms),
-      leftMs: figure(life.left_ms),
-      keyCount: figure(life.key_count),
-      key: bytesOf(life.key),
+      grantedMs: toBigInt(life.granted_ms),
+      leftMs: toBigInt(life.left_ms),
+      keyCount: toBigInt(life.key_count),
+      key: decodeBase64(life.key),
     },
     end: end && {
-      cause: ends.indexOf(end.cause ?? 'UNKNOWN'),
-      agoMs: figure(end.ago_ms),
-      grantedMs: figure(end.granted_ms),
-      lateMs: figure(end.late_ms),
-      revision: figure(end.revision),
-      keyCount: figure(end.key_count),
-      key: bytesOf(end.key),
+      cause: endCauses.indexOf(end.cause ?? 'UNKNOWN'),
+      agoMs: toBigInt(end.ago_ms),
+      grantedMs: toBigInt(end.granted_ms),
+      lateMs: toBigInt(end.late_ms),
+      revision: toBigInt(end.revision),
+      keyCount: toBigInt(end.key_count),
+      key: decodeBase64(end.key),
       revokedBy: end.revoked_by ?? '',
     },
     renewals: renewals && {
-      lastAgoMs: figure(renewals.last_ago_ms),
+      lastAgoMs: toBigInt(renewals.last_ago_ms),
       address: renewals.address ?? '',
       user: renewals.user ?? '',
-      client: clients.indexOf(renewals.client ?? 'UNKNOWN'),
-      backAgoMs: figure(renewals.back_ago_ms),
+      client: clientStates.indexOf(renewals.client ?? 'UNKNOWN'),
+      backAgoMs: toBigInt(renewals.back_ago_ms),
       onlyGranted: renewals.only_granted === true,
     },
     incidents: incidents.map(({ kind = 'LEADER', ago_ms, member, lasted_ms }) => ({
-      kind: kinds.indexOf(kind),
-      agoMs: figure(ago_ms),
-      member: figure(member),
-      lastedMs: figure(lasted_ms),
+      kind: incidentKinds.indexOf(kind),
+      agoMs: toBigInt(ago_ms),
+      member: toBigInt(member),
+      lastedMs: toBigInt(lasted_ms),
     })),
   };
 }
 
-async function pastOf(name: string, pastMax: number): Promise<Holdings> {
-  // From the key itself to the end of its queue: `0` follows `/`.
-  const range = { key: base64Of(name), range_end: base64Of(`${name}0`) };
-  const reader = new HoldingReader(name, pastMax);
+async function readHolderHistory(name: string, pastMax: number): Promise<HolderHistory> {
+  // The range covers the key itself and its lock queue, because `0` is the character after `/`.
+  const range = { key: encodeBase64(name), range_end: encodeBase64(`${name}0`) };
+  const reader = new HolderTracker(name, pastMax);
   for (let compacted = 0n; ; ) {
     compacted = await replay({ ...range, start_revision: String(compacted + 1n) }, reader);
-    if (compacted === 0n) return reader.holdings;
-    // What is older is gone, but not the keys that were there at that time.
+    if (compacted === 0n) return reader.history;
+    // Earlier events were compacted, so start from the keys that existed at the compaction revision.
     const request = { ...range, revision: String(compacted), sort_target: 'CREATE', sort_order: 'ASCEND' };
-    const { kvs = [] } = await ask<{ readonly kvs?: readonly JsonKey[] }>('/v3/kv/range', request);
-    for (const kv of kvs) reader.take({ type: 0, kv: keyOf(kv) }, 0n);
+    const { kvs = [] } = await callUnary<{ readonly kvs?: readonly JsonKey[] }>('/v3/kv/range', request);
+    for (const kv of kvs) reader.apply({ type: 0, kv: parseKeyValue(kv) }, 0n);
   }
 }
 
-/** Reads history up to the present and returns 0, or returns the revision of a compaction that is in the way. */
-async function replay(create_request: object, reader: HoldingReader): Promise<bigint> {
-  for await (const answer of follow<JsonWatched>('/v1/watch', [{ create_request }, { progress_request: {} }])) {
-    if (answer.compact_revision !== undefined) return figure(answer.compact_revision);
-    if (answer.canceled === true) throw new Error(answer.cancel_reason);
-    if (answer.created === true) continue;
-    // A member says how far it is once no event is under way.
-    if (answer.events === undefined) return 0n;
-    for (const [at, { type, kv }] of answer.events.entries())
-      reader.take({ type: Number(type === 'DELETE'), kv: keyOf(kv), cause: causes[answer.causes?.[at] ?? ''] });
+/** Replays history up to the current revision and returns 0. If the start was compacted, returns the compaction revision. */
+async function replay(create_request: object, reader: HolderTracker): Promise<bigint> {
+  for await (const response of callStream<JsonWatchResponse>('/v1/watch', [
+    { create_request },
+    { progress_request: {} },
+  ])) {
+    if (response.compact_revision !== undefined) return toBigInt(response.compact_revision);
+    if (response.canceled === true) throw new Error(response.cancel_reason);
+    if (response.created === true) continue;
+    // A member responds to a progress request only after it has sent all pending events.
+    if (response.events === undefined) return 0n;
+    for (const [at, { type, kv }] of response.events.entries())
+      reader.apply({
+        type: Number(type === 'DELETE'),
+        kv: parseKeyValue(kv),
+        cause: causes[response.causes?.[at] ?? ''],
+      });
   }
-  throw new Error('the member broke off; ask again');
+  throw new Error('the member closed the stream; try again');
 }
 
-function keyOf({ key, lease, create_revision, mod_revision }: JsonKey): KeyEvent['kv'] {
+function parseKeyValue({ key, lease, create_revision, mod_revision }: JsonKey): KeyEvent['kv'] {
   return {
-    key: bytesOf(key),
-    lease: figure(lease),
-    createRevision: figure(create_revision),
-    modRevision: figure(mod_revision),
+    key: decodeBase64(key),
+    lease: toBigInt(lease),
+    createRevision: toBigInt(create_revision),
+    modRevision: toBigInt(mod_revision),
   };
 }

@@ -1,17 +1,16 @@
 /**
- * The inputs waiting for a turn, in order. A turn takes a limited number; later ones wait for the next turn. While a long command is under
- * way, only inputs that do not concern the state are taken. Lease queries and their responses have a queue of their own, of which every
- * turn takes a share (L19).
+ * Queues the node's inputs in order. Each turn takes a bounded amount of work. While a long command is being applied, only inputs that do
+ * not touch the state machine are taken. Lease queries and their responses have a separate queue, which every turn serves (L19).
  */
 import { inputsPerTurnMax } from '../base/limits.ts';
 import type { Input } from './input.ts';
 import { isDigestMessage, isForward } from './peer-message.ts';
 
-/** A command or a read takes as long as so many renewals, and so does each operation of a txn. */
+/** The cost of a command or read, and of each transaction operation, relative to a renewal. */
 const commandWork = 6;
 const operationWork = 6;
-/** Calls that waited for a long command count so many times, as all are answered together, by code that V8 has not run lately. */
-const waitedWeight = 5;
+/** The cost multiplier for requests that a long command blocked. They complete together, in code that V8 has not run recently. */
+const blockedWeight = 5;
 /** A write is large from this size on. */
 export const largeBytesMin = 16 * 1024;
 
@@ -19,10 +18,10 @@ export class InputQueue {
   readonly #perTurnMax: number;
   #inputs: Input[] = [];
   readonly #leaseInputs: Input[] = [];
-  /** So many of the first are known to concern the state: a long command takes thousands of turns. */
-  #passed = 0;
-  /** So many of the first have waited for a long command. */
-  #waited = 0;
+  /** The number of leading inputs known to touch the state. This avoids rescanning them in each turn of a long command. */
+  #scanned = 0;
+  /** The number of leading inputs that a long command has blocked. */
+  #blocked = 0;
   #largeBytes = 0;
 
   constructor(perTurnMax = inputsPerTurnMax) {
@@ -33,12 +32,12 @@ export class InputQueue {
     return this.#inputs.length + this.#leaseInputs.length;
   }
 
-  /** The same without a first input that is a sync of the log. */
-  get lengthBehindSync(): number {
+  /** The length, not counting a WAL sync at the head of the queue. */
+  get lengthWithoutSync(): number {
     return this.length - (this.#inputs[0]?.type === 'persisted' ? 1 : 0);
   }
 
-  /** About how many bytes the large writes of this member's clients add. */
+  /** The approximate size of the queued large writes from local clients. */
   get largeBytes(): number {
     return this.#largeBytes;
   }
@@ -49,43 +48,44 @@ export class InputQueue {
 
   push(input: Input): void {
     (isLeaseInput(input) ? this.#leaseInputs : this.#inputs).push(input);
-    this.#largeBytes += largeBytesOf(input);
+    this.#largeBytes += largeWriteBytes(input);
   }
 
-  /** All that `takeStateless` has left wait for a long command: later turns take their calls in smaller lots. */
-  heldUp(): void {
-    this.#waited = this.#passed;
+  /** Marks the inputs that `takeStateless` skipped as blocked by a long command. Later turns take them in smaller batches. */
+  markBlocked(): void {
+    this.#blocked = this.#scanned;
   }
 
-  /** Some of those are still here. */
-  get isHeldUp(): boolean {
-    return this.#waited > 0;
+  /** Whether inputs marked by `markBlocked` remain. */
+  get hasBlocked(): boolean {
+    return this.#blocked > 0;
   }
 
   /** Takes the turn's inputs: at least one, up to the limit of work; each query in a batch counts. */
   take(): readonly Input[] {
-    // To take them all may last seconds, in which heartbeats must go on.
-    return this.isHeldUp ? [...this.takeStateless(), ...this.#takeFirst()] : this.#withLeaseInputs(this.#takeFirst());
+    // Draining the backlog can take seconds, during which heartbeats must continue.
+    return this.hasBlocked ? [...this.takeStateless(), ...this.#takeFirst()] : this.#withLeaseInputs(this.#takeFirst());
   }
 
   /** Adds the turn's share of lease inputs. */
   #withLeaseInputs(others: readonly Input[]): readonly Input[] {
     const inputs = this.#leaseInputs;
     let end = 0;
-    for (let left = this.#perTurnMax; end < inputs.length && left > 0; end++) left -= workOf(inputs[end] as Input);
+    for (let budget = this.#perTurnMax; end < inputs.length && budget > 0; end++)
+      budget -= estimateWork(inputs[end] as Input);
     return end === 0 ? others : inputs.splice(0, end).concat(others);
   }
 
   #takeFirst(): readonly Input[] {
     const inputs = this.#inputs;
     let end = 0;
-    for (let left = this.#perTurnMax; end < inputs.length && left > 0; end++) {
+    for (let budget = this.#perTurnMax; end < inputs.length && budget > 0; end++) {
       const input = inputs[end] as Input;
-      left -= workOf(input) * (end < this.#waited ? waitedWeight : 1);
-      this.#largeBytes -= largeBytesOf(input);
+      budget -= estimateWork(input) * (end < this.#blocked ? blockedWeight : 1);
+      this.#largeBytes -= largeWriteBytes(input);
     }
-    this.#passed = Math.max(0, this.#passed - end);
-    this.#waited = Math.max(0, this.#waited - end);
+    this.#scanned = Math.max(0, this.#scanned - end);
+    this.#blocked = Math.max(0, this.#blocked - end);
     this.#inputs = end === inputs.length ? [] : inputs.slice(end);
     return end === inputs.length ? inputs : inputs.slice(0, end);
   }
@@ -93,14 +93,14 @@ export class InputQueue {
   /** Takes all inputs that do not concern the state, and a share of the lease inputs. */
   takeStateless(): readonly Input[] {
     const taken: Input[] = [];
-    for (const input of this.#inputs.splice(this.#passed)) (isStateless(input) ? taken : this.#inputs).push(input);
-    this.#passed = this.#inputs.length;
+    for (const input of this.#inputs.splice(this.#scanned)) (isStateless(input) ? taken : this.#inputs).push(input);
+    this.#scanned = this.#inputs.length;
     return this.#withLeaseInputs(taken);
   }
 }
 
-/** Only a txn whose request is large has been measured. */
-function largeBytesOf(input: Input): number {
+/** Returns the size of a large write, and otherwise 0. Only large transactions have a measured `growth`. */
+function largeWriteBytes(input: Input): number {
   if (input.type !== 'propose') return 0;
   const { command } = input;
   let bytes = 0;
@@ -109,8 +109,11 @@ function largeBytesOf(input: Input): number {
   return bytes < largeBytesMin ? 0 : bytes;
 }
 
-/** Bytes do not count: they would wait here, ahead of every limit. Large writes wait outside (`largeBytes`). */
-function workOf(input: Input): number {
+/**
+ * Estimates the cost of an input. Size is ignored, because large writes would pile up here, before any limit applies. They are throttled
+ * earlier, using `largeBytes`.
+ */
+function estimateWork(input: Input): number {
   if (input.type === 'leaseQueries') return input.count;
   if (input.type === 'barrier') return commandWork;
   if (input.type === 'message' && input.message.type === 'forwardCommands')
@@ -124,7 +127,7 @@ function workOf(input: Input): number {
 
 function isLeaseInput(input: Input): boolean {
   const { type } = input.type === 'message' ? input.message : input;
-  return type === 'leaseQueries' || type === 'question' || type === 'forwardQueries' || type === 'forwardReplies';
+  return type === 'leaseQueries' || type === 'leaseQuery' || type === 'forwardQueries' || type === 'forwardReplies';
 }
 
 /** Whether the input concerns only the log, other members, or what this member wrote. */
@@ -133,7 +136,7 @@ function isStateless(input: Input): boolean {
     case 'tick':
     case 'linkLost':
     case 'persisted':
-    case 'imageWritten':
+    case 'backendWritten':
     case 'snapshotSent':
       return true;
     case 'message':

@@ -1,75 +1,75 @@
-/** A node's only interface: each of these values is one event. They queue; a turn handles them in order. */
-import type { SnapshotHead } from '../raft/message.ts';
+/** The events that drive a node. They are queued, and a turn handles them in order. */
+import type { SnapshotHeader } from '../raft/message.ts';
 import type { Caller } from '../state/auth/caller.ts';
-import type { Command, LeaseId } from '../state/command.ts';
-import type { Index, MemberId } from '../store/entry.ts';
-import type { RecordsAsRead } from '../store/image.ts';
-import type { Answer, BarrierAnswer, ClientLeaseReply } from './answer.ts';
-import type { LeaseQueryBatch } from './lease-query.ts';
+import type { Command, LeaseId } from '../state/commands/command.ts';
+import type { RecordStream } from '../storage/format/backend.ts';
+import type { Index, MemberId } from '../storage/format/entry.ts';
 import type { PeerMessage } from './peer-message.ts';
+import type { LeaseQueryBatch } from './requests/lease-query.ts';
+import type { BarrierResponse, ClientLeaseResponse, ProposalResponse } from './requests/response.ts';
 
 export type Input =
   /** One lessor tick of host time has passed; if several have, the others are skipped. */
   | { readonly type: 'tick' }
   | { readonly type: 'message'; readonly message: PeerMessage }
-  /** The connection from `member` broke: a hint, pre-vote still decides. */
+  /** The connection from `member` broke. This is only a hint: an election still requires a pre-vote. */
   | { readonly type: 'linkLost'; readonly member: MemberId }
-  /** A client's command, replicated; `reply` is called once, in a later step. */
+  /** Replicates and applies a client's command. `reply` is called exactly once, during a turn. */
   | {
       readonly type: 'propose';
       readonly command: Command;
       readonly caller?: Caller | undefined;
       readonly timeoutMs: number;
-      readonly reply: (answer: Answer) => void;
+      readonly reply: (response: ProposalResponse) => void;
     }
   /** Linearizable read barrier: `reply` is called once this member has applied everything committed at the time of the request. */
-  | { readonly type: 'barrier'; readonly timeoutMs: number; readonly reply: (answer: BarrierAnswer) => void }
-  /** Calls `reply` when this member's memory and image hold no versions made obsolete by a compaction at `revision`. */
+  | { readonly type: 'barrier'; readonly timeoutMs: number; readonly reply: (response: BarrierResponse) => void }
+  /** Calls `reply` once the versions compacted at `revision` are gone from this member's memory and backend. */
   | {
-      readonly type: 'swept';
+      readonly type: 'awaitCompaction';
       readonly revision: number;
       readonly timeoutMs: number;
-      readonly reply: (answer: BarrierAnswer) => void;
+      readonly reply: (response: BarrierResponse) => void;
     }
   | {
-      readonly type: 'question';
+      readonly type: 'leaseQuery';
       readonly kind: 'keepAlive' | 'timeToLive';
       readonly id: LeaseId;
       readonly timeoutMs: number;
-      readonly reply: (answer: ClientLeaseReply) => void;
+      readonly reply: (response: ClientLeaseResponse) => void;
     }
   | LeaseQueryBatch
   | { readonly type: 'persisted' }
-  | { readonly type: 'imageWritten'; readonly appliedIndex: Index }
+  | { readonly type: 'backendWritten'; readonly appliedIndex: Index }
   | {
       readonly type: 'snapshotSent';
       readonly to: MemberId;
       readonly index: Index;
       readonly ok: boolean;
-      /** It failed because our image does not verify. */
+      /** Set if sending failed because our backend failed verification. */
       readonly damaged?: boolean;
     }
-  /** A complete image from `head.from` is staged and verified. */
+  /** A complete snapshot has been received, staged and verified. */
   | {
       readonly type: 'snapshotStaged';
-      readonly head: SnapshotHead;
-      readonly records: RecordsAsRead;
+      readonly header: SnapshotHeader;
+      readonly records: RecordStream;
       /** Memory cannot hold both the current state and the new one. */
-      readonly crowded?: boolean;
+      readonly lacksMemory?: boolean;
     }
-  /** Its records go on after a gap. */
+  /** More records of the staged snapshot have been read from disk. */
   | { readonly type: 'snapshotRead' }
   | { readonly type: 'snapshotInstalled' }
-  /** Write the image soon; `reply` is called once the image on disk reflects everything applied so far. */
-  | { readonly type: 'flushImage'; readonly reply: () => void }
-  | SpaceMeasured
-  /** Hand leadership to `target` (NO_MEMBER: the most up-to-date follower). */
+  /** Flushes the backend, and calls `reply` once it reflects everything applied so far. */
+  | { readonly type: 'flushBackend'; readonly reply: () => void }
+  | SpaceReport
+  /** Transfers leadership to `target`, or to the best follower for `NO_MEMBER`. */
   | { readonly type: 'transfer'; readonly target: MemberId; readonly reply: (ok: boolean) => void }
-  /** The process is shutting down: refuse new requests, answer waiting ones. */
+  /** The process is shutting down. Pending requests fail, and new ones are rejected. */
   | { readonly type: 'stop' };
 
 /** Free disk space and memory, measured by the host from time to time. */
-export interface SpaceMeasured {
+export interface SpaceReport {
   readonly type: 'diskSpace';
   readonly freeBytes: number;
   readonly reserveBytes: number;

@@ -1,103 +1,146 @@
 /**
- * The node, shared by server, simulator and tests. Every event enters as an `Input`; one turn at a time handles the queue, asks the Raft
- * core what is ready, then sends, writes, applies and answers. Owns a turn's order; every rule has its file. `turn` receives the time.
+ * The node is one cluster member without its I/O. It connects Raft, the state machine and the lessor, as `EtcdServer` does in etcd.
+ *
+ * It is deterministic. Every event enters as an `Input`, every effect leaves through `Ports`, and the host passes in the time. The server,
+ * the simulator and the tests therefore run the same code.
+ *
+ * The host calls `turn` whenever the node asks for it. A *turn* is one synchronous iteration of the node's loop:
+ *
+ * 1. Handle queued inputs: ticks, peer messages, client requests and I/O completions.
+ * 2. Request one quorum round for all new reads and lease renewals.
+ * 3. Propose the waiting commands, or forward them to the leader. The leader adds its own, such as lease expiry.
+ * 4. Process Raft's `Ready`: send messages and start a WAL write.
+ * 5. Apply committed entries, and respond to the clients that wait for them.
+ * 6. Flush the applied state to the backend if that is due.
+ *
+ * The work per turn is bounded. A large command is applied in steps over many turns, during which only Raft traffic and lease renewals are
+ * served (L19).
+ *
+ * For example, a lease grant arrives as a `propose` input and waits in `Proposals`. `Proposer` appends it to the log. Once it is committed,
+ * `Applier` runs it through the state machine, the client gets its response, and `BackendWriter` later stores the lease.
+ *
+ * The subfolders:
+ *
+ * - `requests/`: the pending requests of this member's clients.
+ * - `leader/`: work that only the leader does, including driving the primary lessor.
+ * - `corruption/`: detection and repair of diverged state.
+ * - `health/`: detection of slow disks and partial network failures.
  */
 import { unreachable } from '../base/assert.ts';
 import { Prng } from '../base/prng.ts';
-import { LessorClock } from '../primary/clock.ts';
+import type { Steps } from '../base/steps.ts';
+import { LessorClock } from '../lessor/primary/clock.ts';
 import { Raft } from '../raft/raft.ts';
-import { Machine } from '../state/machine.ts';
-import { type Index, NO_MEMBER, type Term } from '../store/entry.ts';
-import { Hub } from '../watch/hub.ts';
-import { Agreement } from './agreement.ts';
-import { Answers } from './answers.ts';
+import type { Ready } from '../raft/ready.ts';
+import { StateMachine } from '../state/state-machine.ts';
+import { WatchHub } from '../state/watch/hub.ts';
+import { type Entry, type Index, NO_MEMBER, type Term } from '../storage/format/entry.ts';
 import { Applier } from './applier.ts';
-import { Arrivals } from './arrivals.ts';
-import { carryOut } from './carry-out.ts';
-import { Clients } from './clients.ts';
-import { applyingEntry, type Concerned } from './entry-effects.ts';
-import { Forwards } from './forwards.ts';
+import { BackendWriter } from './backend-writer.ts';
+import { CorruptionChecker } from './corruption/checker.ts';
 import { Health } from './health/health.ts';
-import { ImageWriter } from './image-writer.ts';
 import type { Input } from './input.ts';
 import { InputQueue } from './input-queue.ts';
-import { Installer } from './installer.ts';
-import { LeaderDuties } from './leader-duties.ts';
-import { Notes } from './notes.ts';
-import type { NodeOptions, NodeRestored } from './options.ts';
-import { Pacing } from './pacing.ts';
+import { ForwardQueue } from './leader/forward-queue.ts';
+import { LeaderTasks } from './leader/leader-tasks.ts';
+import { LeaseResponder } from './leader/lease-responder.ts';
+import { ReplicationPacer } from './leader/replication-pacer.ts';
+import { LeaseHistory } from './lease-history.ts';
+import { MessageRouter } from './message-router.ts';
+import type { NodeInitialState, NodeOptions } from './options.ts';
 import type { Ports } from './ports.ts';
-import { describeNode, type NodeStatus } from './status.ts';
-import { Submission } from './submission.ts';
+import { Proposer } from './proposer.ts';
+import { ClientRequests } from './requests/client-requests.ts';
+import type { ReadBarriers } from './requests/read-barriers.ts';
+import { SnapshotInstaller } from './snapshot-installer.ts';
+import { getNodeStatus, type NodeStatus } from './status.ts';
 
 export class Node {
   readonly options: NodeOptions;
   readonly raft: Raft;
-  readonly hub: Hub;
+  readonly watchHub: WatchHub;
   readonly #ports: Ports;
   readonly #clock = new LessorClock();
-  readonly #clients: Clients;
-  readonly #forwards = new Forwards();
-  readonly #imageWriter: ImageWriter;
-  readonly #installer: Installer;
-  readonly #submission: Submission;
-  readonly #answers: Answers;
-  readonly #arrivals: Arrivals;
+  readonly #clients: ClientRequests;
+  readonly #forwards = new ForwardQueue();
+  readonly #backendWriter: BackendWriter;
+  readonly #installer: SnapshotInstaller;
+  readonly #proposer: Proposer;
+  readonly #leaseResponder: LeaseResponder;
+  readonly #router: MessageRouter;
   readonly #applier: Applier;
-  readonly #pacing: Pacing;
-  readonly agreement: Agreement;
+  readonly #pacer: ReplicationPacer;
+  readonly corruptionChecker: CorruptionChecker;
   readonly health: Health;
-  readonly notes = new Notes();
-  #duties: LeaderDuties;
-  #machine: Machine;
+  readonly leaseHistory = new LeaseHistory();
+  #leaderTasks: LeaderTasks;
+  #machine: StateMachine;
   readonly queue = new InputQueue();
-  #awake = false;
+  #isTurnRequested = false;
   #ticks = 0;
 
-  constructor(options: NodeOptions, restored: NodeRestored, ports: Ports) {
+  constructor(options: NodeOptions, restored: NodeInitialState, ports: Ports) {
     this.options = options;
     this.#ports = ports;
     const prng = new Prng(options.seed, 'raft');
     const { member, boot } = options;
     this.raft = new Raft({ ...options, id: member, heartbeatTicks: 1, random: () => prng.unit() }, restored.raft);
-    this.#pacing = new Pacing(this.raft, ports, options.spareBurst);
-    this.#applier = new Applier((entry) => applyingEntry(entry, this.#machine, this.#duties, concerned), options);
-    this.#machine = this.#applier.fit(restored.machine);
-    this.hub = new Hub(this.#machine.history);
-    if (options.steps !== undefined) this.hub.looksPerStep = options.steps.size;
-    this.#clients = new Clients(options, this.electionTimeoutMs);
-    this.#imageWriter = new ImageWriter(this.raft, ports, this.#machine.appliedIndex, options.logTrailingEntriesMax);
-    this.#installer = new Installer(this.raft, ports, Number(BigInt.asUintN(32, options.seed)));
-    this.#answers = new Answers(member, boot, this.#clients.leaseQueries, ports.peers);
-    this.#submission = new Submission(member, boot, this.raft, ports, options.learnersMax);
-    this.agreement = new Agreement(this.raft, ports, this.#clients, this.#imageWriter, options.recount);
-    if (restored.raft.needsSnapshot) this.agreement.withhold('noLeader');
-    this.#duties = new LeaderDuties(options, this.raft, this.#machine, this.electionTimeoutMs, this.#clock, this.notes);
+    this.#pacer = new ReplicationPacer(this.raft, ports, options.spareBurst);
+    this.#applier = new Applier((entry) => applyEntry(entry, this.#machine, this.#leaderTasks, applyContext), options);
+    this.#machine = this.#applier.attach(restored.machine);
+    this.watchHub = new WatchHub(this.#machine.history);
+    if (options.steps !== undefined) this.watchHub.scansPerStep = options.steps.size;
+    this.#clients = new ClientRequests(options, this.electionTimeoutMs);
+    this.#backendWriter = new BackendWriter(
+      this.raft,
+      ports,
+      this.#machine.appliedIndex,
+      options.logTrailingEntriesMax,
+    );
+    this.#installer = new SnapshotInstaller(this.raft, ports, Number(BigInt.asUintN(32, options.seed)));
+    this.#leaseResponder = new LeaseResponder(member, boot, this.#clients.leaseQueries, ports.peers);
+    this.#proposer = new Proposer(member, boot, this.raft, ports, options.learnersMax);
+    this.corruptionChecker = new CorruptionChecker(
+      this.raft,
+      ports,
+      this.#clients,
+      this.#backendWriter,
+      options.memoryCheck,
+    );
+    if (restored.raft.needsSnapshot) this.corruptionChecker.suspend('noLeader');
+    this.#leaderTasks = new LeaderTasks(
+      options,
+      this.raft,
+      this.#machine,
+      this.electionTimeoutMs,
+      this.#clock,
+      this.leaseHistory,
+    );
     this.health = new Health(options, this.raft, ports, this.#clock);
-    this.#arrivals = new Arrivals({
+    this.#router = new MessageRouter({
       health: this.health,
       raft: this.raft,
       peers: ports.peers,
       clients: this.#clients,
       forwards: this.#forwards,
-      agreement: this.agreement,
-      duties: () => this.#duties,
+      corruptionChecker: this.corruptionChecker,
+      leaderTasks: () => this.#leaderTasks,
       machine: () => this.#machine,
-      follow: (nowMs) => this.#followLeadership(nowMs),
+      syncLeadership: (nowMs) => this.#syncLeadership(nowMs),
     });
-    const concerned: Concerned = {
+    const applyContext: ApplyContext = {
       options,
       clock: this.#clock,
-      arrivals: this.#arrivals,
-      agreement: this.agreement,
-      submission: this.#submission,
+      router: this.#router,
+      corruptionChecker: this.corruptionChecker,
+      proposer: this.#proposer,
       clients: this.#clients,
-      hub: this.hub,
+      watchHub: this.watchHub,
     };
   }
 
   /** The applied state, for reads between turns. An installed snapshot replaces it: do not keep a reference. */
-  get machine(): Machine {
+  get machine(): StateMachine {
     return this.#machine;
   }
 
@@ -105,151 +148,160 @@ export class Node {
     return this.options.electionTicks * this.options.ticksPerRaftTick * this.options.tickMs;
   }
 
-  /** Queues an input for the next turn. A leader's own sync mostly comes before any follower's, and needs no turn of its own. */
+  /** Queues an input and requests a turn. The leader's own sync usually completes before any follower's, and then needs no turn. */
   enqueue(input: Input): void {
     this.queue.push(input);
-    if (input.type !== 'persisted' || !this.raft.syncMayWait) this.#wake();
+    if (input.type !== 'persisted' || !this.raft.canDeferPersisted) this.#wake();
   }
 
-  /** Inputs that wait for a turn, but for a sync of the log that came first: that is no sign of more to come. */
+  /** The number of queued inputs, not counting a WAL sync at the head of the queue, which does not indicate load. */
   get queued(): number {
-    return this.queue.lengthBehindSync;
+    return this.queue.lengthWithoutSync;
   }
 
-  /** Whether clients wait for the log or for other members, or input for a turn: a message may be part of another member's call. */
-  get callsWait(): boolean {
-    return this.#clients.waiting || this.queue.hasMoreThanTicks;
+  /**
+   * Whether client requests are pending, or inputs other than ticks are queued. A queued message may belong to another member's request.
+   */
+  get hasPendingRequests(): boolean {
+    return this.#clients.hasPending || this.queue.hasMoreThanTicks;
   }
 
-  /** This member is shutting down, or has no valid state. */
-  get refusesClients(): boolean {
-    return this.#clients.refusing;
+  /** Whether this member is shutting down or has no valid state. */
+  get rejectsClients(): boolean {
+    return this.#clients.isRejecting;
   }
 
-  /** Runs one turn. `monoMs`: this host's monotonic clock, which may freeze but never goes back. */
+  /** Runs one turn. `monoMs` is the host's monotonic clock, which may stop but never goes back. */
   turn(monoMs: number): void {
     const { busy } = this.#applier;
-    const renewalsWait = busy || this.queue.isHeldUp;
-    const nowMs = this.#clock.advance(monoMs, renewalsWait, this.#machine.numbers.get('frozenMs'));
-    this.#awake = false;
-    this.#arrivals.goOn(nowMs);
-    for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#take(input, nowMs);
-    this.#followLeadership(nowMs);
-    this.#duties.promoteSlice();
-    this.#clients.askRound(this.raft, this.#duties, nowMs);
-    if (busy) this.#submission.submitForRenewals(this.#clients.leaseQueries, this.#duties, nowMs);
+    const renewalsWait = busy || this.queue.hasBlocked;
+    const nowMs = this.#clock.advance(monoMs, renewalsWait, this.#machine.scalars.get('frozenMs'));
+    this.#isTurnRequested = false;
+    this.#router.resume(nowMs);
+    for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#handleInput(input, nowMs);
+    this.#syncLeadership(nowMs);
+    this.#leaderTasks.continuePromotion();
+    this.#clients.requestRound(this.raft, this.#leaderTasks, nowMs);
+    if (busy) this.#proposer.submitForRenewals(this.#clients.leaseQueries, this.#leaderTasks, nowMs);
     else this.#submit(nowMs);
-    const ready = this.#pacing.takeReady(nowMs, !busy);
+    const ready = this.#pacer.takeReady(nowMs, !busy);
     if (ready !== undefined) {
       if (ready.write !== undefined) this.health.disk.writeStarted(nowMs);
-      carryOut(ready, this.#duties, this.#clients.reads, this.#ports, nowMs);
+      processReady(ready, this.#leaderTasks, this.#clients.reads, this.#ports, nowMs);
       if (ready.committed.length > 0) this.#applier.add(ready.committed);
-      for (const member of ready.snapshotsWanted) this.#imageWriter.lend(member, this.agreement.mayLend(nowMs));
+      for (const member of ready.snapshotsWanted)
+        this.#backendWriter.sendSnapshot(member, this.corruptionChecker.maySendSnapshot(nowMs));
     }
     this.#applier.run(this.#ports);
-    this.#answerLeaseQueries(nowMs);
+    this.#respondToLeaseQueries(nowMs);
     if (this.#applier.busy) this.#wake();
-    else this.#finish(busy || (ready !== undefined && ready.committed.length > 0), nowMs);
+    else this.#finishTurn(busy || (ready !== undefined && ready.committed.length > 0), nowMs);
   }
 
-  /** Proposes what clients want, or sends it to the leader. */
+  /** Proposes the waiting commands, or forwards them to the leader. */
   #submit(nowMs: number): void {
-    const { leading } = this.#duties;
-    if (leading === undefined) this.#submission.forward(this.#clients.proposals, this.#clients.leaseQueries, nowMs);
-    else this.#submission.propose(leading, this.#forwards, this.#clients.proposals, this.#duties, nowMs);
-    this.#submission.changes.turn(this.#machine, this.#clients.proposals);
-    // Before the next log write starts: under a steady stream of appends, one is always outstanding afterwards.
-    this.#installer.proceed(this.#imageWriter.writing);
+    const { leaderTerm } = this.#leaderTasks;
+    if (leaderTerm === undefined) this.#proposer.forward(this.#clients.proposals, this.#clients.leaseQueries, nowMs);
+    else this.#proposer.propose(leaderTerm, this.#forwards, this.#clients.proposals, this.#leaderTasks, nowMs);
+    this.#proposer.membershipChanges.turn(this.#machine, this.#clients.proposals);
+    // This must precede the next WAL write, because under steady load one is always outstanding afterwards.
+    this.#installer.proceed(this.#backendWriter.writing);
   }
 
-  /** Every entry begun is applied: answers, writes the image, and plans the next turn. `applied`: there was one. */
-  #finish(applied: boolean, nowMs: number): void {
-    this.#clients.applied(this.#machine, this.#imageWriter.imageIndex);
-    this.#submission.answered(this.#forwards, this.#clients.proposals, nowMs);
-    if (!this.#installer.installing) this.#imageWriter.flush(this.#machine, nowMs, this.#clients.space.diskLow);
-    if (this.#imageWriter.writing) this.health.backend.writeStarted(nowMs);
-    const hasInput = this.queue.length > 0 || this.#arrivals.entryCheck.waits;
-    if (hasInput || this.#duties.pressed || this.#installer.loading || (applied && this.#mayGoOn())) this.#wake();
-    else this.#duties.sleep(this.#ports);
+  /** Ends a turn that left no entry partly applied: completes reads, flushes the backend and schedules the next turn. */
+  #finishTurn(didApply: boolean, nowMs: number): void {
+    this.#clients.onApplied(this.#machine, this.#backendWriter.backendIndex);
+    this.#proposer.finishTurn(this.#forwards, this.#clients.proposals, nowMs);
+    if (!this.#installer.installing) this.#backendWriter.flush(this.#machine, nowMs, this.#clients.quota.diskLow);
+    if (this.#backendWriter.writing) this.health.backend.writeStarted(nowMs);
+    const hasInput = this.queue.length > 0 || this.#router.decoder.hasPending;
+    if (
+      hasInput ||
+      this.#leaderTasks.hasPendingWork ||
+      this.#installer.loading ||
+      (didApply && this.#hasUnblockedWork())
+    )
+      this.#wake();
+    else this.#leaderTasks.scheduleWake(this.#ports);
   }
 
-  /** Whether applied entries may have made room, or allow new decisions. */
-  #mayGoOn(): boolean {
-    const waiting = this.#clients.proposals.held().length + this.#forwards.queued().length;
-    return waiting > 0 || this.#duties.wantsTurn || this.raft.hasCommitted;
+  /** Whether applying entries may have unblocked proposals, leader tasks or further entries. */
+  #hasUnblockedWork(): boolean {
+    const waiting = this.#clients.proposals.unsent().length + this.#forwards.queued().length;
+    return waiting > 0 || this.#leaderTasks.needsTurn || this.raft.hasCommitted;
   }
 
-  /** The term in which this member is on duty as primary; undefined if it is not (L3). */
-  get dutyTerm(): Term | undefined {
-    return this.#duties.primary.term;
+  /** The term in which this member is the primary lessor, or undefined (L3). */
+  get primaryTerm(): Term | undefined {
+    return this.#leaderTasks.primary.term;
   }
 
-  /** When a lease ends; 0 if this member does not know, as only the primary does. */
+  /** Returns a lease's deadline, or 0 if it is unknown. Only the primary knows deadlines. */
   deadlineMsOf(slot: number): number {
-    return this.#duties.primary.deadlineMsOf(slot);
+    return this.#leaderTasks.primary.deadlineMsOf(slot);
   }
 
   status(): NodeStatus {
-    return describeNode(this, this.#clients.proposals, this.#duties.primary, this.#imageWriter, this.#clock);
+    return getNodeStatus(this, this.#clients.proposals, this.#leaderTasks.primary, this.#backendWriter, this.#clock);
   }
 
   #wake(): void {
-    if (this.#awake) return;
-    this.#awake = true;
+    if (this.#isTurnRequested) return;
+    this.#isTurnRequested = true;
     this.#ports.wake();
   }
 
-  #take(input: Input, nowMs: number): void {
+  #handleInput(input: Input, nowMs: number): void {
     switch (input.type) {
       case 'tick':
         this.#tick(nowMs);
         break;
       case 'message':
-        this.#arrivals.receive(input.message, nowMs);
+        this.#router.receive(input.message, nowMs);
         break;
       case 'linkLost':
-        this.raft.linkLost(input.member);
+        this.raft.reportUnreachable(input.member);
         break;
       case 'propose':
       case 'barrier':
-      case 'question':
+      case 'leaseQuery':
       case 'leaseQueries':
-      case 'swept':
-        this.#clients.take(input, this.#machine, this.#duties.isCurrent, nowMs);
+      case 'awaitCompaction':
+        this.#clients.submit(input, this.#machine, this.#leaderTasks.isCurrent, nowMs);
         break;
       case 'persisted':
         this.raft.persisted();
         this.health.disk.writeFinished(nowMs);
         break;
-      case 'imageWritten':
+      case 'backendWritten':
         this.health.backend.writeFinished(nowMs);
-        this.#imageWriter.imageWritten(input.appliedIndex, this.#clients.space.diskLow);
+        this.#backendWriter.onWritten(input.appliedIndex, this.#clients.quota.diskLow);
         break;
       case 'snapshotSent':
-        this.#imageWriter.sent(input.to, input.index, input.ok);
-        if (input.damaged === true) this.agreement.imageDamaged();
+        this.#backendWriter.onSnapshotSent(input.to, input.index, input.ok);
+        if (input.damaged === true) this.corruptionChecker.onBackendCorrupt();
         break;
       case 'snapshotStaged':
-        if (input.crowded === true) this.#makeRoom(input.head.meta.index, nowMs);
-        this.#installer.staged(input.head, input.records);
+        if (input.lacksMemory === true) this.#dropStateForSnapshot(input.header.meta.index, nowMs);
+        this.#installer.beginLoad(input.header, input.records);
         break;
       case 'snapshotRead':
-        // It only causes this turn, in which the installer goes on.
+        // This input only triggers a turn, in which the installer continues.
         break;
       case 'snapshotInstalled':
-        this.#installed(nowMs);
+        this.#finishInstall(nowMs);
         break;
       case 'diskSpace':
-        this.#clients.space.measured(input, this.#machine, nowMs);
+        this.#clients.quota.onSpaceReport(input, this.#machine, nowMs);
         break;
-      case 'flushImage':
-        this.#imageWriter.want(this.#machine.appliedIndex, input.reply);
+      case 'flushBackend':
+        this.#backendWriter.waitForIndex(this.#machine.appliedIndex, input.reply);
         break;
       case 'transfer':
-        input.reply(this.raft.transfer(input.target));
+        input.reply(this.raft.transferLeader(input.target));
         break;
       case 'stop':
-        this.#clients.refuse('stopped');
+        this.#clients.rejectAll('stopped');
         break;
       default:
         unreachable(input);
@@ -257,54 +309,121 @@ export class Node {
   }
 
   #tick(nowMs: number): void {
-    this.#applier.settle(this.#ports);
+    this.#applier.hashDeferredKeys(this.#ports);
     this.health.tick(this.#applier.busy);
     if (++this.#ticks % this.options.ticksPerRaftTick !== 0) return;
     this.raft.tick();
     if (this.health.isCutOff) this.#clients.abandon(this.health.cutOffMs, nowMs);
-    if (!this.#applier.busy) this.agreement.tick(this.#machine, nowMs);
-    const longMs = this.#applier.tick(nowMs);
-    if (longMs > 0) {
-      this.#clients.postpone(longMs);
-      this.queue.heldUp();
+    if (!this.#applier.busy) this.corruptionChecker.tick(this.#machine, nowMs);
+    const blockedMs = this.#applier.tick(nowMs);
+    if (blockedMs > 0) {
+      this.#clients.extendDeadlines(blockedMs);
+      this.queue.markBlocked();
     }
-    this.#clients.expire(nowMs, this.raft.leader !== NO_MEMBER, this.#duties.leading === undefined, this.#machine);
+    this.#clients.expire(
+      nowMs,
+      this.raft.leader !== NO_MEMBER,
+      this.#leaderTasks.leaderTerm === undefined,
+      this.#machine,
+    );
   }
 
-  /** Adjusts duties to the current role, term and leader, and redirects queries sent to another leader. */
-  #followLeadership(nowMs: number): void {
-    this.#answers.unavailable(this.#duties.follow(), this.raft.term, nowMs);
-    if (this.#duties.leading === undefined) this.#forwards.clear();
-    if (this.#clients.follow(this.raft, nowMs)) this.#forwards.clear();
+  /** Reacts to a change of role, term or leader: demotes the primary and redirects lease queries. */
+  #syncLeadership(nowMs: number): void {
+    this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
+    if (this.#leaderTasks.leaderTerm === undefined) this.#forwards.clear();
+    if (this.#clients.syncLeader(this.raft, nowMs)) this.#forwards.clear();
   }
 
-  /** Sends all replies possible in this step, with role and term read in the same step. An entry may be applied in part (L19). */
-  #answerLeaseQueries(nowMs: number): void {
-    this.#answers.unavailable(this.#duties.follow(), this.raft.term, nowMs);
-    this.#duties.applied(this.#machine.appliedIndex);
-    this.#answers.send(this.#duties.takeAnswers(), this.raft.term);
+  /** Sends the primary's responses, checking role and term immediately before. An entry may be partly applied (L19). */
+  #respondToLeaseQueries(nowMs: number): void {
+    this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
+    this.#leaderTasks.appliedTo(this.#machine.appliedIndex);
+    this.#leaseResponder.send(this.#leaderTasks.takeResponses(), this.raft.term);
   }
 
-  /** A snapshot replaced our state (R11): outcomes of skipped commands are unknown, watchers continue from their revision. */
-  #installed(nowMs: number): void {
-    const { machine, index } = this.#installer.installed();
-    this.#imageWriter.installed(index);
-    this.#clients.proposals.skipped();
-    this.#takeOver(machine, nowMs);
-    this.agreement.installed(machine);
+  /** Switches to an installed snapshot (R11). The outcomes of skipped commands are unknown, and watchers continue from their revision. */
+  #finishInstall(nowMs: number): void {
+    const { machine, index } = this.#installer.finishInstall();
+    this.#backendWriter.onSnapshotInstalled(index);
+    this.#clients.proposals.onSnapshotInstalled();
+    this.#replaceMachine(machine, nowMs);
+    this.corruptionChecker.onSnapshotInstalled(machine);
   }
 
-  /** Memory cannot hold our state and the received one: drops ours, and serves no client until the other is installed. */
-  #makeRoom(index: Index, nowMs: number): void {
+  /** Frees the current state because memory cannot also hold the snapshot. Clients are rejected until it is installed. */
+  #dropStateForSnapshot(index: Index, nowMs: number): void {
     if (this.raft.role === 'leader' || index <= this.raft.commit) return;
-    this.agreement.withhold('noLeader');
-    this.#takeOver(new Machine(), nowMs);
+    this.corruptionChecker.suspend('noLeader');
+    this.#replaceMachine(new StateMachine(), nowMs);
   }
 
-  #takeOver(machine: Machine, nowMs: number): void {
-    this.#machine = this.#applier.fit(machine);
-    this.#answers.unavailable(this.#duties.follow(), this.raft.term, nowMs);
-    this.#duties = new LeaderDuties(this.options, this.raft, machine, this.electionTimeoutMs, this.#clock, this.notes);
-    this.hub.replaceHistory(machine.history, this.agreement.withheld !== undefined);
+  #replaceMachine(machine: StateMachine, nowMs: number): void {
+    this.#machine = this.#applier.attach(machine);
+    this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
+    this.#leaderTasks = new LeaderTasks(
+      this.options,
+      this.raft,
+      machine,
+      this.electionTimeoutMs,
+      this.#clock,
+      this.leaseHistory,
+    );
+    this.watchHub.replaceHistory(machine.history, this.corruptionChecker.suspendReason !== undefined);
   }
+}
+
+export function processReady(
+  ready: Ready,
+  leaderTasks: LeaderTasks,
+  reads: ReadBarriers,
+  ports: Ports,
+  nowMs: number,
+): void {
+  for (const message of ready.messages) {
+    if (message.type === 'timeoutNow') leaderTasks.sendTtls(message.to, ports);
+    ports.peers.send(message.to, message);
+  }
+  if (ready.write !== undefined) ports.wal.write(ready.write);
+  if (ready.roundsLost) reads.onRoundsLost(nowMs);
+  if (ready.readState === undefined) return;
+  reads.confirmRound(ready.readState.upTo, ready.readState.index);
+  if (leaderTasks.leaderTerm !== undefined)
+    leaderTasks.primary.confirmRound(ready.readState.upTo, ready.readState.index);
+}
+
+export interface ApplyContext {
+  readonly options: NodeOptions;
+  readonly clock: LessorClock;
+  readonly router: MessageRouter;
+  readonly corruptionChecker: CorruptionChecker;
+  readonly proposer: Proposer;
+  readonly clients: ClientRequests;
+  readonly watchHub: WatchHub;
+}
+
+export function* applyEntry(
+  entry: Entry,
+  machine: StateMachine,
+  leaderTasks: LeaderTasks,
+  context: ApplyContext,
+): Steps<void> {
+  const { options, clock, router, corruptionChecker, proposer, clients, watchHub } = context;
+  const { appliedTerm: termBefore } = machine;
+  const { nowMs: startMs } = clock;
+  const applied = yield* machine.applyInSteps(entry, leaderTasks.applyObserver, router.decoder.takeCached(entry));
+  const { nowMs } = clock;
+  options.observe?.(entry, applied);
+  corruptionChecker.onEntryApplied(machine);
+  if (entry.term > termBefore) clients.proposals.onTermApplied(entry.term, nowMs);
+  for (const { origin, command, outcome } of applied) {
+    leaderTasks.onCommandApplied(command, outcome.ok && nowMs > startMs);
+    proposer.onCommandApplied(origin);
+    clients.proposals.resolve(origin, outcome);
+    if (outcome.ok) clients.quota.onCommandApplied(command, machine, nowMs);
+  }
+  if (entry.kind === 'configuration')
+    proposer.membershipChanges.onEntryApplied(entry, machine.revision, clients.proposals);
+  leaderTasks.onEntryApplied(entry, termBefore);
+  yield* watchHub.advanceInSteps();
 }

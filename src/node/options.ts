@@ -1,15 +1,15 @@
 /** A node's parameters: its identity, its timeouts, and the state found on disk. */
-import type { RaftRestored } from '../raft/raft.ts';
-import type { Machine } from '../state/machine.ts';
-import type { AppliedCommand } from '../state/outcome.ts';
-import type { Entry, MemberId } from '../store/entry.ts';
-import type { RecountPace } from './soundness.ts';
+import type { RaftInitialState } from '../raft/raft.ts';
+import type { AppliedCommand } from '../state/commands/outcome.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import type { Entry, MemberId } from '../storage/format/entry.ts';
+import type { MemoryCheckOptions } from './corruption/memory-check-scheduler.ts';
 
 export interface NodeOptions {
   readonly member: MemberId;
   /** This member's start counter; with `member` it is the origin of its commands. */
   readonly boot: number;
-  /** This start began the cluster. */
+  /** Whether this boot bootstrapped the cluster. */
   readonly isNew?: boolean;
   /** Length of one `Input{tick}` (the lessor's tick). */
   readonly tickMs: number;
@@ -19,38 +19,40 @@ export interface NodeOptions {
   readonly electionTicks: number;
   /** Seeds the election jitter and the placement of lease ids in memory, the only random parts. Unknown to clients. */
   readonly seed: bigint;
-  /** Bytes of state above which growth is refused (etcd's --quota-backend-bytes); infinite for no limit. */
+  /** The state size above which growth is rejected (etcd's --quota-backend-bytes), or infinity. */
   readonly quotaBytes: number;
-  /** Learners that wait for a `promote` (etcd's --max-learners); 1 if not given. */
+  /** The maximum number of learners (etcd's --max-learners). Defaults to 1. */
   readonly learnersMax?: number;
-  /** Entries kept behind the image; the default is in `limits.ts`. With few, every slow member needs a snapshot. */
+  /** The number of entries retained below the backend's index. With few, every slow member needs a snapshot. */
   readonly logTrailingEntriesMax?: number;
   /** Entry payload bytes in one append; the default is in `limits.ts`. With small ones, a log conflict spans several appends. */
   readonly appendBytesMax?: number | undefined;
-  /** Times that spare followers are served without a wait; the default is in `pacing.ts`. With none, they wait under light load too. */
+  /**
+   * How many sends to spare followers may go undelayed in a burst (see `ReplicationPacer`). With 0, they are delayed under light load too.
+   */
   readonly spareBurst?: number | undefined;
   /** Interval and step size of checks of the state in memory; the defaults are in `limits.ts`. */
-  readonly recount?: RecountPace;
+  readonly memoryCheck?: MemoryCheckOptions;
   /** Size of the steps in which commands are applied and keys are read, and how many of them one turn takes; for tests. */
   readonly steps?: StepSizes;
-  /** So many first steps of commands are small, for a process whose code V8 has yet to compile. */
+  /** The number of initial apply steps that are kept small while V8 has yet to compile the code. */
   readonly coldSteps?: number;
   /** Receives every applied entry, after its effects and before its replies: for metrics and the simulator's checkers. */
   readonly observe?: (entry: Entry, commands: readonly AppliedCommand[]) => void;
-  /** On the primary: receives the time from each expired lease's deadline until its end was applied. */
+  /** Receives, on the primary, the time from each lease's deadline until its expiry was applied. */
   readonly observeLag?: (lagMs: number) => void;
   /** On the primary: receives a lease's remaining time and granted TTL at each renewal request. */
   readonly observeMargin?: (remainingMs: number, grantedMs: number) => void;
 }
 
-/** `size`: keys read or changed in one step. */
+/** `size` is the number of keys read or changed in one step. */
 export interface StepSizes {
   readonly size: number;
   perTurn(): number;
 }
 
-/** The state found on disk. `machine` is at the image's applied index; for a lost image it is empty. */
-export interface NodeRestored {
-  readonly raft: RaftRestored;
-  readonly machine: Machine;
+/** The state recovered from disk. `machine` is at the backend's applied index, or empty if the backend is lost. */
+export interface NodeInitialState {
+  readonly raft: RaftInitialState;
+  readonly machine: StateMachine;
 }

@@ -1,13 +1,13 @@
 /**
- * The messages between members: Raft's, and batches of requests that followers forward to the leader. A forward names its term; only the
- * leader of that term accepts it, and no member forwards it again.
+ * The messages between members: Raft messages, forwarded requests, digests and health reports. A forwarded request names a term. Only the
+ * leader of that term accepts it, and it is never forwarded again.
  */
 import type { Message } from '../raft/message.ts';
-import type { LeaseId } from '../state/command.ts';
-import type { Index, MemberId, Term } from '../store/entry.ts';
-import type { ChangeRefusal } from '../store/member-change.ts';
+import type { LeaseId } from '../state/commands/command.ts';
+import type { Index, MemberId, Term } from '../storage/format/entry.ts';
+import type { ChangeRejection } from '../storage/format/member-change.ts';
 
-/** Commands of one follower's clients, each encoded by `state/codec.ts` with its origin. `batch` grows within a boot of `from`. */
+/** Commands of one follower's clients, each encoded by `state/commands/codec.ts` with its origin. `batch` grows within a boot of `from`. */
 export interface ForwardCommands {
   readonly type: 'forwardCommands';
   readonly from: MemberId;
@@ -18,14 +18,14 @@ export interface ForwardCommands {
   readonly commands: readonly Uint8Array[];
 }
 
-/** The leader refused these commands of a batch (by `seq`): too many wait, it has no space, or a rule forbids the change of members. */
-export interface ForwardRefused {
+/** The leader rejected these commands, because its queue is full, it has no space, or a membership change is invalid. */
+export interface ForwardRejection {
   readonly type: 'forwardRefused';
   readonly from: MemberId;
   readonly to: MemberId;
   readonly term: Term;
   readonly boot: number;
-  readonly why: 'overloaded' | 'noSpace' | ChangeRefusal;
+  readonly reason: 'overloaded' | 'noSpace' | ChangeRejection;
   readonly seqs: readonly number[];
 }
 
@@ -42,14 +42,14 @@ export interface ForwardQueries {
   readonly to: MemberId;
   readonly term: Term;
   readonly boot: number;
-  readonly questions: readonly PeerQuery[];
+  readonly queries: readonly PeerQuery[];
 }
 
 /**
- * `alive` has granted and remaining milliseconds (remaining may be negative: due, not yet revoked); `gone`: no such lease; `unavailable`:
- * this member does not lead in that term: retry.
+ * The response to a `PeerQuery`. `remainingMs` is negative if the lease is due but not yet revoked. `gone` means that the lease does not
+ * exist, and `unavailable` that the receiver does not lead in that term and the query should be retried.
  */
-export type PeerReply =
+export type PeerResponse =
   | { readonly seq: number; readonly type: 'alive'; readonly grantedMs: number; readonly remainingMs: number }
   | { readonly seq: number; readonly type: 'gone' }
   | { readonly seq: number; readonly type: 'unavailable' };
@@ -59,21 +59,21 @@ export interface ForwardReplies {
   readonly to: MemberId;
   readonly term: Term;
   readonly boot: number;
-  readonly answers: readonly PeerReply[];
+  readonly responses: readonly PeerResponse[];
 }
 
 /** Requests of clients on their way to the leader, and its replies. */
-export type Forward = ForwardCommands | ForwardRefused | ForwardQueries | ForwardReplies;
+export type Forward = ForwardCommands | ForwardRejection | ForwardQueries | ForwardReplies;
 
 export function isForward(message: PeerMessage): message is Forward {
   return message.type.startsWith('forward');
 }
 
 /**
- * Remaining times of leases, from a leader that hands over to its successor (`primary/time-left.ts`). One piece of them, packed by
- * `hand-over.ts`. `index` and `entryTerm` name the last entry of the sender's log.
+ * A chunk of remaining TTLs (`encodeTtls`), sent to the successor in a leadership transfer. `index` and `entryTerm` identify the sender's
+ * last log entry.
  */
-export interface HandOver {
+export interface TtlTransfer {
   readonly type: 'handOver';
   readonly from: MemberId;
   readonly to: MemberId;
@@ -84,7 +84,7 @@ export interface HandOver {
 }
 
 /** The leader asks for the digest of the state right after `index` (D6). Members at that index, or that reach it later, reply. */
-export interface AskDigest {
+export interface DigestRequest {
   readonly type: 'askDigest';
   readonly from: MemberId;
   readonly to: MemberId;
@@ -93,7 +93,7 @@ export interface AskDigest {
 }
 
 /** The digest of a member's state after `index`, whose entry has `entryTerm`. 32 hexadecimal digits. */
-export interface TellDigest {
+export interface DigestResponse {
   readonly type: 'tellDigest';
   readonly from: MemberId;
   readonly to: MemberId;
@@ -107,7 +107,7 @@ export interface TellDigest {
  * A digest that differs from the receiver's after `index`. `agreed`: a majority of the voters has it, so the receiver is wrong; otherwise
  * the receiver should check its own memory.
  */
-export interface OtherDigest {
+export interface DigestMismatch {
   readonly type: 'otherDigest';
   readonly from: MemberId;
   readonly to: MemberId;
@@ -118,7 +118,7 @@ export interface OtherDigest {
 }
 
 /** The messages that compare states. Members of 0.1 cannot read them. */
-export type DigestMessage = AskDigest | TellDigest | OtherDigest;
+export type DigestMessage = DigestRequest | DigestResponse | DigestMismatch;
 
 export function isDigestMessage(message: PeerMessage): message is DigestMessage {
   return message.type === 'askDigest' || message.type === 'tellDigest' || message.type === 'otherDigest';
@@ -148,4 +148,4 @@ export interface HealthReport {
   readonly wantsResponse: boolean;
 }
 
-export type PeerMessage = Message | Forward | HandOver | DigestMessage | HealthReport;
+export type PeerMessage = Message | Forward | TtlTransfer | DigestMessage | HealthReport;

@@ -3,36 +3,39 @@
  * once; its result arrives later as an `Input`.
  */
 
-import type { SnapshotHead } from '../raft/message.ts';
-import type { Index, MemberId, WriteGroup } from '../store/entry.ts';
-import type { ImageBatch } from '../store/image.ts';
-import type { MembershipMember } from '../store/membership.ts';
-import type { Dispute, Verdict } from './comparison.ts';
+import type { SnapshotHeader } from '../raft/message.ts';
+import type { BackendBatch } from '../storage/format/backend.ts';
+import type { Index, MemberId, WriteGroup } from '../storage/format/entry.ts';
+import type { MemberDescriptor } from '../storage/format/membership.ts';
+import type { Dispute, Mismatch } from './corruption/digest-comparison.ts';
 import type { PeerMessage } from './peer-message.ts';
 
 export interface Ports {
   readonly wal: WalPort;
-  readonly image: ImagePort;
+  readonly backend: BackendPort;
   readonly peers: PeersPort;
   readonly snapshots: SnapshotsPort;
-  /** Reports a finding to the operator. */
-  found(finding: Finding): void;
-  /** Work is waiting: schedule a turn soon. Called at most once between two turns. */
+  /** Reports a diagnostic to the operator. */
+  report(diagnostic: Diagnostic): void;
+  /** Requests a turn as soon as possible. Called at most once between two turns. */
   wake(): void;
-  /** Requests a turn after this delay; an earlier turn asks anew. If no turn comes, the work waits for the next tick. */
+  /**
+   * Requests a turn after this delay. An earlier turn repeats the request if needed. If the host ignores it, the work waits for the next
+   * tick.
+   */
   wakeIn(delayMs: number): void;
-  /** Whether work in steps should leave the rest to the next turn. Without this method only their number counts. */
+  /** Whether the turn has used up its time, so that stepwise work should yield. Without this method, only step counts limit a turn. */
   turnIsLong?(): boolean;
 }
 
-/** Findings about the members' states (D6) and this member's speed. */
-export type Finding =
-  /** A majority of the voters disagrees with `member`: as found by its leader, and by the member itself. */
-  | ({ readonly type: 'wrong' | 'wrongHere' } & Verdict)
-  /** Our memory differs from what was written. `gaveUp`: another member's state will replace ours; otherwise none has one. */
-  | { readonly type: 'unsound'; readonly gaveUp: boolean }
-  /** Another member's state replaced ours, and this member serves again. */
-  | { readonly type: 'renewed' }
+/** An event concerning state corruption (D6) or this member's latency. */
+export type Diagnostic =
+  /** The digest of `member` differs from the majority's. The leader reports `peerMismatch`, and the member itself `localMismatch`. */
+  | ({ readonly type: 'peerMismatch' | 'localMismatch' } & Mismatch)
+  /** The memory check failed. The state is discarded only if another member can replace it. */
+  | { readonly type: 'memoryCorrupt'; readonly stateDiscarded: boolean }
+  /** A snapshot replaced the corrupt state, and this member serves again. */
+  | { readonly type: 'repaired' }
   /** This member gives up leadership because of its latency. */
   | { readonly type: 'slowLeader'; readonly diskMs: number; readonly linkMs: number }
   /** Digests differ without a majority, so the wrong member is unknown. */
@@ -44,19 +47,19 @@ export interface WalPort {
   dropUpTo(index: Index): void;
 }
 
-export interface ImagePort {
-  /** Completes with `Input{imageWritten}`. */
-  write(batch: ImageBatch): void;
+export interface BackendPort {
+  /** Completes with `Input{backendWritten}`. */
+  write(batch: BackendBatch): void;
 }
 
 export interface PeersPort {
   /** The message may be lost, and is dropped when the peer's queue is full. */
   send(to: MemberId, message: PeerMessage): void;
-  /** The members to connect to have changed: those of the latest configuration and of the applied one. `listNumber`: of the former. */
-  configure?(members: readonly MembershipMember[], listNumber: number): void;
-  /** Highest data format that a connected member reads; undefined for others. Without this method all read every format. */
-  reads?(member: MemberId): number | undefined;
-  /** Whether a member has been connected for a while. Without this method, each is. */
+  /** Sets the members to connect to: those of the latest and of the applied configuration. `listNumber` belongs to the latest. */
+  configure?(members: readonly MemberDescriptor[], listNumber: number): void;
+  /** The highest data format that a member supports, or undefined if it is not connected. Without this method, all formats are assumed. */
+  supportedFormat?(member: MemberId): number | undefined;
+  /** Whether a member has been connected for a while. Defaults to true. */
   isSteady?(member: MemberId): boolean;
   /** False for a member whose release exchanges no health reports. Without this method, no member does. */
   reportsHealth?(member: MemberId): boolean;
@@ -64,15 +67,15 @@ export interface PeersPort {
 
 export interface SnapshotsPort {
   /**
-   * Streams the image on disk to a member, on a separate connection. The stream's head contains `term` and `from`; its meta comes from the
-   * same iterator as the records. Completes with `Input{snapshotSent}`.
+   * Streams a snapshot of the backend to a member, on a separate connection. The header's metadata must come from the same iterator as the
+   * records. Completes with `Input{snapshotSent}`.
    */
   send(to: MemberId, term: number): void;
   /**
-   * Makes the staged image, and a log with exactly the contents of `log`, the member's next generation; the rename of IDENTITY commits it.
-   * Completes with `Input{snapshotInstalled}`.
+   * Replaces the backend with the staged snapshot and the WAL with `log`. Renaming the IDENTITY file commits both. Completes with
+   * `Input{snapshotInstalled}`.
    */
-  install(head: SnapshotHead, log: WriteGroup): void;
-  /** Discards the staged image, which was refused. `damage`: why it does not load, if that is the reason. */
+  install(header: SnapshotHeader, log: WriteGroup): void;
+  /** Discards a rejected snapshot. `damage` describes the corruption, if that is the reason. */
   discard(damage?: string): void;
 }

@@ -1,60 +1,60 @@
-/** A node's status, for Maintenance.Status, metrics, health and the simulator's traces. Values only. */
-import type { LessorClock } from '../primary/clock.ts';
-import type { Primary } from '../primary/primary.ts';
-import type { RaftDescription } from '../raft/describe.ts';
+/** A node's status, for Maintenance.Status, metrics, health checks and the simulator's traces. */
+import type { LessorClock } from '../lessor/primary/clock.ts';
+import type { Primary } from '../lessor/primary/primary.ts';
 import type { Raft } from '../raft/raft.ts';
-import type { Machine } from '../state/machine.ts';
-import type { Index } from '../store/entry.ts';
-import type { ImageWriter } from './image-writer.ts';
-import type { QueryKey } from './received-query.ts';
+import type { RaftStatus } from '../raft/status.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import type { Index } from '../storage/format/entry.ts';
+import type { BackendWriter } from './backend-writer.ts';
+import type { QueryKey } from './leader/leader-tasks.ts';
 
 export interface NodeStatus {
-  readonly raft: RaftDescription;
+  readonly raft: RaftStatus;
   readonly appliedIndex: Index;
-  readonly imageIndex: Index;
-  /** Log beyond its tail is kept for members that got an image and take the log after it. */
-  readonly holdsLog: boolean;
+  readonly backendIndex: Index;
+  /** Whether extra log entries are retained for members that lag or are loading a snapshot. */
+  readonly retainsLog: boolean;
   readonly revision: number;
   readonly leases: number;
   readonly keys: number;
   readonly sizeBytes: number;
   /** Requests of this member's clients that wait for an outcome. */
   readonly waiting: number;
-  /** On duty: the own-term entry is applied and the lease duties run here. */
-  readonly onDuty: boolean;
-  readonly duties: ReturnType<Primary<QueryKey>['stats']>;
-  /** Total time this process stood still. */
+  /** Whether this member is the primary lessor. */
+  readonly isPrimary: boolean;
+  readonly primary: ReturnType<Primary<QueryKey>['stats']>;
+  /** The total duration of this process's stalls. */
   readonly stalledMs: number;
-  /** As `LessorClock` has them. */
+  /** See `LessorClock`. */
   readonly frozenForMs: number;
   readonly frozenLeftMs: number;
 }
 
 /** The parts of a node that the status describes. */
-export interface DescribedNode {
+export interface StatusSource {
   readonly raft: Raft;
-  readonly machine: Machine;
+  readonly machine: StateMachine;
 }
 
-export function describeNode(
-  { raft, machine }: DescribedNode,
+export function getNodeStatus(
+  { raft, machine }: StatusSource,
   { count: waiting }: { readonly count: number },
   primary: Primary<QueryKey>,
-  { imageIndex, holdsLog }: Pick<ImageWriter, 'imageIndex' | 'holdsLog'>,
+  { backendIndex, retainsLog }: Pick<BackendWriter, 'backendIndex' | 'retainsLog'>,
   { stalledMs, frozenForMs, frozenLeftMs }: Pick<LessorClock, 'stalledMs' | 'frozenForMs' | 'frozenLeftMs'>,
 ): NodeStatus {
   return {
-    raft: raft.describe(),
+    raft: raft.status(),
     appliedIndex: machine.appliedIndex,
-    imageIndex,
-    holdsLog,
+    backendIndex,
+    retainsLog,
     revision: machine.revision,
     leases: machine.lessor.count,
     keys: machine.keyCount,
     sizeBytes: machine.sizeBytes,
     waiting,
-    onDuty: primary.term !== undefined,
-    duties: primary.stats(),
+    isPrimary: primary.term !== undefined,
+    primary: primary.stats(),
     stalledMs,
     frozenForMs,
     frozenLeftMs,

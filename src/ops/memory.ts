@@ -1,35 +1,39 @@
 /**
- * How much state this process can hold. Keys, values and leases lie outside V8's heap, so what counts is the memory of the machine, or
- * of the container. Owns the shares and the reserve; `node/space.ts` decides what is refused. Keeps S5.
+ * Computes how much state this process can hold. Keys, values and leases are stored outside V8's heap, so the limit is the memory of the
+ * host or container. The node decides which writes to reject. Invariant: S5.
  */
 import { getHeapStatistics } from 'node:v8';
 import { availableMemory, memoryLimit } from '../platform/memory.ts';
 
 const mebibyte = 1024 * 1024;
-/** The state's part of the memory. What is freed piece by piece, a snapshot that arrives and answers under way need the rest. */
-const quotaShare = 0.6;
-/** Below this part of the memory growth is refused, within these bounds. */
-const reserveShare = 0.05;
+/** Fraction of memory for the state. The rest covers incremental freeing, incoming snapshots and responses in flight. */
+const quotaRatio = 0.6;
+/** Fraction of memory to keep free, within the bounds below. */
+const reserveRatio = 0.05;
 const reserveBytesMin = 64 * mebibyte;
 const reserveBytesMax = 512 * mebibyte;
 
-/** The effective quota: the flag's, limited by the memory. No quota (infinite) stays none; the reserve remains. */
-export function countedQuota(flagBytes: number, limitBytes = memoryLimit()): number {
-  return Number.isFinite(flagBytes) ? Math.min(flagBytes, Math.floor(limitBytes * quotaShare)) : flagBytes;
+/** Limits the configured quota to what fits in memory. An infinite quota stays infinite, but the reserve still applies. */
+export function effectiveQuota(flagBytes: number, limitBytes = memoryLimit()): number {
+  return Number.isFinite(flagBytes) ? Math.min(flagBytes, Math.floor(limitBytes * quotaRatio)) : flagBytes;
 }
 
-/** With less available than this, growth is refused. */
+/** Writes that add data are rejected when less memory than this is available. */
 export function memoryReserve(limitBytes = memoryLimit()): number {
-  return Math.max(reserveBytesMin, Math.min(reserveBytesMax, Math.floor(limitBytes * reserveShare)));
+  return Math.max(reserveBytesMin, Math.min(reserveBytesMax, Math.floor(limitBytes * reserveRatio)));
 }
 
-/** Whether there is room for so much more state. */
-export function holdsMore(stateBytes: number, availableBytes = availableMemory(), limitBytes = memoryLimit()): boolean {
+/** Whether `stateBytes` of additional state fit without using the reserve. */
+export function fitsInMemory(
+  stateBytes: number,
+  availableBytes = availableMemory(),
+  limitBytes = memoryLimit(),
+): boolean {
   return stateBytes + memoryReserve(limitBytes) <= availableBytes;
 }
 
 /** V8's heap, for the metrics. */
-export function heapFigures(): { readonly usedBytes: number; readonly limitBytes: number } {
+export function heapStats(): { readonly usedBytes: number; readonly limitBytes: number } {
   const { used_heap_size: usedBytes, heap_size_limit: limitBytes } = getHeapStatistics();
   return { usedBytes, limitBytes };
 }

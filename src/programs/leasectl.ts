@@ -14,9 +14,9 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, onSign
 process.stdout.on('error', () => process.exit());
 
 /** Node opens standard input on first access, which most commands avoid. */
-const canAsk = isatty(0);
+const isInteractive = isatty(0);
 let readsLines = false;
-/** Connections need less to close. */
+/** Enough time for connections to close. */
 const closingMs = 100;
 
 async function main(): Promise<void> {
@@ -28,13 +28,13 @@ async function main(): Promise<void> {
     terminals: { out: isatty(1), err: isatty(2) },
     ...(isatty(1) ? { columns: process.stdout.columns, screenSize } : {}),
     input: async () => {
-      if (canAsk) return new Uint8Array(0);
+      if (isInteractive) return new Uint8Array(0);
       const chunks: Uint8Array[] = [];
       for await (const chunk of process.stdin) chunks.push(chunk);
       return Buffer.concat(chunks);
     },
     lines,
-    ...(canAsk ? { secret } : {}),
+    ...(isInteractive ? { promptSecret: secret } : {}),
   });
   process.exitCode = code;
   // Without a handler, the signal has its default effect.
@@ -43,7 +43,7 @@ async function main(): Promise<void> {
   // An interrupted command may still wait for standard input, which would keep the process alive.
   if (received !== undefined) process.exit();
   if (readsLines) process.stdin.destroy();
-  // A connection that is still opened to a vanished host would keep it alive for two minutes.
+  // A pending connection to an unreachable host would keep the process alive for two minutes.
   for (const stream of [process.stdout, process.stderr]) await new Promise((done) => stream.write('', done));
   setTimeout(() => process.exit(), closingMs).unref();
 }
@@ -84,10 +84,10 @@ function secret(prompt: string): Promise<string> {
   return new Promise((resolve) => {
     let typed = '';
     const end = (): void => {
-      stdin.off('data', take).setRawMode(false).pause();
+      stdin.off('data', onData).setRawMode(false).pause();
       stderr.write('\n');
     };
-    const take = (keys: string): void => {
+    const onData = (keys: string): void => {
       for (const key of keys) {
         if (key === '\r' || key === '\n') {
           end();
@@ -102,7 +102,7 @@ function secret(prompt: string): Promise<string> {
         typed = key === '\u007f' || key === '\b' ? typed.slice(0, -1) : `${typed}${key}`;
       }
     };
-    stdin.on('data', take);
+    stdin.on('data', onData);
   });
 }
 

@@ -1,18 +1,18 @@
 /**
- * The program `leasehold`: reads the configuration, refuses mistakes in one line, and runs the member (`src/server/`) until a signal or a
- * fatal error ends it. `leasehold restore` makes a member's data from a backup instead (`src/restore/`).
+ * The `leasehold` program. Reads the configuration and runs a member until a signal or a fatal error stops it. `leasehold restore` creates
+ * a data directory from a backup instead.
  */
-import { type MemberConfig, readConfig } from '../ops/config.ts';
-import { dataDirMistake, keptDataDir } from '../ops/config-files.ts';
-import { ConfigMistake } from '../ops/config-mistake.ts';
-import { endProcess } from '../ops/end-process.ts';
-import { createLog, type Log } from '../ops/log.ts';
-import { openLogPlaces } from '../ops/log-places.ts';
-import { notifier } from '../ops/notify.ts';
+import { type MemberConfig, readConfig } from '../ops/config/config.ts';
+import { ConfigError } from '../ops/config/error.ts';
+import { checkDataDir, resolveDataDir } from '../ops/config/preflight.ts';
+import { exitProcess } from '../ops/exit.ts';
+import { openLogDestinations } from '../ops/log/destinations.ts';
+import { createLogger, type Logger } from '../ops/log/logger.ts';
 import { openFilesWarning } from '../ops/open-files.ts';
+import { createNotifier } from '../ops/systemd.ts';
 import { setMemoryFlags } from '../ops/v8-flags.ts';
 import { onShutdownRequest } from '../platform/shutdown.ts';
-import { runRestore } from '../restore/restore.ts';
+import { runRestore } from '../server/restore/restore.ts';
 import { runMember } from '../server/run-member.ts';
 
 // All files of this process are private to its owner, including LevelDB's.
@@ -24,29 +24,29 @@ async function main(): Promise<void> {
     process.exitCode = await runRestore(process.argv.slice(3), process.env);
     return;
   }
-  const read = readConfig(process.argv.slice(2), process.env);
-  switch (read.type) {
+  const result = readConfig(process.argv.slice(2), process.env);
+  switch (result.type) {
     case 'print':
-      process.stdout.write(read.text);
+      process.stdout.write(result.text);
       break;
     case 'refused':
-      process.stderr.write(`${read.line}\n`);
-      process.exitCode = read.exitCode;
+      process.stderr.write(`${result.line}\n`);
+      process.exitCode = result.exitCode;
       break;
     case 'run': {
-      // Listens before the first line is logged, as launchers may react to it. Further signals neither hurry the stop nor end the process.
+      // Install the handler before logging anything, because a launcher may react to the first line. Further signals are ignored.
       const stop = new AbortController();
       onShutdownRequest(() => stop.abort());
-      const config = { ...read.config, dataDir: keptDataDir(read.config) };
-      const log = dataDirMistake(config.dataDir) ?? logOf(config);
+      const config = { ...result.config, dataDir: resolveDataDir(result.config) };
+      const log = checkDataDir(config.dataDir) ?? openLogger(config);
       if (typeof log !== 'string') {
         for (const warning of [...config.warnings, openFilesWarning()]) if (warning !== undefined) log.warn(warning);
-        const notify = notifier(process.env, log);
+        const notify = createNotifier(process.env, log);
         stop.signal.addEventListener('abort', () => notify('STOPPING=1'));
         const code = await runMember(config, log, stop.signal, () => notify('READY=1'));
         log.flush();
         // Everything is closed and synced. Pending work for disconnected callers would only keep the process alive.
-        endProcess(code);
+        exitProcess(code);
       } else {
         process.stderr.write(`${log}\n`);
         process.exitCode = 1;
@@ -55,12 +55,12 @@ async function main(): Promise<void> {
   }
 }
 
-/** The log, or one line that says why it cannot be opened. */
-function logOf({ logLevel, logFormat, logOutputs }: MemberConfig): Log | string {
+/** Returns the logger, or an error message if a destination cannot be opened. */
+function openLogger({ logLevel, logFormat, logOutputs }: MemberConfig): Logger | string {
   try {
-    return createLog(logLevel, logFormat, (gapLine) => openLogPlaces(logOutputs, gapLine));
+    return createLogger(logLevel, logFormat, (formatGap) => openLogDestinations(logOutputs, formatGap));
   } catch (error) {
-    if (error instanceof ConfigMistake) return `leasehold: --${error.flag}: ${error.message}`;
+    if (error instanceof ConfigError) return `leasehold: --${error.flag}: ${error.message}`;
     throw error;
   }
 }

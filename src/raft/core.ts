@@ -1,6 +1,6 @@
 /**
- * The state shared by all rules, and the operations that touch every part of it: sending, stepping down, and the current write. The rules
- * themselves are functions over a `Core`, in election, follower, leader, read-index, transfer and install. Invariants: R1, R6, R7.
+ * The state of one Raft member (`raft` in etcd-io/raft) and the operations that all roles share: queueing messages, stepping down,
+ * appending entries and tracking the WAL write in flight. Invariants: R1, R6, R7.
  */
 import { assert } from '../base/assert.ts';
 import {
@@ -12,15 +12,29 @@ import {
   walSegmentBytes,
   walWriteBytesMax,
 } from '../base/limits.ts';
-import type { Entry, HardState, Index, MemberId, Term, WriteGroup } from '../store/entry.ts';
-import { NO_MEMBER } from '../store/entry.ts';
-import type { Configuration } from '../store/membership.ts';
-import { Configurations } from './configurations.ts';
+import {
+  type Entry,
+  type HardState,
+  type Index,
+  type MemberId,
+  NO_MEMBER,
+  type Term,
+  type WriteGroup,
+} from '../storage/format/entry.ts';
+import type { Configuration } from '../storage/format/membership.ts';
+import { Configurations } from './confchange/configurations.ts';
 import { RaftLog } from './log.ts';
-import type { Message, SnapshotHead } from './message.ts';
-import type { RaftOptions, RaftRestored } from './options.ts';
-import { type Campaign, type Held, type Installing, type Leading, newTickets, type Tickets } from './parts.ts';
+import type { Message, SnapshotHeader } from './message.ts';
+import type { RaftInitialState, RaftOptions } from './options.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
+import {
+  type Campaign,
+  createReadTickets,
+  type Leadership,
+  type PendingInstall,
+  type PendingMessage,
+  type ReadTickets,
+} from './state.ts';
 import type { Role } from './types.ts';
 
 export class Core {
@@ -36,22 +50,22 @@ export class Core {
   role: Role = 'follower';
   leader: MemberId = NO_MEMBER;
   commit: Index;
-  /** Last index given to the node for apply. */
-  handedOut: Index;
+  /** The last index given to the node to apply. Invariant: applying <= min(commit, log.persisted) (R7, S1). */
+  applying: Index;
   readonly log: RaftLog;
   readonly configurations: Configurations;
   needsSnapshot: boolean;
-  installing: Installing | undefined = undefined;
+  installing: PendingInstall | undefined = undefined;
 
   electionElapsed = 0;
-  timeoutTicks = 0;
-  /** Ticks of fast campaigning left: an election timeout from the loss of the connection to the leader. */
-  hurryTicks = 0;
+  randomizedElectionTimeout = 0;
+  /** The remaining ticks during which pre-votes repeat quickly. Set to an election timeout when the connection to the leader breaks. */
+  fastCampaignTicks = 0;
   campaign: Campaign | undefined = undefined;
-  leading: Leading | undefined = undefined;
-  readonly tickets: Tickets;
+  leadership: Leadership | undefined = undefined;
+  readonly tickets: ReadTickets;
 
-  /** Grows with every change of term or vote; `#hardDurable` is the version on disk. */
+  /** Incremented by every change of term or vote. Invariant: #hardDurable <= #hardWritten <= #hardVersion. */
   #hardVersion = 0;
   #hardWritten = 0;
   #hardDurable = 0;
@@ -60,12 +74,12 @@ export class Core {
   /** Ticks since the current write began. */
   writeTicks = 0;
 
-  #outbox: Held[] = [];
-  /** Messages refused as impossible, and the last reason. */
-  refused = 0;
-  lastRefusal = '';
+  #outbox: PendingMessage[] = [];
+  /** The number of invalid messages that were dropped. */
+  invalidMessages = 0;
+  lastInvalidReason = '';
 
-  constructor(options: RaftOptions, restored: RaftRestored) {
+  constructor(options: RaftOptions, restored: RaftInitialState) {
     assert(options.electionTicks > options.heartbeatTicks && options.heartbeatTicks >= 1, 'election > heartbeat >= 1');
     this.id = options.id;
     this.boot = options.boot;
@@ -78,17 +92,17 @@ export class Core {
     this.log = new RaftLog(restored.base, restored.entries);
     this.needsSnapshot = restored.needsSnapshot;
     this.commit = Math.max(restored.hardState.commit, restored.applied, restored.base.index);
-    this.handedOut = restored.applied;
+    this.applying = restored.applied;
     this.#commitWritten = restored.hardState.commit;
     this.configurations = new Configurations(restored.configuration, restored.base.index, restored.entries);
-    assert(this.commit <= this.log.lastIndex, 'R13: the log ends below what was committed');
+    assert(this.commit <= this.log.lastIndex, 'R13: the log ends below the commit index');
     assert(this.log.lastTerm <= this.term, 'R13: the log is of a later term than the hard state');
-    assert(this.needsSnapshot || this.handedOut >= this.log.base.index, 'R13: the log begins above the image');
-    this.tickets = newTickets();
+    assert(this.needsSnapshot || this.applying >= this.log.base.index, 'R13: the log begins above the applied index');
+    this.tickets = createReadTickets();
     this.resetElectionTimer();
     // A leader is heard within a heartbeat or two of startup, and pre-vote asks the others first. So half the timeout suffices when all
     // members start at once.
-    this.timeoutTicks = Math.ceil(this.timeoutTicks / 2);
+    this.randomizedElectionTimeout = Math.ceil(this.randomizedElectionTimeout / 2);
   }
 
   get configuration(): Configuration {
@@ -97,16 +111,16 @@ export class Core {
   get writeOutstanding(): boolean {
     return this.#writing !== undefined || this.installing !== undefined;
   }
-  /** The current write has taken longer than an election timeout, or than its size explains. */
+  /** Whether the current write has taken longer than an election timeout. Very large writes are allowed more time. */
   get diskStuck(): boolean {
     return this.#writing !== undefined && this.writeTicks > this.#writing.ticksMax;
   }
-  /** Our current vote and term are on disk. */
+  /** Whether the current term and vote are on disk. */
   get hardStateDurable(): boolean {
     return this.#hardDurable === this.#hardVersion;
   }
-  /** Messages that wait for the disk or for the next `takeReady`. */
-  get held(): number {
+  /** The number of messages that wait for the disk or for the next `takeReady`. */
+  get pendingMessageCount(): number {
     return this.#outbox.length;
   }
   /** Whether this member may stand for election. */
@@ -115,47 +129,47 @@ export class Core {
       isVoter(this.configuration, this.id) && !this.needsSnapshot && this.installing === undefined && !this.diskStuck
     );
   }
-  /** Without an image nothing is applied and the log cannot be trimmed: at this size it accepts no more entries until an image comes. */
+  /** Whether the log has reached its size limit while this member waits for a snapshot and so cannot compact it. */
   get logFull(): boolean {
     const { base, lastIndex, bytes } = this.log;
     return this.needsSnapshot && (bytes >= logWaitingBytesMax || lastIndex - base.index >= logWaitingEntriesMax);
   }
-  /** Committed entries are ready for apply. */
+  /** Whether committed entries are ready to be applied. */
   get hasCommitted(): boolean {
     const upTo = Math.min(this.commit, this.log.persisted);
-    return this.handedOut < upTo && !this.needsSnapshot && this.installing === undefined;
+    return this.applying < upTo && !this.needsSnapshot && this.installing === undefined;
   }
   get ownTermCommitted(): boolean {
-    return this.leading !== undefined && this.commit >= this.leading.termStart;
+    return this.leadership !== undefined && this.commit >= this.leadership.termStart;
   }
 
   /** All other members, voters and learners. */
-  others(): MemberId[] {
+  peerIds(): MemberId[] {
     const { voters, learners } = this.configuration;
     return [...voters, ...learners].filter((member) => member !== this.id);
   }
 
-  /** Counts a peer's message that no correct member can send, and changes nothing else. */
-  refuse(why: string): void {
-    this.refused++;
-    this.lastRefusal = why;
+  /** Counts a message that no correct peer could have sent. Changes no other state. */
+  dropInvalid(reason: string): void {
+    this.invalidMessages++;
+    this.lastInvalidReason = reason;
   }
 
-  /** Queues a message; it leaves once our current hard state and the log up to `vouchesFor` are on disk. */
-  send(message: Message, vouchesFor: Index = 0): void {
-    this.#outbox.push({ message, bornTerm: this.term, hardVersion: this.#hardVersion, vouchesFor });
+  /** Queues a message. It is released once the current hard state and the log up to `requiredIndex` are durable (R6). */
+  send(message: Message, requiredIndex: Index = 0): void {
+    this.#outbox.push({ message, term: this.term, hardVersion: this.#hardVersion, requiredIndex });
   }
 
   /** Takes the messages that are safe to send. Drops those of an older term or an abandoned campaign. */
   takeMessages(): Message[] {
     if (this.#outbox.length === 0) return [];
     const safe: Message[] = [];
-    const waiting: Held[] = [];
-    for (const held of this.#outbox) {
-      if (held.bornTerm !== this.term) continue;
-      if (held.message.type === 'vote' && this.role !== 'candidate') continue;
-      if (held.hardVersion > this.#hardDurable || held.vouchesFor > this.log.persisted) waiting.push(held);
-      else safe.push(held.message);
+    const waiting: PendingMessage[] = [];
+    for (const pending of this.#outbox) {
+      if (pending.term !== this.term) continue;
+      if (pending.message.type === 'vote' && this.role !== 'candidate') continue;
+      if (pending.hardVersion > this.#hardDurable || pending.requiredIndex > this.log.persisted) waiting.push(pending);
+      else safe.push(pending.message);
     }
     this.#outbox = waiting.length > heldMessagesMax ? waiting.slice(waiting.length - heldMessagesMax) : waiting;
     return safe;
@@ -164,13 +178,15 @@ export class Core {
   /** Starts a random election timeout in [electionTicks, 2 · electionTicks). A sole voter waits for one tick only. */
   resetElectionTimer(): void {
     this.electionElapsed = 0;
-    const alone = hasQuorum(this.configuration, (voter) => voter === this.id);
-    this.timeoutTicks = alone ? 1 : this.electionTicks + Math.floor(this.random() * this.electionTicks);
+    const isSoleVoter = hasQuorum(this.configuration, (voter) => voter === this.id);
+    this.randomizedElectionTimeout = isSoleVoter
+      ? 1
+      : this.electionTicks + Math.floor(this.random() * this.electionTicks);
   }
 
   /** Enters `term`, voting for `vote`; both go to disk as one record. */
   enterTerm(term: Term, vote: MemberId): void {
-    assert(term > this.term || (term === this.term && this.vote === NO_MEMBER), 'R1: a vote is given once in a term');
+    assert(term > this.term || (term === this.term && this.vote === NO_MEMBER), 'R1: voted twice in one term');
     this.term = term;
     this.vote = vote;
     this.#hardVersion++;
@@ -188,12 +204,12 @@ export class Core {
     }
     this.role = 'follower';
     this.campaign = undefined;
-    this.leading = undefined;
+    this.leadership = undefined;
     this.setLeader(leader);
     if (!wasFollower || leader !== NO_MEMBER) this.resetElectionTimer();
   }
 
-  /** A change of leader voids every question to the old one. */
+  /** Sets the known leader. A change invalidates all outstanding read tickets. */
   setLeader(leader: MemberId): void {
     if (leader === this.leader) return;
     this.leader = leader;
@@ -203,34 +219,35 @@ export class Core {
     tickets.inFlight = 0;
   }
 
-  /** Appends an empty entry: it opens a term, or voids a failed hand-over. */
+  /** Appends an empty entry, which opens a term or invalidates a failed leadership transfer. */
   appendEmpty(): void {
     this.append([{ index: this.log.lastIndex + 1, term: this.term, kind: 'empty', payload: new Uint8Array(0) }]);
   }
 
-  /** Appends entries; a follower first cuts off a conflicting suffix from `entries[0].index` on. */
+  /** Appends entries. A follower first truncates its log at `entries[0].index`. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
     if (first.index <= this.log.lastIndex) {
-      assert(this.leading === undefined, 'R2: a leader keeps its log');
+      assert(this.leadership === undefined, 'R2: a leader must not truncate its log');
       assert(first.index > this.commit, 'R5: a committed entry would be overwritten');
-      this.log.cutFrom(first.index);
-      this.configurations.cutFrom(first.index);
+      this.log.truncateFrom(first.index);
+      this.configurations.truncateFrom(first.index);
     }
     this.log.append(entries);
-    this.configurations.appended(entries);
+    this.configurations.append(entries);
   }
 
   /** Raises the commit index; never lowers it. */
   commitTo(index: Index): void {
     if (index <= this.commit) return;
     assert(index <= this.log.lastIndex, 'R7: commit beyond the log');
-    if (this.leading !== undefined) this.leading.uncommittedBytes -= this.log.payloadBytes(this.commit + 1, index);
+    if (this.leadership !== undefined)
+      this.leadership.uncommittedBytes -= this.log.payloadBytes(this.commit + 1, index);
     this.commit = index;
   }
 
-  /** The next write, unless one is outstanding or only the commit index changed: that is saved with other changes. */
+  /** Returns the next WAL write, unless one is outstanding. A change of the commit index alone is saved with the next write. */
   takeWrite(): WriteGroup | undefined {
     if (this.writeOutstanding) return undefined;
     const hardChanged = this.#hardVersion > this.#hardWritten;
@@ -240,7 +257,7 @@ export class Core {
     const hardState: HardState | undefined =
       hardChanged || commit > this.#commitWritten ? { term: this.term, vote: this.vote, commit } : undefined;
     this.#commitWritten = Math.max(this.#commitWritten, commit);
-    // A large entry goes into a new segment, which is filled with zeros first: twice its bytes.
+    // A large entry goes into a new segment, which is zero-filled first, so twice its size is written.
     const writesMax = Math.max(1, (2 * (entries[0]?.payload.length ?? 0)) / walSegmentBytes);
     this.#hardWritten = this.#hardVersion;
     this.#writing = { hardVersion: this.#hardVersion, ticksMax: writesMax * this.electionTicks };
@@ -248,26 +265,26 @@ export class Core {
     return { hardState, entries };
   }
 
-  /** The current write is synced. */
-  writeDone(): void {
+  /** Records that the outstanding write has been synced. */
+  finishWrite(): void {
     assert(this.#writing !== undefined, 'persisted without a write');
     this.#hardDurable = this.#writing.hardVersion;
     this.#writing = undefined;
     this.writeTicks = 0;
-    this.log.writeDone();
+    this.log.finishWrite();
   }
 
-  /** The log of a snapshot goes to disk: blocks other writes until `installDone`. */
-  installBegins(head: SnapshotHead, commit: Index): HardState {
-    assert(!this.writeOutstanding, 'an install beside a write');
-    this.installing = { head, hardVersion: this.#hardVersion, commit };
+  /** Blocks WAL writes until `finishInstall`, and returns the hard state to store with the snapshot. */
+  beginInstall(header: SnapshotHeader, commit: Index): HardState {
+    assert(!this.writeOutstanding, 'snapshot installation during a WAL write');
+    this.installing = { header, hardVersion: this.#hardVersion, commit };
     return { term: this.term, vote: this.vote, commit };
   }
 
-  /** The snapshot's log is on disk, hard state included. install.ts then changes the log in memory. */
-  installDone(): Installing {
+  /** Records that the snapshot's log and hard state are durable. The caller updates the log in memory. */
+  finishInstall(): PendingInstall {
     const { installing } = this;
-    assert(installing !== undefined, 'installed without an install');
+    assert(installing !== undefined, 'no snapshot installation is in progress');
     this.installing = undefined;
     this.#hardDurable = installing.hardVersion;
     this.#hardWritten = Math.max(this.#hardWritten, installing.hardVersion);
@@ -276,14 +293,14 @@ export class Core {
   }
 
   /**
-   * The next committed entries to apply, within a turn's budget. Only entries on our own disk, so that the image, which follows the applied
-   * state, never runs ahead of the log. None while the image is missing.
+   * Returns the next committed entries, up to a turn's byte limit. They are all durable locally, so the backend never runs ahead of the
+   * log. Returns none while a snapshot is needed.
    */
   takeCommitted(): readonly Entry[] {
     if (!this.hasCommitted) return [];
     const upTo = Math.min(this.commit, this.log.persisted);
-    const entries = this.log.slice(this.handedOut + 1, upTo, applyBytesPerTurnMax);
-    this.handedOut += entries.length;
+    const entries = this.log.slice(this.applying + 1, upTo, applyBytesPerTurnMax);
+    this.applying += entries.length;
     return entries;
   }
 }

@@ -1,67 +1,66 @@
 /**
- * Elections: always with pre-vote, one vote per term, and only for an up-to-date log (Raft thesis §3.4, §3.6.1, §9.6). A follower that
- * hears from a leader refuses to take part (§4.2.3), unless that leader itself asked for the campaign. A candidate requests and counts
- * votes only when its own vote is on disk. When the connection to the leader breaks, a pre-vote starts at once (docs/decisions/0025).
- * Invariants: R1, R4, R6, R10, V1, V5, V11.
+ * Leader election with pre-vote. A member votes once per term, and only for an up-to-date log (Raft thesis §3.4, §3.6.1, §9.6). A follower
+ * with an active leader ignores vote requests (§4.2.3), except during a leadership transfer. A candidate requests and counts votes only
+ * once its own vote is durable. A broken connection to the leader starts a pre-vote immediately (docs/decisions/0025). Invariants: R1, R4,
+ * R6, R10, V1, V5, V11.
  */
-import type { MemberId, Term } from '../store/entry.ts';
-import { NO_MEMBER } from '../store/entry.ts';
+import { type MemberId, NO_MEMBER, type Term } from '../storage/format/entry.ts';
 import type { Core } from './core.ts';
 import { becomeLeader } from './leader.ts';
 import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './message.ts';
-import { tally } from './quorum.ts';
+import { voteResult } from './quorum.ts';
 
-/** One tick of a member that does not lead. */
+/** Advances the election timer of a follower or candidate. */
 export function tickElection(core: Core): void {
   core.electionElapsed++;
-  if (core.hurryTicks > 0) core.hurryTicks--;
-  if (core.electionElapsed < core.timeoutTicks || !core.promotable) return;
-  beginPreVote(core);
+  if (core.fastCampaignTicks > 0) core.fastCampaignTicks--;
+  if (core.electionElapsed < core.randomizedElectionTimeout || !core.promotable) return;
+  becomePreCandidate(core);
 }
 
 /**
- * The connection to the leader broke; the leader itself may be alive. Forgets it and starts a pre-vote in this step. Members that still
- * hear the leader do not reply, and pre-votes repeat quickly for an election timeout. Another loss within that time starts none before the
- * next tick, so an unstable connection costs others at most one pre-vote per tick.
+ * Forgets the leader and starts a pre-vote, because the connection to it broke. The leader may still be alive, in which case the other
+ * members do not respond. Pre-votes repeat quickly for one election timeout. A second break in that time waits for a tick, so an unstable
+ * connection causes at most one pre-vote per tick.
  */
-export function leaderLinkLost(core: Core): void {
+export function handleLeaderUnreachable(core: Core): void {
   core.setLeader(NO_MEMBER);
-  if (core.hurryTicks > 0 || !core.promotable) {
+  if (core.fastCampaignTicks > 0 || !core.promotable) {
     campaignSoon(core);
     return;
   }
-  core.hurryTicks = core.electionTicks;
-  beginPreVote(core);
+  core.fastCampaignTicks = core.electionTicks;
+  becomePreCandidate(core);
 }
 
-/** Whether the leader is known and recently heard. If so, this member grants no vote in a newer term. */
-export function hearsLeader(core: Core): boolean {
+/** Whether this member is the leader or has heard from it within an election timeout. If so, it grants no vote in a newer term. */
+export function hasActiveLeader(core: Core): boolean {
   return core.leader !== NO_MEMBER && (core.role === 'leader' || core.electionElapsed < core.electionTicks);
 }
 
-export function onPreVote(core: Core, message: PreVote): void {
-  if (message.term > core.term && hearsLeader(core)) return;
+export function handlePreVote(core: Core, message: PreVote): void {
+  if (message.term > core.term && hasActiveLeader(core)) return;
   const granted = message.term > core.term && core.log.isUpToDate(message.lastIndex, message.lastTerm);
-  if (granted && outranks(core, message)) makeWay(core);
+  if (granted && shouldYieldTo(core, message)) yieldCampaign(core);
   const term = granted ? message.term : core.term;
   core.send({ type: 'preVoteReply', from: core.id, to: message.from, term, granted });
-  // Its log is older. It may have passed over our question while it still heard the leader, and would answer now.
+  // The sender's log is older. It may have ignored our request while it still had a leader, so repeat the request.
   const unanswered = core.role === 'preCandidate' && core.campaign?.votes.has(message.from) === false;
-  if (!granted && message.term === core.term + 1 && unanswered) askPreVote(core, message.from);
+  if (!granted && message.term === core.term + 1 && unanswered) sendPreVote(core, message.from);
 }
 
-export function onPreVoteReply(core: Core, message: PreVoteReply): void {
+export function handlePreVoteReply(core: Core, message: PreVoteReply): void {
   const { campaign } = core;
   if (core.role !== 'preCandidate' || campaign === undefined) return;
   if (message.granted && message.term !== core.term + 1) return;
   if (!campaign.votes.has(message.from)) campaign.votes.set(message.from, message.granted);
-  countBallot(core);
+  tallyVotes(core);
 }
 
-/** A vote request in our term; `step` has entered that term. */
-export function onVote(core: Core, message: Vote): void {
-  const free = core.vote === NO_MEMBER && core.leader === NO_MEMBER;
-  const granted = (core.vote === message.from || free) && core.log.isUpToDate(message.lastIndex, message.lastTerm);
+/** Handles a vote request. `Raft.step` has already adopted its term. */
+export function handleVote(core: Core, message: Vote): void {
+  const canVote = core.vote === NO_MEMBER && core.leader === NO_MEMBER;
+  const granted = (core.vote === message.from || canVote) && core.log.isUpToDate(message.lastIndex, message.lastTerm);
   if (granted) {
     if (core.vote === NO_MEMBER) core.enterTerm(core.term, message.from);
     core.resetElectionTimer();
@@ -69,45 +68,45 @@ export function onVote(core: Core, message: Vote): void {
   core.send({ type: 'voteReply', from: core.id, to: message.from, term: core.term, granted });
 }
 
-export function onVoteReply(core: Core, message: VoteReply): void {
+export function handleVoteReply(core: Core, message: VoteReply): void {
   const { campaign } = core;
   if (core.role !== 'candidate' || campaign === undefined) return;
-  // Vote requests leave only when our own vote is on disk. An earlier refusal may answer an older term's request, under the current term.
+  // Vote requests are sent only once our own vote is durable. A rejection that arrives earlier responds to a request of an older term.
   if (!core.hardStateDurable) {
-    if (message.granted) core.refuse('a vote that was not asked for');
+    if (message.granted) core.dropInvalid('an unsolicited vote');
     return;
   }
-  const told = campaign.votes.has(message.from);
-  if (!told) campaign.votes.set(message.from, message.granted);
-  countBallot(core);
+  const isDuplicate = campaign.votes.has(message.from);
+  if (!isDuplicate) campaign.votes.set(message.from, message.granted);
+  tallyVotes(core);
   // Two candidates in one term may both lose: retry sooner than after a whole election timeout.
-  if (!told && !message.granted && core.campaign === campaign) campaignSoon(core);
+  if (!isDuplicate && !message.granted && core.campaign === campaign) campaignSoon(core);
 }
 
-/** The leader hands over to us (Raft thesis §3.10): no pre-vote, and members may vote although they hear the leader. */
-export function onTimeoutNow(core: Core, message: TimeoutNow): void {
+/** Campaigns at the leader's request (Raft thesis §3.10). There is no pre-vote, and members may vote despite an active leader. */
+export function handleTimeoutNow(core: Core, message: TimeoutNow): void {
   if (core.role === 'follower' && core.leader === message.from && core.promotable) becomeCandidate(core, true);
 }
 
-/** A write is on disk. If it includes our vote for ourselves, that vote counts from here on. */
-export function ownVoteDurable(core: Core): void {
+/** Counts a candidate's vote for itself once that vote is durable. Called after each WAL write. */
+export function maybeCountOwnVote(core: Core): void {
   if (core.role !== 'candidate' || core.campaign === undefined || !core.hardStateDurable) return;
   if (core.campaign.votes.has(core.id)) return;
   core.campaign.votes.set(core.id, true);
-  countBallot(core);
+  tallyVotes(core);
 }
 
-function beginPreVote(core: Core): void {
+function becomePreCandidate(core: Core): void {
   core.setLeader(NO_MEMBER);
   core.role = 'preCandidate';
   core.campaign = { votes: new Map([[core.id, true]]), transfer: false };
-  if (core.hurryTicks > 0) campaignSoon(core);
+  if (core.fastCampaignTicks > 0) campaignSoon(core);
   else core.resetElectionTimer();
-  askVoters(core, (to) => askPreVote(core, to));
-  countBallot(core);
+  forEachOtherVoter(core, (to) => sendPreVote(core, to));
+  tallyVotes(core);
 }
 
-function askPreVote(core: Core, to: MemberId): void {
+function sendPreVote(core: Core, to: MemberId): void {
   const { lastIndex, lastTerm } = core.log;
   const term: Term = core.term + 1;
   core.send({ type: 'preVote', from: core.id, to, term, lastIndex, lastTerm });
@@ -116,23 +115,23 @@ function askPreVote(core: Core, to: MemberId): void {
 /** Schedules the next pre-vote within a third of an election timeout, at random so that members do not all ask at once. */
 function campaignSoon(core: Core): void {
   core.electionElapsed = 0;
-  core.timeoutTicks = 1 + Math.floor((core.random() * core.electionTicks) / 3);
+  core.randomizedElectionTimeout = 1 + Math.floor((core.random() * core.electionTicks) / 3);
 }
 
 /**
- * Members that lose the leader start pre-votes at the same moment; all would succeed, and each would then vote for itself. So of two, one
- * gives up: the one with the older log, or with equal logs the one with the lower id.
+ * Breaks the tie between simultaneous pre-votes, which would otherwise all succeed and split the vote. The member with the older log yields
+ * or, if the logs are equal, the one with the lower id.
  */
-function outranks(core: Core, { from, lastIndex, lastTerm }: PreVote): boolean {
+function shouldYieldTo(core: Core, { from, lastIndex, lastTerm }: PreVote): boolean {
   if (core.role !== 'preCandidate') return false;
   return lastTerm !== core.log.lastTerm || lastIndex !== core.log.lastIndex || from > core.id;
 }
 
-/** Gives up the pre-vote, for at least a whole tick: the other member may fail too. */
-function makeWay(core: Core): void {
+/** Abandons the pre-vote, and retries after at least one full tick in case the other member fails too. */
+function yieldCampaign(core: Core): void {
   core.becomeFollower(core.term, NO_MEMBER);
   campaignSoon(core);
-  core.timeoutTicks++;
+  core.randomizedElectionTimeout++;
 }
 
 function becomeCandidate(core: Core, transfer: boolean): void {
@@ -143,13 +142,15 @@ function becomeCandidate(core: Core, transfer: boolean): void {
   core.resetElectionTimer();
   const { lastIndex, lastTerm } = core.log;
   const { id: from, term } = core;
-  askVoters(core, (to) => core.send({ type: 'vote', from, to, term, lastIndex, lastTerm, transfer }, lastIndex));
+  forEachOtherVoter(core, (to) =>
+    core.send({ type: 'vote', from, to, term, lastIndex, lastTerm, transfer }, lastIndex),
+  );
 }
 
-function countBallot(core: Core): void {
+function tallyVotes(core: Core): void {
   const { campaign } = core;
   if (campaign === undefined) return;
-  switch (tally(core.configuration, campaign.votes)) {
+  switch (voteResult(core.configuration, campaign.votes)) {
     case 'won':
       if (core.role === 'preCandidate') becomeCandidate(core, false);
       else becomeLeader(core);
@@ -161,6 +162,6 @@ function countBallot(core: Core): void {
   }
 }
 
-function askVoters(core: Core, ask: (voter: MemberId) => void): void {
-  for (const voter of core.configuration.voters) if (voter !== core.id) ask(voter);
+function forEachOtherVoter(core: Core, visit: (voter: MemberId) => void): void {
+  for (const voter of core.configuration.voters) if (voter !== core.id) visit(voter);
 }

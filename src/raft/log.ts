@@ -1,11 +1,10 @@
 /**
- * The log in memory: the entries above the base, and two marks, `written` (handed to the disk) and `persisted` (synced). It owns one rule
- * of Raft: when a suffix is cut off, both marks and the mark of the current write drop with it, so that a later `persisted()` never vouches
- * for a replaced entry.
- * Invariants: R3, R6, R9 (callers cut only at a conflict, so matching entries stay).
+ * The in-memory Raft log: the entries above the *base*, which is the last compacted entry. It tracks how far they have been submitted to
+ * the WAL (`written`) and synced (`persisted`). Truncation lowers both indexes and that of the write in flight, so a completing write never
+ * marks a replaced entry as durable. Invariants: R3, R6, R9 (callers truncate only at a conflict).
  */
 import { assert } from '../base/assert.ts';
-import type { Entry, Index, LogBase, Term } from '../store/entry.ts';
+import type { Entry, Index, LogBase, Term } from '../storage/format/entry.ts';
 
 /** Entries base.index + 1 … lastIndex, without a gap. */
 export class RaftLog {
@@ -15,19 +14,19 @@ export class RaftLog {
   #written: Index;
   #persisted: Index;
   /** Highest index in the current write that this log still holds unchanged. */
-  #underWay: Index;
+  #inFlightIndex: Index;
 
   /** `entries` come from the disk, so they count as persisted. */
   constructor(base: LogBase, entries: readonly Entry[]) {
     this.#base = base;
     this.#entries = [...entries];
-    this.#bytes = bytesOf(entries);
+    this.#bytes = totalPayloadBytes(entries);
     entries.forEach((entry, i) => {
       assert(entry.index === base.index + 1 + i, 'the restored log has a gap');
     });
     this.#written = this.lastIndex;
     this.#persisted = this.lastIndex;
-    this.#underWay = this.lastIndex;
+    this.#inFlightIndex = this.lastIndex;
   }
 
   get base(): LogBase {
@@ -43,11 +42,11 @@ export class RaftLog {
   get bytes(): number {
     return this.#bytes;
   }
-  /** Last index handed to the disk. */
+  /** The last index submitted to the WAL. Invariant: persisted <= written <= lastIndex. */
   get written(): Index {
     return this.#written;
   }
-  /** Last synced index: this member may vouch for entries up to it. */
+  /** The last synced index. Only entries up to it may be acknowledged (R6). */
   get persisted(): Index {
     return this.#persisted;
   }
@@ -70,12 +69,12 @@ export class RaftLog {
    * The highest index ≤ `index` whose term is ≤ `term`: the most that a log with (`index`, `term`) can share with this one. Skips a whole
    * conflicting term in one step (etcd raft/log.go findConflictByTerm). Returns `index` itself if it is below the base.
    */
-  lastAtMost(index: Index, term: Term): Index {
+  findConflictByTerm(index: Index, term: Term): Index {
     let high = Math.min(index, this.lastIndex);
     if (high <= this.#base.index) return high;
     if ((this.term(high) as Term) <= term) return high;
     let low = this.#base.index;
-    // Terms never fall along a log: the answer lies in [low, high), and term(high) > term throughout.
+    // Terms never decrease along a log. The result lies in [low, high), and term(high) > term throughout.
     while (high - low > 1) {
       const middle = (low + high) >> 1;
       if ((this.term(middle) as Term) <= term) low = middle;
@@ -86,7 +85,7 @@ export class RaftLog {
 
   /** Entries `from` … `to`, up to `bytesMax` payload bytes but at least one if there is any. `from` is above the base. */
   slice(from: Index, to: Index, bytesMax: number): Entry[] {
-    assert(from > this.#base.index, 'entries at or below the base are not here');
+    assert(from > this.#base.index, 'entries at or below the base are compacted');
     const start = from - this.#base.index - 1;
     const end = Math.min(to - this.#base.index, this.#entries.length);
     let stop = start;
@@ -123,61 +122,61 @@ export class RaftLog {
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
       assert(entry.index === this.lastIndex + 1, 'an append leaves a gap');
-      assert(entry.term >= this.lastTerm, 'terms fall along the log');
+      assert(entry.term >= this.lastTerm, 'terms decrease along the log');
       this.#entries.push(entry);
       this.#bytes += entry.payload.length;
     }
   }
 
   /** Removes all entries from `index` on; replacements follow at once, so the next write overwrites them on disk too. */
-  cutFrom(index: Index): void {
-    assert(index > this.#base.index && index <= this.lastIndex, 'a cut outside the log');
-    this.#bytes -= bytesOf(this.#entries.splice(index - this.#base.index - 1));
+  truncateFrom(index: Index): void {
+    assert(index > this.#base.index && index <= this.lastIndex, 'truncation outside the log');
+    this.#bytes -= totalPayloadBytes(this.#entries.splice(index - this.#base.index - 1));
     this.#written = Math.min(this.#written, index - 1);
     this.#persisted = Math.min(this.#persisted, index - 1);
-    this.#underWay = Math.min(this.#underWay, index - 1);
+    this.#inFlightIndex = Math.min(this.#inFlightIndex, index - 1);
   }
 
   /** Takes the entries for the next write: at most `bytesMax` payload bytes, but at least one entry if any waits. */
   takeUnwritten(bytesMax: number): Entry[] {
     if (this.#written === this.lastIndex) {
-      this.#underWay = this.#written;
+      this.#inFlightIndex = this.#written;
       return [];
     }
     const entries = this.slice(this.#written + 1, this.lastIndex, bytesMax);
     this.#written += entries.length;
-    this.#underWay = this.#written;
+    this.#inFlightIndex = this.#written;
     return entries;
   }
 
-  /** The current write is on disk. */
-  writeDone(): void {
-    this.#persisted = Math.max(this.#persisted, this.#underWay);
+  /** Records that the write in flight has been synced. */
+  finishWrite(): void {
+    this.#persisted = Math.max(this.#persisted, this.#inFlightIndex);
     assert(this.#persisted <= this.#written, 'R6: persisted runs ahead of what was written');
   }
 
-  /** Drops entries up to `to` from memory; the image covers them. */
+  /** Drops the entries up to `to`, which the backend already reflects. */
   compact(to: LogBase): void {
     if (to.index <= this.#base.index) return;
-    assert(this.term(to.index) === to.term, 'R3: the image and the log name another term for one index');
-    assert(to.index <= this.#persisted, 'compaction of what is not on disk yet');
-    this.#bytes -= bytesOf(this.#entries.splice(0, to.index - this.#base.index));
+    assert(this.term(to.index) === to.term, 'R3: the backend and the log disagree on the term of an index');
+    assert(to.index <= this.#persisted, 'compaction of entries that are not on disk yet');
+    this.#bytes -= totalPayloadBytes(this.#entries.splice(0, to.index - this.#base.index));
     this.#base = to;
   }
 
   /** Starts the log at an installed snapshot's `base`. Later entries stay if this log held (`base.index`, `base.term`). */
-  install(base: LogBase): void {
+  restore(base: LogBase): void {
     const kept = this.term(base.index) === base.term ? this.#entries.slice(base.index - this.#base.index) : [];
     this.#base = base;
     this.#entries = kept;
-    this.#bytes = bytesOf(kept);
+    this.#bytes = totalPayloadBytes(kept);
     this.#written = this.lastIndex;
     this.#persisted = this.lastIndex;
-    this.#underWay = this.lastIndex;
+    this.#inFlightIndex = this.lastIndex;
   }
 }
 
-function bytesOf(entries: readonly Entry[]): number {
+function totalPayloadBytes(entries: readonly Entry[]): number {
   let bytes = 0;
   for (const { payload } of entries) bytes += payload.length;
   return bytes;

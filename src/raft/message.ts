@@ -1,8 +1,5 @@
-/**
- * The messages members exchange about the log. Plain immutable values; `peer/` encodes them. `raft/validate.ts` checks each on arrival: a
- * bad one is refused, never asserted on.
- */
-import type { Entry, Index, MemberId, Term } from '../store/entry.ts';
+/** The Raft messages, as immutable values. The peer transport encodes them, and `validateMessage` checks each one on arrival. */
+import type { Entry, Index, MemberId, Term } from '../storage/format/entry.ts';
 import type { SnapshotMeta } from './types.ts';
 
 interface Envelope {
@@ -18,12 +15,12 @@ export interface PreVote extends Envelope {
   readonly lastIndex: Index;
   readonly lastTerm: Term;
 }
-/** `term` is the campaign's if granted, otherwise the refusing member's own. */
+/** `term` is the campaign's term if the vote is granted, and otherwise the sender's own. */
 export interface PreVoteReply extends Envelope {
   readonly type: 'preVoteReply';
   readonly granted: boolean;
 }
-/** Requests a vote. `transfer` marks a campaign that the old leader asked for: members may vote although they hear that leader. */
+/** Requests a vote. `transfer` marks a leadership transfer, in which members may vote despite an active leader. */
 export interface Vote extends Envelope {
   readonly type: 'vote';
   readonly lastIndex: Index;
@@ -44,21 +41,21 @@ export interface Append extends Envelope {
   readonly round: number;
 }
 /**
- * Accepted: everything up to `match` equals the leader's log and is on the sender's disk. Rejected: the sender lacks the append's previous
- * entry, and the hint says where the leader may retry (the sender's last index at most, with its term). `needsSnapshot`: the sender's image
- * is lost; only an image from the leader helps.
+ * The response to an append (MsgAppResp). If accepted, the sender's log matches the leader's up to `match` and is durable. If rejected, the
+ * sender lacks the previous entry, and the hint is the index and term at which to retry. `needsSnapshot` means that the sender has lost its
+ * state.
  */
 export interface AppendReply extends Envelope {
   readonly type: 'appendReply';
   readonly accepted: boolean;
-  /** Accepted: the last acknowledged index. Rejected: the `prevIndex` refused. */
+  /** The last acknowledged index, or the rejected `prevIndex`. */
   readonly match: Index;
   readonly hintIndex: Index;
   readonly hintTerm: Term;
   readonly needsSnapshot: boolean;
   readonly round: number;
 }
-/** A leader's sign of life. `commit` never exceeds what the receiver is known to hold. */
+/** Asserts leadership. `commit` never exceeds the receiver's match index. */
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat';
   readonly commit: Index;
@@ -73,7 +70,7 @@ export interface HeartbeatReply extends Envelope {
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeoutNow';
 }
-/** A follower asks for a quorum round that begins after this arrives. `boot` identifies its start, `context` is unique within a boot. */
+/** Requests a quorum round that begins after this message arrives (MsgReadIndex). `context` is unique within the sender's `boot`. */
 export interface RoundRequest extends Envelope {
   readonly type: 'roundRequest';
   readonly boot: number;
@@ -100,8 +97,8 @@ export type Message =
   | RoundRequest
   | RoundReply;
 
-/** Opens a snapshot stream from a leader; the image's records follow on a separate connection. */
-export interface SnapshotHead {
+/** Opens a snapshot stream from the leader. The stream uses a separate connection. */
+export interface SnapshotHeader {
   readonly from: MemberId;
   readonly to: MemberId;
   readonly term: Term;

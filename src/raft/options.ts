@@ -1,6 +1,6 @@
-/** The parameters of a Raft core: its settings and the state found on disk. Values only. */
-import type { Entry, HardState, Index, LogBase, MemberId } from '../store/entry.ts';
-import type { Configuration } from '../store/membership.ts';
+/** The inputs of the `Raft` constructor: its settings and the state recovered from disk. */
+import type { Entry, HardState, Index, LogBase, MemberId } from '../storage/format/entry.ts';
+import type { Configuration } from '../storage/format/membership.ts';
 
 export interface RaftOptions {
   readonly id: MemberId;
@@ -12,18 +12,21 @@ export interface RaftOptions {
   readonly heartbeatTicks: number;
   /** Entry payload bytes in one append; the default is in `base/limits.ts`. */
   readonly appendBytesMax?: number | undefined;
-  /** The only source of chance: a seeded stream of numbers in [0, 1), different in every boot. */
+  /** The only source of randomness: seeded numbers in [0, 1), different in every boot. */
   random(): number;
 }
 
-export interface RaftRestored {
+export interface RaftInitialState {
   readonly hardState: HardState;
   readonly base: LogBase;
-  /** In force at `base`, or later as recorded in the image; the log's configuration entries apply on top. */
+  /** The configuration at `base`, or a later one from the backend. The log's configuration entries apply on top of it. */
   readonly configuration: Configuration;
   readonly entries: readonly Entry[];
-  /** The image's applied index, at least `base.index` unless `needsSnapshot`. */
+  /** The backend's applied index. Invariant: applied >= base.index, unless `needsSnapshot`. */
   readonly applied: Index;
-  /** The image is lost and the log does not begin at 1: until an image is installed, the member never campaigns and applies nothing. */
+  /**
+   * Set if the backend is lost and the log does not begin at 1. The member neither campaigns nor applies entries until it installs a
+   * snapshot.
+   */
   readonly needsSnapshot: boolean;
 }

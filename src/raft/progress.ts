@@ -1,20 +1,21 @@
 /**
- * A leader's record of one follower, and how to feed it (after etcd's raft/tracker/progress.go):
- * `probe`: one append at a time until the logs match; `replicate`: a window of unanswered appends; `snapshot`: our log lacks entries that
- * it needs, so it needs an image.
- * Sends nothing itself. Invariants: R9 (match only grows within a leader's term; next > match).
+ * A follower's replication progress as the leader sees it (after etcd's raft/tracker/progress.go). It is in one of three states:
+ *
+ * - `probe`: one append at a time is sent until the logs match.
+ * - `replicate`: appends are pipelined, up to a window.
+ * - `snapshot`: the follower needs entries that have been compacted.
  */
 import { assert } from '../base/assert.ts';
 import { appendBytesInFlightMax, appendsInFlightMax } from '../base/limits.ts';
-import type { Index } from '../store/entry.ts';
+import type { Index } from '../storage/format/entry.ts';
 
 export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 
 /**
- * Stages of a snapshot stream: `wanted` (requested from the node), `underWay` (the node streams), `settling` (ended: a pause, in which the
- * follower installs the image, or before a retry after a failure).
+ * The stages of sending a snapshot: `wanted` (to be requested from the node), `inFlight`, and `settling` (a pause in which the follower
+ * installs it, or before a retry).
  */
-export type StreamState = 'none' | 'wanted' | 'underWay' | 'settling';
+export type StreamState = 'none' | 'wanted' | 'inFlight' | 'settling';
 
 interface InFlight {
   readonly index: Index;
@@ -28,35 +29,35 @@ export class Progress {
   #inFlight: InFlight[] = [];
   #inFlightBytes = 0;
 
-  /** A probe is unanswered: send nothing more until a reply comes, or a heartbeat's reply shows that it was lost. */
+  /** Set while a probe is unacknowledged. No append is sent until its response arrives or a heartbeat response shows that it was lost. */
   paused = false;
-  /** It has answered in our term. */
-  heard = false;
-  /** Ticks since its last message in our term, or since we lead. */
+  /** Whether the follower has responded in this term. */
+  hasResponded = false;
+  /** Ticks since the follower's last message in this term, or since the election. */
   silentTicks = 0;
-  /** It was silent for longer than a reconnect takes, so it may have restarted. */
-  wasAway = false;
-  /** Heartbeat intervals that passed with something unanswered. */
+  /** Whether the follower was silent for longer than a reconnect takes, and so may have restarted. */
+  wasAbsent = false;
+  /** Heartbeat intervals that have passed with an append unacknowledged. */
   stalledIntervals = 0;
   /** The follower's commit index once all sent messages arrive. */
   sentCommit: Index = 0;
   /** Last entry whose commit the follower's own clients wait for. */
-  awaited: Index = 0;
-  /** The newest round that a heartbeat has told it. */
+  awaitedIndex: Index = 0;
+  /** The newest round number sent to the follower in a heartbeat. */
   sentRound = 0;
-  /** The last commit, and the last round, had their quorum without it. */
+  /** Whether the last commit reached its quorum without this follower. `lateWithRound` is the same for the last round. */
   lateWithEntries = false;
   lateWithRound = false;
-  /** Ticks for which it still counts as having callers. */
-  callerTicks = 0;
+  /** The remaining ticks for which the follower counts as having active clients. */
+  activeClientTicks = 0;
   stream: StreamState = 'none';
   /** Remaining ticks in `settling`. */
   settleTicks = 0;
-  /** Index of the last image streamed to it; 0 if the stream failed. */
-  imageIndex: Index = 0;
-  /** It reported a lost image: its log is good, but it applies nothing until it gets an image. */
-  needsImage = false;
-  /** It is slow, and would not be a much faster leader than this member. */
+  /** The index of the last snapshot sent, or 0 if sending failed. */
+  snapshotIndex: Index = 0;
+  /** Whether the follower reported that it lost its state. It accepts entries but applies none until it installs a snapshot. */
+  needsSnapshot = false;
+  /** Whether the follower is slow and would not be a much faster leader than this member. */
   isSlow = false;
 
   constructor(next: Index) {
@@ -75,22 +76,22 @@ export class Progress {
   get inFlight(): number {
     return this.#inFlight.length;
   }
-  /** The window is full: the next append waits for a reply. */
-  get full(): boolean {
+  /** Whether the window of in-flight appends is full. */
+  get isFull(): boolean {
     return this.#inFlight.length >= appendsInFlightMax || this.#inFlightBytes >= appendBytesInFlightMax;
   }
-  /** Whether a message to the follower is unanswered. */
-  get unanswered(): boolean {
+  /** Whether an append is unacknowledged. */
+  get hasUnacknowledged(): boolean {
     return this.#state === 'probe' ? this.paused : this.#state === 'replicate' && this.#match < this.#next - 1;
   }
 
   /** Records an append with entries up to `lastIndex`. */
-  sent(lastIndex: Index, bytes: number): void {
+  sentEntries(lastIndex: Index, bytes: number): void {
     if (this.#state === 'probe') {
       this.paused = true;
       return;
     }
-    assert(this.#state === 'replicate', 'nothing is appended while an image is on its way');
+    assert(this.#state === 'replicate', 'an append was sent in the snapshot state');
     assert(lastIndex >= this.#next, 'R9: sent backwards');
     this.#next = lastIndex + 1;
     this.#inFlight.push({ index: lastIndex, bytes });
@@ -98,13 +99,13 @@ export class Progress {
   }
 
   /** Records that the follower has everything up to `index`. Returns false for a late or repeated reply, which never lowers `match`. */
-  acknowledged(index: Index): boolean {
-    let freed = 0;
-    while (freed < this.#inFlight.length && (this.#inFlight[freed] as InFlight).index <= index) {
-      this.#inFlightBytes -= (this.#inFlight[freed] as InFlight).bytes;
-      freed++;
+  maybeUpdate(index: Index): boolean {
+    let ackedCount = 0;
+    while (ackedCount < this.#inFlight.length && (this.#inFlight[ackedCount] as InFlight).index <= index) {
+      this.#inFlightBytes -= (this.#inFlight[ackedCount] as InFlight).bytes;
+      ackedCount++;
     }
-    if (freed > 0) this.#inFlight.splice(0, freed);
+    if (ackedCount > 0) this.#inFlight.splice(0, ackedCount);
     if (index <= this.#match) return false;
     this.#match = index;
     this.#next = Math.max(this.#next, index + 1);
@@ -113,13 +114,13 @@ export class Progress {
   }
 
   /**
-   * The follower lacks our entry `refused`. `retryAt` is where the logs may match. Returns false for a late reply: about an entry it has
-   * acknowledged, or not about the current probe.
+   * Handles the rejection of the append after `rejected` by probing at `retryAt`. Returns false if the rejection is stale: it concerns an
+   * acknowledged entry or an earlier probe.
    */
-  rejected(refused: Index, retryAt: Index): boolean {
-    if (this.#state === 'snapshot' || refused <= this.#match || refused >= this.#next) return false;
-    if (this.#state === 'probe' && refused !== this.#next - 1) return false;
-    this.becomeProbe(Math.min(refused, retryAt));
+  maybeDecrTo(rejected: Index, retryAt: Index): boolean {
+    if (this.#state === 'snapshot' || rejected <= this.#match || rejected >= this.#next) return false;
+    if (this.#state === 'probe' && rejected !== this.#next - 1) return false;
+    this.becomeProbe(Math.min(rejected, retryAt));
     return true;
   }
 
@@ -132,7 +133,7 @@ export class Progress {
     this.#clearWindow();
   }
 
-  /** The logs match up to `match`: later appends do not wait for replies. */
+  /** Starts pipelining appends, now that the logs match up to `match`. */
   becomeReplicate(): void {
     this.#state = 'replicate';
     this.#next = this.#match + 1;
@@ -141,29 +142,29 @@ export class Progress {
     this.#clearWindow();
   }
 
-  /** Our log lacks entries that the follower needs. */
+  /** Stops appends and requests a snapshot, because the follower needs compacted entries. */
   becomeSnapshot(): void {
     this.#state = 'snapshot';
     this.#next = this.#match + 1;
     this.paused = false;
     this.#clearWindow();
-    this.wantImage();
+    this.requestSnapshot();
   }
 
-  /** Requests a snapshot stream, unless one is at any stage. */
-  wantImage(): void {
+  /** Requests a snapshot unless one is already requested, in flight or settling. */
+  requestSnapshot(): void {
     if (this.stream === 'none') this.stream = 'wanted';
   }
 
-  /** The follower no longer needs an image. */
-  imageArrived(): void {
+  /** Records that the follower no longer needs a snapshot. */
+  clearSnapshotRequest(): void {
     if (this.stream === 'wanted' || this.stream === 'settling') this.stream = 'none';
   }
 
-  /** The stream ended. For `ticks` nothing else is tried, as its result may take that long. */
-  streamEnded(imageIndex: Index, ticks: number): void {
+  /** Records the end of the stream, and waits `ticks` for its result before trying anything else. */
+  finishStream(snapshotIndex: Index, ticks: number): void {
     this.stream = 'settling';
-    this.imageIndex = imageIndex;
+    this.snapshotIndex = snapshotIndex;
     this.settleTicks = ticks;
   }
 
@@ -171,8 +172,8 @@ export class Progress {
   tickStream(): void {
     if (this.stream !== 'settling' || --this.settleTicks > 0) return;
     this.stream = 'none';
-    if (this.#state === 'snapshot') this.becomeProbe(this.imageIndex + 1);
-    else if (this.needsImage) this.wantImage();
+    if (this.#state === 'snapshot') this.becomeProbe(this.snapshotIndex + 1);
+    else if (this.needsSnapshot) this.requestSnapshot();
   }
 
   #clearWindow(): void {

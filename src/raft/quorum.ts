@@ -1,12 +1,9 @@
-/**
- * Decides votes and commits, as functions of a configuration (a quorum is no fixed number). Learners never count.
- * Invariants: R7, R10.
- */
-import type { Index, MemberId } from '../store/entry.ts';
-import type { Configuration } from '../store/membership.ts';
+/** Computes vote results and the commit index for a configuration. Learners never count. Invariants: R7, R10. */
+import type { Index, MemberId } from '../storage/format/entry.ts';
+import type { Configuration } from '../storage/format/membership.ts';
 
-/** State of a ballot. `lost`: the outstanding votes cannot make a quorum. */
-export type Tally = 'won' | 'open' | 'lost';
+/** The state of an election. It is `lost` once the outstanding votes cannot complete a quorum. */
+export type VoteResult = 'won' | 'open' | 'lost';
 
 /** Whether the voters for which `has` holds form a quorum. */
 export function hasQuorum(configuration: Configuration, has: (voter: MemberId) => boolean): boolean {
@@ -15,22 +12,22 @@ export function hasQuorum(configuration: Configuration, has: (voter: MemberId) =
   return count > configuration.voters.length / 2;
 }
 
-/** Counts a ballot; missing voters have not answered. */
-export function tally(configuration: Configuration, votes: ReadonlyMap<MemberId, boolean>): Tally {
+/** Counts the votes. A voter that is missing from `votes` has not responded yet. */
+export function voteResult(configuration: Configuration, votes: ReadonlyMap<MemberId, boolean>): VoteResult {
   if (hasQuorum(configuration, (voter) => votes.get(voter) === true)) return 'won';
   return hasQuorum(configuration, (voter) => votes.get(voter) !== false) ? 'open' : 'lost';
 }
 
 /** The highest index that a quorum holds, given each voter's last index. */
-export function quorumIndex(configuration: Configuration, matchOf: (voter: MemberId) => Index): Index {
-  const held = configuration.voters.map(matchOf).sort((a, b) => b - a);
-  return held[Math.floor(held.length / 2)] ?? 0;
+export function committedIndex(configuration: Configuration, matchOf: (voter: MemberId) => Index): Index {
+  const matches = configuration.voters.map(matchOf).sort((a, b) => b - a);
+  return matches[Math.floor(matches.length / 2)] ?? 0;
 }
 
 /** How many voters are in one of the two configurations only. */
-export function votersApart(a: Configuration, b: Configuration): number {
-  const gone = a.voters.filter((voter) => !isVoter(b, voter)).length;
-  return gone + b.voters.filter((voter) => !isVoter(a, voter)).length;
+export function countVoterChanges(a: Configuration, b: Configuration): number {
+  const removed = a.voters.filter((voter) => !isVoter(b, voter)).length;
+  return removed + b.voters.filter((voter) => !isVoter(a, voter)).length;
 }
 
 /** Whether `member` is a voter of this configuration. */

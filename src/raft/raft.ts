@@ -1,57 +1,94 @@
 /**
- * The interface of the Raft core: it takes inputs one by one, and `takeReady` returns everything that is safe to do. Pure: no I/O, no
- * clock, no promise. Owns the order of processing and the rules of terms; each other rule has its own file. Invariants: all of R.
+ * The Raft consensus algorithm as a pure state machine, modelled on etcd-io/raft. `Raft` corresponds to its `RawNode`.
+ *
+ * This module performs no I/O and reads no clock. The node drives it in a loop:
+ *
+ * 1. Pass in events: `tick` for time, `step` for a peer's message, `propose` for a new entry, `readIndex` for a linearizable read.
+ * 2. Call `takeReady`, then send its messages, start its WAL write and apply its committed entries.
+ * 3. Call `persisted` when that write has been synced.
+ *
+ * `Core` holds the state. The rules are functions over it:
+ *
+ * - `election.ts`, `transfer.ts`: pre-vote, voting and leadership transfer.
+ * - `leader.ts`, `replication.ts`, `progress.ts`: proposals, flow control and the commit index.
+ * - `follower.ts`, `snapshot.ts`: appends, heartbeats and snapshots from the leader.
+ * - `read-index.ts`: quorum rounds, which confirm leadership for reads and lease renewals.
+ * - `confchange/`: membership changes, one voter at a time.
+ *
+ * The main differences from etcd-io/raft:
+ *
+ * - The parts of a `Ready` can be processed concurrently, because a message is held back until the state it depends on is durable.
+ * - PreVote and CheckQuorum are always enabled, and a broken connection to the leader starts a pre-vote immediately.
+ * - A configuration takes effect when it is appended, not when it is applied. There is no joint consensus.
+ * - Followers do not forward proposals here. The node does that.
+ * - An invalid message from a peer is counted and dropped. Assertions are reserved for local bugs.
+ *
+ * Ids such as R7 refer to docs/internals/invariants.md, and "Raft thesis" to Diego Ongaro's dissertation.
  */
 import { assert, unreachable } from '../base/assert.ts';
-import type { EntryKind, Index, LogBase, MemberId, Term, WriteGroup } from '../store/entry.ts';
-import { NO_MEMBER } from '../store/entry.ts';
-import type { Configuration } from '../store/membership.ts';
-import { Core } from './core.ts';
-import { describeCore, type RaftDescription } from './describe.ts';
 import {
-  hearsLeader,
-  leaderLinkLost,
-  onPreVote,
-  onPreVoteReply,
-  onTimeoutNow,
-  onVote,
-  onVoteReply,
-  ownVoteDurable,
+  type EntryKind,
+  type Index,
+  type LogBase,
+  type MemberId,
+  NO_MEMBER,
+  type Term,
+  type WriteGroup,
+} from '../storage/format/entry.ts';
+import type { Configuration } from '../storage/format/membership.ts';
+import { Core } from './core.ts';
+import {
+  handleLeaderUnreachable,
+  handlePreVote,
+  handlePreVoteReply,
+  handleTimeoutNow,
+  handleVote,
+  handleVoteReply,
+  hasActiveLeader,
+  maybeCountOwnVote,
   tickElection,
 } from './election.ts';
-import { allDue, type Due, type Fed, feedFollowers, nobodyFed } from './feed.ts';
-import { answerOldTerm, onAppend, onHeartbeat } from './follower.ts';
-import { beginInstall, installed, isStateElsewhere, loseState } from './install.ts';
+import { handleAppendEntries, handleHeartbeat, respondToStaleTerm } from './follower.ts';
 import { assertInvariants } from './invariants.ts';
 import {
-  commitByCounting,
-  followerLinkLost,
-  onAppendReply,
-  onHeartbeatReply,
+  canDeferPersisted,
+  handleAppendReply,
+  handleFollowerUnreachable,
+  handleHeartbeatReply,
+  maybeCommit,
   propose,
-  snapshotSent,
-  syncMayWait,
+  reportSnapshot,
   takeSnapshotsWanted,
   tickLeader,
 } from './leader.ts';
-import type { Message, SnapshotHead } from './message.ts';
-import type { RaftOptions, RaftRestored } from './options.ts';
-import { beginRound, onRoundReply, onRoundRequest, requestRound, takeLost, tickQuestion } from './read-index.ts';
-import type { Proposed, Ready } from './ready.ts';
-import { noteCaller } from './spares.ts';
+import type { Message, SnapshotHeader } from './message.ts';
+import type { RaftInitialState, RaftOptions } from './options.ts';
+import {
+  beginRound,
+  handleRoundReply,
+  handleRoundRequest,
+  requestReadIndex,
+  takeTicketsLost,
+  tickReadIndex,
+} from './read-index.ts';
+import type { ProposeResult, Ready } from './ready.ts';
+import { type BroadcastResult, broadcastAppend, emptyBroadcast, type FlushOptions, flushAll } from './replication.ts';
+import { beginInstall, discardState, finishInstall, peerHasState } from './snapshot.ts';
+import { recordClientActivity } from './spares.ts';
+import { getStatus, type RaftStatus } from './status.ts';
 import { beginTransfer } from './transfer.ts';
 import type { Role } from './types.ts';
 import { validateMessage } from './validate.ts';
 
-export type { RaftOptions, RaftRestored };
+export type { RaftInitialState, RaftOptions };
 
 export class Raft {
   readonly #core: Core;
-  /** What the last `takeReady` has sent to followers, and what it has left for later. */
-  fed: Readonly<Fed> = nobodyFed;
+  /** What the last `takeReady` sent to followers and what it deferred. */
+  lastBroadcast: Readonly<BroadcastResult> = emptyBroadcast;
 
-  /** Continues from the state on disk. Asserts that log, image and hard state belong together (R13). */
-  constructor(options: RaftOptions, restored: RaftRestored) {
+  /** Restores the state read from disk. Asserts that the log, the backend and the hard state are consistent (R13). */
+  constructor(options: RaftOptions, restored: RaftInitialState) {
     this.#core = new Core(options, restored);
   }
 
@@ -85,178 +122,187 @@ export class Raft {
   get persistedIndex(): Index {
     return this.#core.log.persisted;
   }
-  /** Last index returned in `committed`, or covered by an installed image. */
-  get handedOut(): Index {
-    return this.#core.handedOut;
+  /** The last index returned in `Ready.committed` or covered by an installed snapshot. */
+  get applying(): Index {
+    return this.#core.applying;
   }
   /** The configuration of the latest appended configuration entry (R10). */
   get configuration(): Configuration {
     return this.#core.configuration;
   }
-  /** A write or a snapshot's install is on its way to disk. */
+  /** Whether a WAL write or a snapshot installation is in flight. */
   get writeOutstanding(): boolean {
     return this.#core.writeOutstanding;
   }
-  /** This member leads, and an entry of its term is committed. */
+  /** Whether this member is the leader and has committed an entry of its term. */
   get ownTermCommitted(): boolean {
     return this.#core.ownTermCommitted;
   }
-  get transferTarget(): MemberId {
-    return this.#core.leading?.transferTarget ?? NO_MEMBER;
+  get leadTransferee(): MemberId {
+    return this.#core.leadership?.leadTransferee ?? NO_MEMBER;
   }
 
-  /** Grows whenever a silent follower of ours returns. */
-  get returned(): number {
-    return this.#core.leading?.returned ?? 0;
+  /** How often a follower has resumed replication after a silence during this leadership. */
+  get rejoinCount(): number {
+    return this.#core.leadership?.rejoinCount ?? 0;
   }
 
   /** Advances time by one Raft tick. */
   tick(): void {
     const core = this.#core;
     if (core.writeOutstanding) core.writeTicks++;
-    if (core.leading !== undefined) tickLeader(core, core.leading);
+    if (core.leadership !== undefined) tickLeader(core, core.leadership);
     else {
       tickElection(core);
-      tickQuestion(core);
+      tickReadIndex(core);
     }
   }
 
   /** Handles a peer's message. Messages that no correct peer can send are counted and change nothing. */
   step(message: Message): void {
     const core = this.#core;
-    const refusal = validateMessage(message, core.id);
-    if (refusal !== undefined) core.refuse(refusal);
-    else if (this.#meetsTerm(message)) this.#dispatch(message);
+    const rejection = validateMessage(message, core.id);
+    if (rejection !== undefined) core.dropInvalid(rejection);
+    else if (this.#checkTerm(message)) this.#dispatch(message);
   }
 
-  /** The connection to `member` broke. A hint only: pre-vote still decides. */
-  linkLost(member: MemberId): void {
+  /** Reports that the connection to `member` broke. This is only a hint: an election still requires a pre-vote. */
+  reportUnreachable(member: MemberId): void {
     const core = this.#core;
-    if (core.leading !== undefined) followerLinkLost(core.leading, member);
-    else if (core.leader === member) leaderLinkLost(core);
+    if (core.leadership !== undefined) handleFollowerUnreachable(core.leadership, member);
+    else if (core.leader === member) handleLeaderUnreachable(core);
   }
 
-  /** Appends an entry if this member leads; a configuration only if `describe().canChange`. Accepted does not mean committed. */
-  propose(kind: EntryKind, payload: Uint8Array): Proposed {
+  /**
+   * Appends an entry if this member is the leader. A configuration also requires `canChangeConfiguration`. An accepted entry may still fail
+   * to commit.
+   */
+  propose(kind: EntryKind, payload: Uint8Array): ProposeResult {
     return propose(this.#core, kind, payload);
   }
 
-  /** A client of `member` waits for the last entry proposed. */
-  awaits(member: MemberId): void {
-    const progress = this.#core.leading?.followers.get(member);
-    if (progress !== undefined) progress.awaited = this.#core.log.lastIndex;
-    noteCaller(this.#core, member);
+  /** Records that a client of `member` waits for the last proposed entry, so that its commit is announced without delay. */
+  markCommitAwaited(member: MemberId): void {
+    const progress = this.#core.leadership?.followers.get(member);
+    if (progress !== undefined) progress.awaitedIndex = this.#core.log.lastIndex;
+    recordClientActivity(this.#core, member);
   }
 
-  /** Issues a ticket for a quorum round that begins after this call; tickets grow within a boot. Undefined without a known leader. */
-  requestRound(): number | undefined {
-    return requestRound(this.#core);
+  /**
+   * Requests a quorum round that begins after this call. Returns a ticket, which a later `Ready.readState` confirms, or undefined if no
+   * leader is known. Tickets increase within a boot.
+   */
+  readIndex(): number | undefined {
+    return requestReadIndex(this.#core);
   }
 
-  /** The write in the last `Ready` that had one is synced. */
+  /** Reports that the outstanding `Ready.write` has been synced. */
   persisted(): void {
     const core = this.#core;
-    core.writeDone();
-    ownVoteDurable(core);
-    if (core.leading !== undefined) commitByCounting(core, core.leading);
+    core.finishWrite();
+    maybeCountOwnVote(core);
+    if (core.leadership !== undefined) maybeCommit(core, core.leadership);
   }
 
-  get syncMayWait(): boolean {
-    return syncMayWait(this.#core);
+  get canDeferPersisted(): boolean {
+    return canDeferPersisted(this.#core);
   }
 
-  /** Drops entries up to `upTo` from memory: they are applied, and an image on disk covers them. */
+  /** Drops the entries up to `upTo` from memory. They must be applied and stored in the backend. */
   compact(upTo: Index): void {
-    const { log, configurations, handedOut } = this.#core;
+    const { log, configurations, applying } = this.#core;
     if (upTo <= log.base.index) return;
-    assert(upTo <= handedOut, 'S1: compaction of what is not applied');
+    assert(upTo <= applying, 'S1: compaction beyond the applied index');
     const term = log.term(upTo);
     assert(term !== undefined, 'S1: compaction beyond the log');
     log.compact({ index: upTo, term });
     configurations.compact(upTo);
   }
 
-  /** The highest index followed by at most `entriesMax` entries with `bytesMax` payload bytes, at least the base. */
+  /** Returns the lowest index, not below the base, that is followed by at most `entriesMax` entries and `bytesMax` payload bytes. */
   indexBeforeTail(entriesMax: number, bytesMax: number): Index {
     return this.#core.log.indexBeforeBytes(bytesMax, entriesMax);
   }
 
   /**
-   * Begins to install a verified, staged image. Returns the complete log to install with it, or undefined if it is refused (old term, not
-   * newer than the commit index, or a write is outstanding). Blocks all other writes until `installed()`.
+   * Begins to install a staged and verified snapshot. Returns the complete log to store with it, or undefined if the snapshot is rejected
+   * (old term, not newer than the commit index, or a write is outstanding). Blocks all other writes until `finishInstall`.
    */
-  beginInstall(head: SnapshotHead): WriteGroup | undefined {
+  beginInstall(head: SnapshotHeader): WriteGroup | undefined {
     return beginInstall(this.#core, head);
   }
 
-  /** Image and log of `beginInstall` are on disk: the install is final. */
-  installed(): void {
-    installed(this.#core);
+  /** Reports that the snapshot and the log returned by `beginInstall` are durable. */
+  finishInstall(): void {
+    finishInstall(this.#core);
   }
 
-  /** Another member could send us its state, or take over first. */
-  get isStateElsewhere(): boolean {
-    return isStateElsewhere(this.#core);
+  /** Whether another member could send us a snapshot, if necessary after taking over leadership. */
+  get peerHasState(): boolean {
+    return peerHasState(this.#core);
   }
 
-  /** Our state is wrong: gives up leadership in this step, applies nothing more, and needs an image at least as new (D6). */
-  loseState(): void {
-    loseState(this.#core);
+  /**
+   * Declares the applied state invalid (D6). The member steps down and applies nothing until it installs a snapshot that is at least as
+   * new.
+   */
+  discardState(): void {
+    discardState(this.#core);
   }
 
-  /** A stream requested in `snapshotsWanted` has ended; `index` is its image's. */
-  snapshotSent(to: MemberId, index: Index, ok: boolean): void {
-    snapshotSent(this.#core, to, index, ok);
+  /** Reports the result of sending a snapshot requested in `Ready.snapshotsWanted`. `index` is the snapshot's index. */
+  reportSnapshot(to: MemberId, index: Index, ok: boolean): void {
+    reportSnapshot(this.#core, to, index, ok);
   }
 
-  /** Hands leadership to `target` (`NO_MEMBER`: the most advanced follower); false if the hand-over cannot begin. */
-  transfer(target: MemberId): boolean {
+  /** Starts a leadership transfer to `target`, or to the best follower for `NO_MEMBER`. Returns false if it cannot start. */
+  transferLeader(target: MemberId): boolean {
     return beginTransfer(this.#core, target);
   }
 
   /** Tells a leader whether a follower is too slow to be a good successor. */
   markSlow(member: MemberId, isSlow: boolean): void {
-    const progress = this.#core.leading?.followers.get(member);
+    const progress = this.#core.leadership?.followers.get(member);
     if (progress !== undefined) progress.isSlow = isSlow;
   }
 
-  /** More committed entries wait than fit in a turn: the next `takeReady` returns them. */
+  /** Whether the next `takeReady` has committed entries to return. */
   get hasCommitted(): boolean {
     return this.#core.hasCommitted;
   }
 
-  /** All that is safe to do. Call once a turn. Without `mayApply` committed entries wait. */
-  takeReady(due: Due = allDue, mayApply = true): Ready | undefined {
+  /** Returns the pending work, if any. Call it once per turn. Committed entries are held back unless `mayApply` is set. */
+  takeReady(flush: FlushOptions = flushAll, mayApply = true): Ready | undefined {
     const core = this.#core;
-    const roundsLost = takeLost(core.tickets);
+    const roundsLost = takeTicketsLost(core.tickets);
     beginRound(core);
-    this.fed = core.leading === undefined ? nobodyFed : feedFollowers(core, core.leading, due);
-    const rounds = core.tickets.answered;
-    core.tickets.answered = undefined;
+    this.lastBroadcast = core.leadership === undefined ? emptyBroadcast : broadcastAppend(core, core.leadership, flush);
+    const readState = core.tickets.confirmed;
+    core.tickets.confirmed = undefined;
     const messages = core.takeMessages();
     const write = core.takeWrite();
     const committed = mayApply ? core.takeCommitted() : [];
-    const snapshotsWanted = core.leading === undefined ? [] : takeSnapshotsWanted(core.leading);
+    const snapshotsWanted = core.leadership === undefined ? [] : takeSnapshotsWanted(core.leadership);
     assertInvariants(core);
-    const something = messages.length + committed.length + snapshotsWanted.length > 0;
-    if (!something && write === undefined && rounds === undefined && !roundsLost) return undefined;
-    return { messages, write, committed, rounds, roundsLost, snapshotsWanted };
+    const hasWork = messages.length + committed.length + snapshotsWanted.length > 0;
+    if (!hasWork && write === undefined && readState === undefined && !roundsLost) return undefined;
+    return { messages, write, committed, readState, roundsLost, snapshotsWanted };
   }
 
-  describe(): RaftDescription {
-    return describeCore(this.#core);
+  status(): RaftStatus {
+    return getStatus(this.#core);
   }
 
-  /** Enters newer terms, answers older ones with ours (Raft thesis §3.3). Returns true if the message is to be handled. */
-  #meetsTerm(message: Message): boolean {
+  /** Adopts a newer term, and responds to an older one with ours (Raft thesis §3.3). Returns true if the message should be handled. */
+  #checkTerm(message: Message): boolean {
     const core = this.#core;
     // A pre-vote names a future term; neither the request nor a grant changes any member's term.
     if (message.type === 'preVote' || (message.type === 'preVoteReply' && message.granted)) return true;
     if (message.term > core.term) {
-      if (message.type === 'vote' && !message.transfer && hearsLeader(core)) return false;
+      if (message.type === 'vote' && !message.transfer && hasActiveLeader(core)) return false;
       core.becomeFollower(message.term, NO_MEMBER);
     } else if (message.term < core.term) {
-      answerOldTerm(core, message);
+      respondToStaleTerm(core, message);
       return false;
     }
     return true;
@@ -264,40 +310,40 @@ export class Raft {
 
   #dispatch(message: Message): void {
     const core = this.#core;
-    const { leading } = core;
+    const { leadership } = core;
     switch (message.type) {
       case 'preVote':
-        onPreVote(core, message);
+        handlePreVote(core, message);
         break;
       case 'preVoteReply':
-        onPreVoteReply(core, message);
+        handlePreVoteReply(core, message);
         break;
       case 'vote':
-        onVote(core, message);
+        handleVote(core, message);
         break;
       case 'voteReply':
-        onVoteReply(core, message);
+        handleVoteReply(core, message);
         break;
       case 'append':
-        onAppend(core, message);
+        handleAppendEntries(core, message);
         break;
       case 'appendReply':
-        if (leading !== undefined) onAppendReply(core, leading, message);
+        if (leadership !== undefined) handleAppendReply(core, leadership, message);
         break;
       case 'heartbeat':
-        onHeartbeat(core, message);
+        handleHeartbeat(core, message);
         break;
       case 'heartbeatReply':
-        if (leading !== undefined) onHeartbeatReply(core, leading, message);
+        if (leadership !== undefined) handleHeartbeatReply(core, leadership, message);
         break;
       case 'timeoutNow':
-        onTimeoutNow(core, message);
+        handleTimeoutNow(core, message);
         break;
       case 'roundRequest':
-        onRoundRequest(core, message);
+        handleRoundRequest(core, message);
         break;
       case 'roundReply':
-        onRoundReply(core, message);
+        handleRoundReply(core, message);
         break;
       default:
         unreachable(message);

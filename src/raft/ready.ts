@@ -1,37 +1,34 @@
 /**
- * The core's output after one batch of inputs: everything in it is safe to do at once, as a message leaves only when everything it vouches
- * for is on disk.
+ * The output of Raft. All parts of a `Ready` can be processed concurrently, because it contains only messages whose state is already
+ * durable.
  */
-import type { Entry, Index, MemberId, Term, WriteGroup } from '../store/entry.ts';
+import type { Entry, Index, MemberId, Term, WriteGroup } from '../storage/format/entry.ts';
 import type { Message } from './message.ts';
 
-/** Result of `propose`. Accepted is not committed: watch for (term, index) among the committed entries. */
-export type Proposed =
+/** The result of `propose`. An accepted entry is committed only when its term and index appear in `Ready.committed`. */
+export type ProposeResult =
   | { readonly type: 'accepted'; readonly term: Term; readonly index: Index }
   | { readonly type: 'notLeader'; readonly leader: MemberId }
-  /** The uncommitted tail is too long, a hand-over is in progress, or our disk is stuck. Retry later. */
+  /** Too many bytes are uncommitted, a transfer or configuration change is in progress, or the disk is stuck. Retry later. */
   | { readonly type: 'busy' };
 
-/** Answers every ticket up to and including `upTo`: a quorum was in our leader's term after each was issued. */
-export interface RoundAnswer {
+/** Confirms every ticket up to and including `upTo`: a quorum was in the leader's term after each was issued. */
+export interface ReadState {
   readonly upTo: number;
-  /** Committed when the round began; a reader waits until this entry is applied here. */
+  /** The read index, which is the commit index at the start of the round. A read waits until it is applied locally. */
   readonly index: Index;
 }
 
 export interface Ready {
   /** Messages to send now, in this order. */
   readonly messages: readonly Message[];
-  /** Write and sync it as one, then call `persisted()`. At most one is outstanding. */
+  /** The records to write and sync before calling `persisted`. At most one write is outstanding. */
   readonly write: WriteGroup | undefined;
   /** Newly committed entries, in log order, each returned once. */
   readonly committed: readonly Entry[];
-  readonly rounds: RoundAnswer | undefined;
-  /** Term or leader changed: earlier tickets that this Ready does not answer are void. Request new ones. */
+  readonly readState: ReadState | undefined;
+  /** Set after a change of term or leader. Earlier tickets that this `Ready` does not confirm must be requested again. */
   readonly roundsLost: boolean;
-  /**
-   * Members that need an image from us as leader and have no stream. Each is named once per stream: call `snapshotSent` once for every
-   * mention, successful or not.
-   */
+  /** The members to send a snapshot to. Call `reportSnapshot` once for each, whether sending succeeds or fails. */
   readonly snapshotsWanted: readonly MemberId[];
 }

@@ -1,38 +1,37 @@
 /**
- * Tells which followers a busy leader can do without for a moment (decision 0039): those that were too late for the last quorum, and have
- * sent no command or read of their callers lately. Their messages may wait and go together, which to them is a slow link. Any follower that
- * answers in time for a quorum stops being spare. Entries and rounds are judged apart: a follower whose disk hangs answers heartbeats.
+ * Identifies *spare* followers, whose messages a busy leader may delay and batch (decision 0039). A follower is spare if the last quorum
+ * formed without it and it has forwarded no client request recently. It stops being spare when it responds in time for a quorum. Entries
+ * and rounds are tracked separately, because a follower with a hung disk still responds to heartbeats.
  */
-import type { Index, MemberId } from '../store/entry.ts';
-import { NO_MEMBER } from '../store/entry.ts';
+import { type Index, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import type { Core } from './core.ts';
-import type { Leading } from './parts.ts';
 import type { Progress } from './progress.ts';
+import type { Leadership } from './state.ts';
 
-/** A quorum has the entries up to `index`. */
-export function entriesDecided(leading: Leading, index: Index): void {
-  for (const progress of leading.followers.values()) progress.lateWithEntries = progress.match < index;
+/** Records which followers were not part of the quorum that committed `index`. */
+export function recordCommitQuorum(leadership: Leadership, index: Index): void {
+  for (const progress of leadership.followers.values()) progress.lateWithEntries = progress.match < index;
 }
 
-/** A quorum has answered a round. */
-export function roundDecided(leading: Leading, echoed: ReadonlySet<MemberId>): void {
-  for (const [member, progress] of leading.followers) progress.lateWithRound = !echoed.has(member);
+/** Records which followers were not part of the quorum that confirmed a round. */
+export function recordRoundQuorum(leadership: Leadership, acks: ReadonlySet<MemberId>): void {
+  for (const [member, progress] of leadership.followers) progress.lateWithRound = !acks.has(member);
 }
 
-/** A caller of `member` waits for us, so that more may follow. */
-export function noteCaller(core: Core, member: MemberId): void {
-  const progress = core.leading?.followers.get(member);
-  if (progress !== undefined) progress.callerTicks = core.electionTicks;
+/** Records that `member` has forwarded a client request, so more are likely to follow. */
+export function recordClientActivity(core: Core, member: MemberId): void {
+  const progress = core.leadership?.followers.get(member);
+  if (progress !== undefined) progress.activeClientTicks = core.electionTicks;
 }
 
-export function isSpareForEntries(leading: Leading, progress: Progress): boolean {
-  return progress.lateWithEntries && mayWait(leading, progress);
+export function isSpareForEntries(leadership: Leadership, progress: Progress): boolean {
+  return progress.lateWithEntries && canDefer(leadership, progress);
 }
 
-export function isSpareForRounds(leading: Leading, progress: Progress): boolean {
-  return progress.lateWithRound && mayWait(leading, progress);
+export function isSpareForRounds(leadership: Leadership, progress: Progress): boolean {
+  return progress.lateWithRound && canDefer(leadership, progress);
 }
 
-function mayWait(leading: Leading, progress: Progress): boolean {
-  return progress.state === 'replicate' && progress.callerTicks === 0 && leading.transferTarget === NO_MEMBER;
+function canDefer(leadership: Leadership, progress: Progress): boolean {
+  return progress.state === 'replicate' && progress.activeClientTicks === 0 && leadership.leadTransferee === NO_MEMBER;
 }

@@ -1,61 +1,60 @@
 /**
- * Hands leadership over (Raft thesis §3.10): proposals stop, the target catches up, and `timeoutNow` makes it campaign while others still
- * hear the leader. Gives up after an election timeout. A leader whose disk is stuck hands over by itself, unless all are slow.
- * Invariant: R14.
+ * Leadership transfer (Raft thesis §3.10). The leader stops accepting proposals, lets the transferee catch up, and sends it `timeoutNow`.
+ * The transfer is aborted after an election timeout. A leader whose disk is stuck starts a transfer itself, unless all followers are slow
+ * too. Invariant: R14.
  */
-import type { MemberId } from '../store/entry.ts';
-import { NO_MEMBER } from '../store/entry.ts';
+import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import type { Core } from './core.ts';
-import type { Leading } from './parts.ts';
 import type { Progress } from './progress.ts';
 import { isVoter } from './quorum.ts';
+import type { Leadership } from './state.ts';
 
 /**
- * Starts a hand-over to `target` (`NO_MEMBER`: the most advanced follower). Returns false if we do not lead or no such follower can take
- * over.
+ * Starts a transfer to `target`, or to the best follower for `NO_MEMBER`. Returns false if this member is not the leader or the target
+ * cannot take over.
  */
 export function beginTransfer(core: Core, target: MemberId): boolean {
-  const { leading } = core;
-  if (leading === undefined) return false;
-  if (leading.transferTarget !== NO_MEMBER) return target === NO_MEMBER || target === leading.transferTarget;
-  const chosen = target === NO_MEMBER ? furthest(core, leading) : target;
-  if (chosen === undefined || chosen === core.id || !isVoter(core.configuration, chosen)) return false;
-  const progress = leading.followers.get(chosen);
+  const { leadership } = core;
+  if (leadership === undefined) return false;
+  if (leadership.leadTransferee !== NO_MEMBER) return target === NO_MEMBER || target === leadership.leadTransferee;
+  const transferee = target === NO_MEMBER ? pickTransferee(core, leadership) : target;
+  if (transferee === undefined || transferee === core.id || !isVoter(core.configuration, transferee)) return false;
+  const progress = leadership.followers.get(transferee);
   if (progress === undefined || !canTakeOver(core, progress)) return false;
-  leading.transferTarget = chosen;
-  leading.transferElapsed = 0;
-  tellTarget(core);
+  leadership.leadTransferee = transferee;
+  leadership.transferElapsed = 0;
+  maybeSendTimeoutNow(core);
   return true;
 }
 
 /** Tells the target to campaign once it holds our whole log. Called when it acknowledges entries and at every heartbeat interval. */
-export function tellTarget(core: Core): void {
-  const { leading, id, term } = core;
-  if (leading === undefined || leading.transferTarget === NO_MEMBER) return;
-  const to = leading.transferTarget;
-  if (leading.followers.get(to)?.match === core.log.lastIndex) core.send({ type: 'timeoutNow', from: id, to, term });
+export function maybeSendTimeoutNow(core: Core): void {
+  const { leadership, id, term } = core;
+  if (leadership === undefined || leadership.leadTransferee === NO_MEMBER) return;
+  const to = leadership.leadTransferee;
+  if (leadership.followers.get(to)?.match === core.log.lastIndex) core.send({ type: 'timeoutNow', from: id, to, term });
 }
 
 /**
- * One tick: gives up a hand-over after an election timeout, and starts one if the disk is stuck. An empty entry voids a `timeoutNow`
- * already sent, as the target's log is then behind ours.
+ * Aborts a transfer after an election timeout, and starts one if the disk is stuck. Aborting appends an empty entry, which puts the
+ * transferee's log behind ours in case `timeoutNow` was already sent.
  */
-export function tickTransfer(core: Core, leading: Leading): void {
-  if (leading.transferTarget !== NO_MEMBER && ++leading.transferElapsed >= core.electionTicks) {
-    leading.transferTarget = NO_MEMBER;
+export function tickTransfer(core: Core, leadership: Leadership): void {
+  if (leadership.leadTransferee !== NO_MEMBER && ++leadership.transferElapsed >= core.electionTicks) {
+    leadership.leadTransferee = NO_MEMBER;
     core.appendEmpty();
-  } else if (core.diskStuck && hasFastSuccessor(core, leading)) beginTransfer(core, NO_MEMBER);
+  } else if (core.diskStuck && hasFastSuccessor(core, leadership)) beginTransfer(core, NO_MEMBER);
 }
 
-function hasFastSuccessor(core: Core, leading: Leading): boolean {
-  return leading.followers.get(furthest(core, leading) ?? NO_MEMBER)?.isSlow === false;
+function hasFastSuccessor(core: Core, leadership: Leadership): boolean {
+  return leadership.followers.get(pickTransferee(core, leadership) ?? NO_MEMBER)?.isSlow === false;
 }
 
 /** The best follower that can take over. Prefers a working connection, then a follower that is not slow, then the longest log. */
-export function furthest(core: Core, leading: Leading): MemberId | undefined {
+export function pickTransferee(core: Core, leadership: Leadership): MemberId | undefined {
   let best: MemberId | undefined;
   let bestRank = -1;
-  for (const [member, progress] of leading.followers) {
+  for (const [member, progress] of leadership.followers) {
     const preference = (progress.state === 'replicate' ? 2 : 0) + (progress.isSlow ? 0 : 1);
     const rank = preference * (core.log.lastIndex + 1) + progress.match;
     if (!isVoter(core.configuration, member) || !canTakeOver(core, progress) || rank <= bestRank) continue;
@@ -65,7 +64,7 @@ export function furthest(core: Core, leading: Leading): MemberId | undefined {
   return best;
 }
 
-/** Whether the follower is alive and has an image. */
+/** Whether the follower is alive and needs no snapshot. */
 export function canTakeOver(core: Core, progress: Progress): boolean {
-  return progress.silentTicks <= core.electionTicks && !progress.needsImage && progress.state !== 'snapshot';
+  return progress.silentTicks <= core.electionTicks && !progress.needsSnapshot && progress.state !== 'snapshot';
 }

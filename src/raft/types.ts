@@ -1,8 +1,8 @@
-/** Types that only Raft and its callers need. Values only, without rules. */
-import type { Index, Term } from '../store/entry.ts';
-import type { Configuration } from '../store/membership.ts';
+/** Types shared by Raft and its callers. */
+import type { Index, Term } from '../storage/format/entry.ts';
+import type { Configuration } from '../storage/format/membership.ts';
 
-/** Describes an image: its last entry and the configuration in force there. */
+/** The last entry that a snapshot includes, and the configuration at that entry. */
 export interface SnapshotMeta {
   readonly index: Index;
   readonly term: Term;

@@ -1,41 +1,39 @@
 /**
- * Checks all messages from peers: refuses as a value, with a sentence for the log, what no correct member can send, so that later code
- * never asserts on peer input. Conflicts with committed entries depend on our own log; follower.ts and install.ts refuse them. Invariants:
- * R1, R3, R5 against broken peers.
+ * Validates messages from peers, so that later code never asserts on peer input. Conflicts with committed entries depend on the local log
+ * and are detected in `follower.ts` and `snapshot.ts`. Protects R1, R3 and R5 against faulty peers.
  */
-import { peerJoinedBytesMax } from '../base/limits.ts';
-import type { Entry, MemberId } from '../store/entry.ts';
-import { NO_MEMBER } from '../store/entry.ts';
-import { decodeMembership, isConfiguration } from '../store/membership.ts';
-import type { Append, AppendReply, Message, SnapshotHead } from './message.ts';
+import { peerReassembledBytesMax } from '../base/limits.ts';
+import { type Entry, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+import { decodeMembership, isConfiguration } from '../storage/format/membership.ts';
+import type { Append, AppendReply, Message, SnapshotHeader } from './message.ts';
 
 /** Upper limit for terms, indexes, rounds and contexts: far below the point where adding one loses precision. */
 const numberMax = 2 ** 52;
 
-/** Why `message` is refused by member `self`, or undefined if it is sound. */
+/** Returns the reason why member `self` must drop `message`, or undefined if it is valid. */
 export function validateMessage(message: Message, self: MemberId): string | undefined {
-  const envelope = refuseEnvelope(message, self);
-  if (envelope !== undefined) return envelope;
+  const envelopeError = validateEnvelope(message, self);
+  if (envelopeError !== undefined) return envelopeError;
   switch (message.type) {
     case 'preVote':
     case 'vote':
-      if (message.type === 'vote' && !isBoolean(message.transfer)) return 'transfer is no boolean';
-      return refusePosition(message.lastIndex, message.lastTerm, message.term - 1, 'last');
+      if (message.type === 'vote' && !isBoolean(message.transfer)) return 'transfer is not a boolean';
+      return validatePosition(message.lastIndex, message.lastTerm, message.term - 1, 'last');
     case 'preVoteReply':
     case 'voteReply':
-      return isBoolean(message.granted) ? undefined : 'granted is no boolean';
+      return isBoolean(message.granted) ? undefined : 'granted is not a boolean';
     case 'append':
-      return refuseAppend(message);
+      return validateAppend(message);
     case 'appendReply':
-      return refuseAppendReply(message);
+      return validateAppendReply(message);
     case 'heartbeat':
-      return isNumber(message.commit) && isNumber(message.round) ? undefined : 'commit or round is no number';
+      return isNumber(message.commit) && isNumber(message.round) ? undefined : 'commit or round is not a number';
     case 'heartbeatReply':
       return isNumber(message.round) && isBoolean(message.needsSnapshot) ? undefined : 'a malformed heartbeat reply';
     case 'timeoutNow':
       return undefined;
     case 'roundRequest':
-      return isNumber(message.boot) && isNumber(message.context) ? undefined : 'boot or context is no number';
+      return isNumber(message.boot) && isNumber(message.context) ? undefined : 'boot or context is not a number';
     case 'roundReply':
       return [message.boot, message.context, message.index].every(isNumber) ? undefined : 'a malformed round reply';
     default:
@@ -43,50 +41,51 @@ export function validateMessage(message: Message, self: MemberId): string | unde
   }
 }
 
-/** Why the head of a snapshot stream is refused, or undefined if it is sound. */
-export function validateSnapshotHead(head: SnapshotHead, self: MemberId): string | undefined {
-  const envelope = refuseEnvelope(head, self);
-  if (envelope !== undefined) return envelope;
-  const { index, term } = head.meta;
+/** Returns the reason why a snapshot header is invalid, or undefined if it is valid. */
+export function validateSnapshotHeader(header: SnapshotHeader, self: MemberId): string | undefined {
+  const envelopeError = validateEnvelope(header, self);
+  if (envelopeError !== undefined) return envelopeError;
+  const { index, term } = header.meta;
   if (!isNumber(index) || index === 0) return 'a snapshot without an index';
-  if (!isNumber(term) || term === 0 || term > head.term) return "a snapshot's term is 0 or beyond its sender's";
-  return isConfiguration(head.meta.configuration) ? undefined : 'a snapshot with an impossible configuration';
+  if (!isNumber(term) || term === 0 || term > header.term) return "a snapshot's term is 0 or beyond its sender's";
+  return isConfiguration(header.meta.configuration) ? undefined : 'a snapshot with an impossible configuration';
 }
 
 /** A sender outside our configuration passes: it may know a newer one. The handshake keeps other clusters out. */
-function refuseEnvelope(
+function validateEnvelope(
   { from, to, term }: { readonly from: MemberId; readonly to: MemberId; readonly term: number },
   self: MemberId,
 ): string | undefined {
   if (to !== self) return 'addressed to another member';
-  if (from === self || from === NO_MEMBER) return 'a sender that cannot be';
-  return isNumber(term) && term >= 1 ? undefined : 'a term that cannot be';
+  if (from === self || from === NO_MEMBER) return 'an invalid sender';
+  return isNumber(term) && term >= 1 ? undefined : 'an invalid term';
 }
 
-function refuseAppend(message: Append): string | undefined {
+function validateAppend(message: Append): string | undefined {
   const { prevIndex, prevTerm, entries, commit, round, term } = message;
-  const position = refusePosition(prevIndex, prevTerm, term, 'previous');
-  if (position !== undefined) return position;
-  if (!isNumber(commit) || !isNumber(round)) return 'commit or round is no number';
-  if (!Array.isArray(entries)) return 'entries are no list';
+  const positionError = validatePosition(prevIndex, prevTerm, term, 'previous');
+  if (positionError !== undefined) return positionError;
+  if (!isNumber(commit) || !isNumber(round)) return 'commit or round is not a number';
+  if (!Array.isArray(entries)) return 'entries are not a list';
   let bytes = 0;
   let lastTerm = Math.max(prevTerm, 1);
   for (let i = 0; i < entries.length; i++) {
     const entry = entries[i] as Entry;
-    if (typeof entry !== 'object' || entry === null) return 'an entry that is none';
+    if (typeof entry !== 'object' || entry === null) return 'an entry is not an object';
     if (entry.index !== prevIndex + 1 + i) return 'a gap in the entries';
-    if (!isNumber(entry.term) || entry.term < lastTerm || entry.term > term) return 'terms fall, or pass the sender';
+    if (!isNumber(entry.term) || entry.term < lastTerm || entry.term > term)
+      return 'entry terms decrease or exceed the term of the sender';
     if (!(entry.payload instanceof Uint8Array)) return 'an entry without payload';
-    const content = refuseContent(entry);
-    if (content !== undefined) return content;
+    const payloadError = validatePayload(entry);
+    if (payloadError !== undefined) return payloadError;
     lastTerm = entry.term;
     bytes += entry.payload.length;
   }
-  if (!isNumber(prevIndex + entries.length)) return 'an index that cannot be';
-  return bytes <= peerJoinedBytesMax ? undefined : 'more payload than one message may carry';
+  if (!isNumber(prevIndex + entries.length)) return 'an invalid index';
+  return bytes <= peerReassembledBytesMax ? undefined : 'more payload than one message may carry';
 }
 
-function refuseContent({ kind, payload }: Entry): string | undefined {
+function validatePayload({ kind, payload }: Entry): string | undefined {
   switch (kind) {
     case 'empty':
       return payload.length === 0 ? undefined : 'an empty entry with content';
@@ -99,20 +98,20 @@ function refuseContent({ kind, payload }: Entry): string | undefined {
   }
 }
 
-function refuseAppendReply(message: AppendReply): string | undefined {
+function validateAppendReply(message: AppendReply): string | undefined {
   const { match, hintIndex, hintTerm, round, term } = message;
-  if (![match, hintIndex, hintTerm, round].every(isNumber)) return 'an append reply with what is no number';
+  if (![match, hintIndex, hintTerm, round].every(isNumber)) return 'an append reply with an invalid number';
   if (!isBoolean(message.accepted) || !isBoolean(message.needsSnapshot))
-    return 'an append reply with what is no boolean';
+    return 'an append reply with an invalid boolean';
   if (message.accepted) return undefined;
-  return hintIndex <= match && hintTerm <= term ? undefined : 'a hint beyond what was refused';
+  return hintIndex <= match && hintTerm <= term ? undefined : 'a hint beyond the rejected entry';
 }
 
 /** Checks a position in a log: index 0 has term 0, every other a term from 1 to `termMax`. */
-function refusePosition(index: number, term: number, termMax: number, what: string): string | undefined {
-  if (!isNumber(index) || !isNumber(term)) return `the ${what} index or term is no number`;
-  if ((index === 0) !== (term === 0)) return `the ${what} index and term do not belong together`;
-  return term <= termMax ? undefined : `the ${what} term is beyond the sender's`;
+function validatePosition(index: number, term: number, termMax: number, label: string): string | undefined {
+  if (!isNumber(index) || !isNumber(term)) return `the ${label} index or term is not a number`;
+  if ((index === 0) !== (term === 0)) return `the ${label} index and term do not belong together`;
+  return term <= termMax ? undefined : `the ${label} term is beyond the sender's`;
 }
 
 function isNumber(value: unknown): boolean {

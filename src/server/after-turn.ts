@@ -1,29 +1,29 @@
 /**
- * Tells waiters after the node's turn what it has answered within it, in order: they read the state and queue input, and a turn is no place
- * for either. One microtask serves all of a turn.
+ * Defers the results that the node produces during a turn until the turn ends, and delivers them in order in one microtask. Waiters read
+ * the state and enqueue input, which is not allowed during a turn.
  */
-import type { Waiter } from '../wire/waiter.ts';
+import type { Waiter } from '../api/wire/waiter.ts';
 
-const now = Promise.resolve();
+const resolved = Promise.resolve();
 
 export class AfterTurn {
   #waiters: Waiter<unknown>[] = [];
   #values: unknown[] = [];
 
-  tell<T>(waiter: Waiter<T>, value: T): void {
+  resolve<T>(waiter: Waiter<T>, value: T): void {
     this.#values.push(value);
-    if (this.#waiters.push(waiter) === 1) void now.then(this.#tellAll);
+    if (this.#waiters.push(waiter) === 1) void resolved.then(this.#flush);
   }
 
-  fail(waiter: Waiter<never>, error: unknown): void {
-    this.tell({ done: () => waiter.failed(error), failed: () => undefined }, undefined);
+  reject(waiter: Waiter<never>, error: unknown): void {
+    this.resolve({ done: () => waiter.failed(error), failed: () => undefined }, undefined);
   }
 
-  readonly #tellAll = (): void => {
+  readonly #flush = (): void => {
     const waiters = this.#waiters;
     const values = this.#values;
     this.#waiters = [];
     this.#values = [];
-    for (let at = 0; at < waiters.length; at++) waiters[at]?.done(values[at]);
+    for (let i = 0; i < waiters.length; i++) waiters[i]?.done(values[i]);
   };
 }

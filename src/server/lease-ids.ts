@@ -1,9 +1,9 @@
-/** Ids for leases whose clients name none. */
-import type { LeaseId } from '../state/command.ts';
-import type { MemberId } from '../store/entry.ts';
+/** Generates lease IDs for grants that do not specify one. */
+import type { LeaseId } from '../state/commands/command.ts';
+import type { MemberId } from '../storage/format/entry.ts';
 
 /** Positive int64s, unique across members (etcd's idutil): 15 bits of the member's id, then 48 bits that start at random and count up. */
-export class LeaseIds {
+export class LeaseIdGenerator {
   readonly #prefix: bigint;
   #next: bigint;
 

@@ -1,61 +1,63 @@
-/** Runs one member, from its configuration to its exit code. Owns the order of the start, the wiring, and the exit. */
+/**
+ * Runs a member from its configuration to its exit code. The startup sequence is here; `RunningMember` takes over once the state is loaded.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { bootMember } from '../disk/boot.ts';
-import { createMember } from '../disk/data-dir.ts';
-import { DataDirError } from '../disk/data-dir-error.ts';
-import { dataPaths } from '../disk/data-paths.ts';
-import { fsLogDisk } from '../disk/fs-log-disk.ts';
-import { lockDataDir } from '../disk/lock.ts';
-import { noteForced } from '../disk/new-cluster.ts';
-import { residentOf } from '../disk/resident.ts';
-import type { MemberConfig } from '../ops/config.ts';
-import { endAtOnce } from '../ops/end-process.ts';
-import type { Log } from '../ops/log.ts';
-import { RecentLines } from '../ops/recent-lines.ts';
+import type { MemberConfig } from '../ops/config/config.ts';
+import { exitImmediately } from '../ops/exit.ts';
+import type { Logger } from '../ops/log/logger.ts';
+import { RecentLines } from '../ops/log/recent-lines.ts';
 import { setMemoryFlags } from '../ops/v8-flags.ts';
-import { emptyLog, initialLog } from '../raft/membership.ts';
-import { encodeMembership } from '../store/membership.ts';
-import { TlsMistake } from '../tls/settings.ts';
-import { type Doors, openDoors } from './doors.ts';
-import { firstMembers } from './first-members.ts';
-import { forceNewCluster } from './forcing.ts';
-import { refuseTooLarge, threadsFor } from './image-weight.ts';
-import { joiningOf } from './joining.ts';
+import { emptyLog, initialLog } from '../raft/confchange/bootstrap.ts';
+import { bootMember } from '../storage/boot.ts';
+import { DataDirError } from '../storage/datadir/error.ts';
+import { inspectDataDir } from '../storage/datadir/inspect.ts';
+import { lockDataDir } from '../storage/datadir/lock.ts';
+import { createMember } from '../storage/datadir/member.ts';
+import { dataPaths } from '../storage/datadir/paths.ts';
+import { recordForced } from '../storage/force-new-cluster.ts';
+import { encodeMembership } from '../storage/format/membership.ts';
+import { fsWalProvider } from '../storage/wal/fs-wal.ts';
+import { TlsConfigError } from '../transport/tls/settings.ts';
+import { forceNewCluster } from './bootstrap/force-new-cluster.ts';
+import { resolveInitialCluster } from './bootstrap/initial-cluster.ts';
+import { joinCluster } from './bootstrap/join.ts';
 import {
-  type Beginning,
-  beginningOf,
-  checkBeginning,
-  checkStanding,
-  disagreements,
-  knownOf,
-  type Returning,
-} from './membership.ts';
-import { openPeers } from './peer-port.ts';
-import { checkClientPorts, checkPeerPorts } from './port-check.ts';
-import { loadTypes, prepareDuringLongStart, prepareMessages } from './preparing.ts';
-import { RunningMember, type RunningMemberParts } from './running-member.ts';
-import { StartFailure } from './start-failure.ts';
+  checkBootstrapFlags,
+  checkCanParticipate,
+  flagConflictWarnings,
+  foundingMember,
+  type NewMember,
+  type RestartingMember,
+  restartingMember,
+} from './bootstrap/membership.ts';
+import { checkFitsInMemory, loaderThreadCount } from './bootstrap/memory-estimate.ts';
+import { loadCredentials, type ServerCredentials } from './network/credentials.ts';
+import { checkClientPorts, checkPeerPorts } from './network/listen.ts';
+import { openPeerPort } from './network/peer-port.ts';
+import { RunningMember, type RunningMemberDeps } from './running-member.ts';
+import { StartupError } from './startup-error.ts';
+import { loadTypes, warmUpCodecs, warmUpDuringStartup } from './warm-up.ts';
 
-/** Time limit for the current step of the start after a request to stop. */
+/** Time that the current startup step may still take after a shutdown request. */
 const startGraceMs = 4_000;
 
-/** Runs until `stop` or a fatal error. Resolves with the process's exit code; never rejects. `ready`: see `RunningMember`. */
+/** Runs until `stop` or a fatal error, and resolves with the exit code. Never rejects. Calls `ready` once the member serves clients. */
 export async function runMember(
   config: MemberConfig,
-  given: Log,
+  baseLog: Logger,
   stop: AbortSignal,
   ready: () => void = () => undefined,
 ): Promise<number> {
   const recent = new RecentLines();
-  const log = recent.noting(given);
+  const log = recent.wrap(baseLog);
   try {
     return await run({ config, log, recent, ready }, stop);
   } catch (error) {
     if (stop.aborted && error === stop.reason) {
-      log.info('stopped before it had started');
+      log.info('stopped before startup completed');
       return 0;
     }
-    const expected = error instanceof StartFailure || error instanceof DataDirError || error instanceof TlsMistake;
+    const expected = error instanceof StartupError || error instanceof DataDirError || error instanceof TlsConfigError;
     process.stderr.write(
       `leasehold: ${expected ? error.message : error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`,
     );
@@ -63,48 +65,49 @@ export async function runMember(
   }
 }
 
-type Given = Pick<RunningMemberParts, 'config' | 'log' | 'recent' | 'ready'>;
+type RunOptions = Pick<RunningMemberDeps, 'config' | 'log' | 'recent' | 'ready'>;
 
-async function run(given: Given, stop: AbortSignal): Promise<number> {
-  const doors = await openDoors(given.config, given.log.part('tls'));
+async function run(options: RunOptions, stop: AbortSignal): Promise<number> {
+  const credentials = await loadCredentials(options.config, options.log.child('tls'));
   try {
-    return await runBehind(doors, given, stop);
+    return await startAndServe(credentials, options, stop);
   } finally {
-    doors.close();
+    credentials.close();
   }
 }
 
-async function runBehind(doors: Doors, given: Given, stop: AbortSignal): Promise<number> {
-  const { config, log } = given;
+async function startAndServe(credentials: ServerCredentials, options: RunOptions, stop: AbortSignal): Promise<number> {
+  const { config, log } = options;
   const started = new AbortController();
-  stop.addEventListener('abort', () => endInTime(log, started.signal));
+  stop.addEventListener('abort', () => exitAfterGracePeriod(log, started.signal));
   const paths = dataPaths(config.dataDir);
-  // 1. Identity. For an empty directory the flags decide it, and a mistake in them ends the start before anything is opened or made.
-  const resident = await forceNewCluster(config, await residentOf(paths), log);
-  const known = resident === undefined ? await begin(config, doors, log, stop) : knownOf(config, resident);
-  // Node compiles its modules for sockets at their first use: the steps that follow get a turn each.
+  // 1. Determine the identity. With an empty directory, invalid flags fail here, before anything is opened or created.
+  const stored = await forceNewCluster(config, await inspectDataDir(paths), log);
+  const self =
+    stored === undefined ? await bootstrap(config, credentials, log, stop) : restartingMember(config, stored);
+  // Node compiles its socket modules on first use, so yield between the following steps.
   await nextTurn();
-  // 2. Ports before files: a port in use must leave nothing behind.
-  const peerPort = await openPeers(config, known, doors.members, log.part('peer'));
+  // 2. Check ports before creating files, so that a port conflict leaves nothing behind.
+  const peerPort = await openPeerPort(config, self, credentials.peerAcceptor, log.child('peer'));
   try {
     await checkClientPorts(config);
     await nextTurn();
     stop.throwIfAborted();
-    // 3. An empty directory asks the other members first. A member that they know must not return without its data, nor leave a trace.
-    if (known.fresh && known.joins !== true) await peerPort.askBeforeFirstStart(known.membership, stop);
+    // 3. With an empty directory, query the peers first. A member that they know must not return without its data, or create any.
+    if (self.fresh && self.joins !== true) await peerPort.confirmBootstrap(self.membership, stop);
     // 4. Lock the directory.
     const lock = await lockDataDir(paths);
     try {
       stop.throwIfAborted();
-      if (known.fresh) {
-        const { membership } = known;
-        const initial = known.joins === true ? emptyLog : initialLog(encodeMembership(membership));
-        await createMember(paths, { identity: known, membership, initial });
+      if (self.fresh) {
+        const { membership } = self;
+        const initial = self.joins === true ? emptyLog : initialLog(encodeMembership(membership));
+        await createMember(paths, { identity: self, membership, initial });
       }
-      await noteForced(paths, config.forceNewCluster);
+      await recordForced(paths, config.forceNewCluster);
       stop.throwIfAborted();
-      // 5. Identity, boot counter, image, log.
-      const member = await bootedMember({ ...given, peerPort, doors }, known, stop);
+      // 5. Load the identity, boot counter, backend and WAL.
+      const member = await loadMember({ ...options, peerPort, credentials }, self, stop);
       started.abort();
       return await member.run(stop);
     } finally {
@@ -115,62 +118,67 @@ async function runBehind(doors: Doors, given: Given, stop: AbortSignal): Promise
   }
 }
 
-/** A function of its own, as a variable of one that still waits would keep the loaded state in memory. */
-async function bootedMember(
-  parts: Omit<RunningMemberParts, 'booted'>,
-  known: Beginning | Returning,
+/** This is a separate function so that no variable of a suspended async function retains the loaded state. */
+async function loadMember(
+  options: Omit<RunningMemberDeps, 'booted'>,
+  self: NewMember | RestartingMember,
   stop: AbortSignal,
 ): Promise<RunningMember> {
-  const { config, log } = parts;
+  const { config, log } = options;
   const paths = dataPaths(config.dataDir);
   let member: RunningMember | undefined;
-  const logs = fsLogDisk({ onSpaceLow: () => void member?.space.measure() });
+  const logs = fsWalProvider({ onSpaceLow: () => void member?.space.measure() });
   const notice = (line: string, urgent = false): void => log[urgent ? 'error' : 'warn'](line);
-  void prepareDuringLongStart(stop);
+  void warmUpDuringStartup(stop);
   const booted = await bootMember(paths, {
-    initial: known.membership,
+    initial: self.membership,
     logs,
-    weigh: refuseTooLarge,
-    threadsFor,
+    checkMemory: checkFitsInMemory,
+    threadsFor: loaderThreadCount,
     notice,
   });
   await loadTypes(stop);
-  // To make the member takes a long turn by itself.
+  // Yield first, because constructing the member is slow.
   await nextTurn();
   if (stop.aborted) {
-    await booted.disks.close();
+    await booted.storage.close();
     stop.throwIfAborted();
   }
   setMemoryFlags();
-  checkStanding(paths.root, booted);
-  if (!known.fresh || known.joins !== true) for (const line of disagreements(config, booted)) log.warn(line);
+  checkCanParticipate(paths.root, booted);
+  if (!self.fresh || self.joins !== true) for (const line of flagConflictWarnings(config, booted)) log.warn(line);
   const ready = (): void => {
-    parts.ready();
-    void prepareMessages(stop);
+    options.ready();
+    void warmUpCodecs(stop);
   };
   const { machine, entries, ...rest } = booted;
-  member = new RunningMember({ ...parts, booted: rest, ready }, { machine, entries });
+  member = new RunningMember({ ...options, booted: rest, ready }, { machine, entries });
   return member;
 }
 
 /** Discovery announces this member, so ports are checked first. */
-async function begin(config: MemberConfig, doors: Doors, log: Log, stop: AbortSignal): Promise<Beginning> {
-  checkBeginning(config);
+async function bootstrap(
+  config: MemberConfig,
+  credentials: ServerCredentials,
+  log: Logger,
+  stop: AbortSignal,
+): Promise<NewMember> {
+  checkBootstrapFlags(config);
   if (config.discovery !== undefined) {
     await checkPeerPorts(config);
     await checkClientPorts(config);
   }
-  if (config.initialClusterState === 'existing') return joiningOf(config, doors.members, log, stop);
-  return beginningOf(await firstMembers(config, log, stop));
+  if (config.initialClusterState === 'existing') return joinCluster(config, credentials.peerAcceptor, log, stop);
+  return foundingMember(await resolveInitialCluster(config, log, stop));
 }
 
-/** Each step of the start may be interrupted anywhere, as by power loss; slow ones are. */
-function endInTime(log: Log, started: AbortSignal): void {
+/** Exits if startup outlasts the grace period. This is safe, because every startup step tolerates a crash. */
+function exitAfterGracePeriod(log: Logger, started: AbortSignal): void {
   if (started.aborted) return;
-  const cut = setTimeout(() => {
-    log.info('stopped while it was starting');
-    endAtOnce(0, log);
+  const timer = setTimeout(() => {
+    log.info('stopped during a slow startup step');
+    exitImmediately(0, log);
   }, startGraceMs);
-  cut.unref();
-  started.addEventListener('abort', () => clearTimeout(cut));
+  timer.unref();
+  started.addEventListener('abort', () => clearTimeout(timer));
 }

@@ -1,114 +1,158 @@
 /**
- * A booted member: node, ports, client port, and its stop. An orderly stop hands leadership over, lets calls end, and exits with 0 within
- * five seconds. A failed disk or a bug exits at once, even during a stop, and the log replays.
- * An orderly stop begins only when the data directory needs no repair (S10).
+ * Wires a loaded member together (node, storage, peers and client listeners), runs it, and shuts it down. A graceful shutdown first waits
+ * for any repair of the data directory (S10). It then transfers leadership, drains requests and exits with code 0 within five seconds. A
+ * disk failure or a bug exits immediately, even during shutdown; the next start replays the WAL.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { BootedContent, BootedRest } from '../disk/boot.ts';
-import type { ClientPortOptions } from '../gateway/client-port.ts';
-import type { Input } from '../node/input.ts';
-import { tellMembers } from '../node/joining.ts';
-import { Node } from '../node/node.ts';
-import { observeAlarms } from '../ops/alarm-metrics.ts';
-import type { MemberConfig } from '../ops/config.ts';
-import { endAtOnce } from '../ops/end-process.ts';
-import type { Log } from '../ops/log.ts';
-import { Metrics } from '../ops/metrics.ts';
-import type { RecentLines } from '../ops/recent-lines.ts';
-import { SlowCalls } from '../ops/slow-calls.ts';
-import { Logins } from '../services/auth/logins.ts';
-import { ownReport } from '../services/look.ts';
-import { decodeMembership, listNumberOf } from '../store/membership.ts';
-import { readTurns } from '../wire/read-turns.ts';
-import { appliedNews } from './applied-news.ts';
-import { autoCompactor } from './auto-compactor.ts';
-import { CatchingUp } from './catching-up.ts';
-import { type Listening, listenersOf, openAll, prepareListeners } from './client-ports.ts';
-import { DiskIntegrity } from './disk-integrity.ts';
-import type { Doors } from './doors.ts';
-import { Ending } from './ending.ts';
-import { handOver } from './hand-over.ts';
-import { HealthLog } from './health-log.ts';
-import { hostPorts } from './host-ports.ts';
-import { untilAdded } from './joining.ts';
-import { LeaderNews } from './leader-news.ts';
-import { lostNews } from './lost-news.ts';
-import { MemberNews } from './member-news.ts';
-import { NodeMetrics } from './node-metrics.ts';
-import { nodeOptionsOf } from './node-options.ts';
-import { Pace } from './pace.ts';
-import type { PeerPort } from './peer-port.ts';
-import { publish } from './publishing.ts';
-import { bumpRevision } from './revision-bump.ts';
-import { ServedMember } from './served-member.ts';
-import { SpaceWatch } from './space-watch.ts';
-import { TurnLoop } from './turn-loop.ts';
-import { Upkeep } from './upkeep.ts';
 
-const leaderEveryMs = 100;
-const totalsEveryMs = 5_000;
+import { randomBytes } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Logins } from '../api/auth/logins.ts';
+import { encodeLocalReport } from '../api/cluster/look.ts';
+import type { ClientPortOptions } from '../api/gateway/client-port.ts';
+import { readScheduler } from '../api/wire/read-scheduler.ts';
+import { coldSteps } from '../base/steps.ts';
+import type { Input } from '../node/input.ts';
+import { readMembership } from '../node/join.ts';
+import { Node } from '../node/node.ts';
+import type { NodeOptions } from '../node/options.ts';
+import type { MemberConfig } from '../ops/config/config.ts';
+import { exitImmediately } from '../ops/exit.ts';
+import type { Logger } from '../ops/log/logger.ts';
+import type { RecentLines } from '../ops/log/recent-lines.ts';
+import { SlowRequestLog } from '../ops/log/slow-requests.ts';
+import { effectiveQuota } from '../ops/memory.ts';
+import { observeAlarms } from '../ops/metrics/alarms.ts';
+import { Metrics } from '../ops/metrics/metrics.ts';
+import type { AppliedCommand } from '../state/commands/outcome.ts';
+import type { BootResources, BootState } from '../storage/boot.ts';
+import { type Entry, NO_MEMBER } from '../storage/format/entry.ts';
+import { decodeMembership, membershipVersion } from '../storage/format/membership.ts';
+import { waitUntilAdded } from './bootstrap/join.ts';
+import { publish } from './bootstrap/publish.ts';
+import { bumpRevision } from './bootstrap/revision-bump.ts';
+import { CatchUpThrottle } from './catch-up-throttle.ts';
+import { createHostPorts } from './host-ports.ts';
+import { LocalMember } from './local-member.ts';
+import { createAutoCompactor } from './maintenance/auto-compaction.ts';
+import { BackendMaintenance } from './maintenance/backend.ts';
+import { DiskIntegrity } from './maintenance/disk-integrity.ts';
+import { MembershipTracker } from './membership-tracker.ts';
+import { HealthLog } from './monitoring/health-log.ts';
+import { LeaderLog } from './monitoring/leader-log.ts';
+import { createLostLeaseLog } from './monitoring/lost-lease-log.ts';
+import { NodeMetrics } from './monitoring/node-metrics.ts';
+import { SpaceMonitor } from './monitoring/space-monitor.ts';
+import { TurnMonitor } from './monitoring/turn-monitor.ts';
+import {
+  type ConfiguredListener,
+  createListeners,
+  openListeners,
+  prepareListeners,
+} from './network/client-listeners.ts';
+import type { ServerCredentials } from './network/credentials.ts';
+import type { PeerPort } from './network/peer-port.ts';
+import { ShutdownDeadline } from './shutdown-deadline.ts';
+import { TurnLoop } from './turn-loop.ts';
+
+const transferTimeoutMs = 2_000;
+
+/** Transfers leadership before shutdown. Returns true if this member is no longer the leader, or is the only voter. */
+export async function transferLeadership({ raft }: Node, member: LocalMember, log: Logger): Promise<boolean> {
+  if (raft.role !== 'leader' || raft.configuration.voters.length === 1) return true;
+  const context = { timeoutMs: transferTimeoutMs, signal: AbortSignal.timeout(transferTimeoutMs) };
+  const transferred = await member.moveLeader(NO_MEMBER, context);
+  log.info(transferred ? 'transferred leadership' : 'leadership transfer failed');
+  return transferred;
+}
+
+/** Lessor ticks in a Raft tick (a heartbeat interval): expiry is checked five times as often as heartbeats are sent. */
+const ticksPerRaftTick = 5;
+
+export function buildNodeOptions(
+  config: MemberConfig,
+  { identity, membership }: BootResources,
+  metrics: Metrics,
+): NodeOptions {
+  return {
+    member: identity.memberId,
+    boot: identity.boot,
+    isNew: identity.boot === 1 && membership.change === undefined,
+    tickMs: config.heartbeatMs / ticksPerRaftTick,
+    ticksPerRaftTick,
+    electionTicks: Math.round(config.electionMs / config.heartbeatMs),
+    learnersMax: config.learnersMax,
+    seed: randomBytes(8).readBigUInt64LE(),
+    quotaBytes: effectiveQuota(config.quotaBytes),
+    coldSteps,
+    observeLag: (lagMs) => metrics.leaseExpired(lagMs),
+    observeMargin: (remainingMs, grantedMs) => metrics.keepAliveMargin(remainingMs, grantedMs),
+  };
+}
+
+const leaderPollMs = 100;
+const totalsIntervalMs = 5_000;
 const drainMsMax = 1_000;
 
-export interface RunningMemberParts {
+export interface RunningMemberDeps {
   readonly config: MemberConfig;
-  readonly booted: BootedRest;
+  readonly booted: BootResources;
   readonly peerPort: PeerPort;
-  readonly doors: Doors;
-  readonly log: Log;
+  readonly credentials: ServerCredentials;
+  readonly log: Logger;
   readonly recent: RecentLines;
-  /** Called once, when the member is published and serves. */
+  /** Called once, when the member has published its attributes and serves clients. */
   readonly ready: () => void;
 }
 
 export class RunningMember {
-  readonly space: SpaceWatch;
-  readonly #parts: RunningMemberParts;
+  readonly space: SpaceMonitor;
+  readonly #deps: RunningMemberDeps;
   readonly #loop: TurnLoop;
   readonly #node: Node;
   readonly #nodeMetrics: NodeMetrics;
-  readonly #member: ServedMember;
-  readonly #memberNews: MemberNews;
+  readonly #member: LocalMember;
+  readonly #membershipTracker: MembershipTracker;
   readonly #integrity: DiskIntegrity;
   readonly #logins: Logins;
   readonly #portOptions: ClientPortOptions;
-  readonly #listeners: Listening[] = [];
+  readonly #listeners: ConfiguredListener[] = [];
   readonly #timers: NodeJS.Timeout[] = [];
-  #end: (code: number) => void = () => undefined;
-  readonly #ended: Promise<number>;
+  #resolveExitCode: (code: number) => void = () => undefined;
+  readonly #exitCode: Promise<number>;
   #stopping = false;
 
-  constructor(parts: RunningMemberParts, { machine, entries }: BootedContent) {
-    this.#parts = parts;
-    const { config, booted, peerPort, log } = parts;
+  constructor(deps: RunningMemberDeps, { machine, entries }: BootState) {
+    this.#deps = deps;
+    const { config, booted, peerPort, log } = deps;
     const { clusterId, memberId } = booted.identity;
-    const slowCalls = new SlowCalls(config.slowCallMs, log.part('grpc'));
+    const slowCalls = new SlowRequestLog(config.slowCallMs, log.child('grpc'));
     const metrics = new Metrics({ processMetrics: true, slowCalls });
     const fatal = (error: Error): void => this.#fatal(error);
     const enqueue = (input: Input): void => this.#node.enqueue(input);
-    this.#ended = new Promise((resolve) => (this.#end = resolve));
-    const options = nodeOptionsOf(config, booted, metrics);
-    const catchingUp = new CatchingUp();
-    const pace = new Pace(config, log.part('pace'));
-    this.#loop = new TurnLoop(options.tickMs, fatal, (node, beganMs) => {
-      pace.turned(node.raft.role === 'leader', beganMs);
-      readTurns.rightOfWay.turned();
-      return catchingUp.restMs(node, beganMs);
+    this.#exitCode = new Promise((resolve) => (this.#resolveExitCode = resolve));
+    const options = buildNodeOptions(config, booted, metrics);
+    const catchUp = new CatchUpThrottle();
+    const turnMonitor = new TurnMonitor(config, log.child('pace'));
+    this.#loop = new TurnLoop(options.tickMs, fatal, (node, startMs) => {
+      turnMonitor.recordTurn(node.raft.role === 'leader', startMs);
+      readScheduler.priority.afterTurn();
+      return catchUp.pauseMs(node, startMs);
     });
-    const { disks, knownBoots, hardState, base, needsSnapshot } = booted;
+    const { storage, knownBoots, hardState, base, needsSnapshot } = booted;
     const { configuration } = booted.membership;
-    this.#memberNews = new MemberNews(booted.membership, disks, log);
+    this.#membershipTracker = new MembershipTracker(booted.membership, storage, log);
     this.#node = new Node(
-      { ...options, observe: appliedNews(metrics, this.#memberNews, log) },
+      { ...options, observe: createApplyObserver(metrics, this.#membershipTracker, log) },
       {
         machine,
         raft: { hardState, base, entries, configuration, applied: machine.appliedIndex, needsSnapshot },
       },
-      hostPorts({
+      createHostPorts({
         self: memberId,
-        disks,
+        disks: storage,
         peers: peerPort.peers,
         metrics,
-        log: log.part('peer'),
+        log: log.child('peer'),
         enqueue,
         fatal,
         repair: booted.repair,
@@ -116,24 +160,24 @@ export class RunningMember {
         measureSpace: () => void this.space.measure(),
       }),
     );
-    this.space = new SpaceWatch({ disks, log: log.part('space'), node: this.#node, config });
+    this.space = new SpaceMonitor({ disks: storage, log: log.child('space'), node: this.#node, config });
     this.#integrity = new DiskIntegrity({
       booted,
       node: this.#node,
       peers: peerPort.peers,
-      log: log.part('disk'),
+      log: log.child('disk'),
       scrubIntervalMs: config.scrubIntervalMs,
     });
-    metrics.disk.observeIntegrity(() => this.#integrity.figures());
-    this.#nodeMetrics = new NodeMetrics(this.#node, pace, () => this.space.figures());
-    this.#every(totalsEveryMs, () => metrics.noteTotals());
+    metrics.disk.observeIntegrity(() => this.#integrity.stats());
+    this.#nodeMetrics = new NodeMetrics(this.#node, turnMonitor, () => this.space.stats());
+    this.#every(totalsIntervalMs, () => metrics.sampleTotals());
     metrics.observeNode(() => this.#nodeMetrics.read());
     observeAlarms(metrics.registry, memberId, () => this.#member.status().alarms);
-    metrics.health.figures = () => this.#nodeMetrics.readHealth();
-    metrics.access.observeCertificates(() => parts.doors.endsMs());
+    metrics.health.stats = () => this.#nodeMetrics.readHealth();
+    metrics.access.observeCertificates(() => deps.credentials.expiryTimesMs());
     metrics.peers.observe(memberId, () => peerPort.peers.counters());
     peerPort.peers.onRoundTrip = (member, ms) => metrics.peers.roundTrip(member, ms);
-    this.#member = new ServedMember(this.#node, {
+    this.#member = new LocalMember(this.#node, {
       name: config.name,
       clusterId,
       maxTxnOps: config.txnOpsMax,
@@ -141,22 +185,25 @@ export class RunningMember {
       electionTimeoutMs: config.electionMs,
       requestTimeoutMs: config.requestTimeoutMs,
       diskDamage: () => this.#integrity.repair.status,
-      upkeep: new Upkeep(this.#node, { ...booted, integrity: this.#integrity }, log.part('image'), (work) =>
-        metrics.disk.defragmenting(work),
+      maintenance: new BackendMaintenance(
+        this.#node,
+        { ...booted, integrity: this.#integrity },
+        log.child('image'),
+        (work) => metrics.disk.defragmenting(work),
       ),
       onUnavailable: () => this.#nodeMetrics.proposalsFailed++,
-      recentLines: () => parts.recent.lines,
-      reportOf: (id) => peerPort.peers.look(id),
+      recentLines: () => deps.recent.lines,
+      reportOf: (id) => peerPort.peers.fetchStatus(id),
     });
-    readTurns.rightOfWay.callsWait = () => this.#node.callsWait;
-    this.#every(200, lostNews(this.#member, log.part('lease')));
+    readScheduler.priority.hasPendingRequests = () => this.#node.hasPendingRequests;
+    this.#every(200, createLostLeaseLog(this.#member, log.child('lease')));
     const onBug = (error: unknown): void => this.#fatal(error instanceof Error ? error : new Error(String(error)));
-    this.#logins = new Logins(this.#member, { ...config, tokenKeys: parts.doors.tokenKeys });
+    this.#logins = new Logins(this.#member, { ...config, tokenKeys: deps.credentials.tokenKeys });
     this.#every(this.#logins.syncIntervalMs, () => void this.#logins.syncTokenActivity());
     this.#portOptions = {
       member: this.#member,
       metrics,
-      log: log.part('client'),
+      log: log.child('client'),
       onBug,
       streamsPerConnection: config.streamsMax,
       progressIntervalMs: config.watchProgressMs,
@@ -165,20 +212,25 @@ export class RunningMember {
     peerPort.start(
       { ...booted, machine },
       {
-        disks,
+        disks: storage,
         knownBoots,
         fresh: () => options.isNew === true && this.#node.raft.commit <= 1,
-        membersForJoiner: () => new Promise((resolve) => tellMembers(this.#node, config.electionMs, resolve)),
+        membersForJoiner: () => new Promise((resolve) => readMembership(this.#node, config.electionMs, resolve)),
         listNumber: () =>
-          Math.max(listNumberOf(decodeMembership(this.#node.machine.configuration)), listNumberOf(booted.membership)),
-        report: () => ownReport(this.#member, metrics, this.#logins.tokenActivity(), this.#integrity.reportErrors),
-        removed: () => {
-          if (!this.#stopping) log.warn(`this member was removed from its cluster; its data stay in ${config.dataDir}`);
+          Math.max(
+            membershipVersion(decodeMembership(this.#node.machine.configuration)),
+            membershipVersion(booted.membership),
+          ),
+        report: () =>
+          encodeLocalReport(this.#member, metrics, this.#logins.tokenActivity(), this.#integrity.reportErrors),
+        onRemoved: () => {
+          if (!this.#stopping)
+            log.warn(`this member was removed from its cluster; its data remains in ${config.dataDir}`);
           this.#member.isRemoved = true;
           this.#beginStop();
         },
         enqueue: (input) => {
-          catchingUp.heard(input);
+          catchUp.observe(input);
           enqueue(input);
         },
         fatal,
@@ -186,42 +238,42 @@ export class RunningMember {
     );
   }
 
-  /** Serves until `signal` tells it to stop. Resolves with the exit code. */
+  /** Serves until `signal` is aborted. Resolves with the exit code. */
   async run(signal: AbortSignal): Promise<number> {
     const stop = (): void => this.#beginStop();
     this.#loop.start(this.#node);
     try {
-      const { config, log, peerPort, booted, doors } = this.#parts;
-      // Code that runs for the first time is slow, and the first measurement has V8 collect what a load has left: each gets a turn.
+      const { config, log, peerPort, booted, credentials } = this.#deps;
+      // Yield between these steps: cold code is slow, and the first measurement collects the garbage left by the load.
       await prepareListeners(this.#portOptions);
-      this.#listeners.push(...listenersOf(config, this.#portOptions, doors.clients));
+      this.#listeners.push(...createListeners(config, this.#portOptions, credentials.clientAcceptor));
       await nextTurn();
       await this.space.measure();
-      this.#hurryIfAlone();
+      this.#campaignIfSingleVoter();
       this.#integrity.scrubber.start();
-      this.#every(this.space.everyMs, () => void this.space.measure());
-      const news = new LeaderNews(this.#node.raft, this.#nodeMetrics, log, this.#memberNews, peerPort.peers);
-      const healthLog = new HealthLog(log.part('health'), this.#member);
-      this.#every(leaderEveryMs, () => {
-        news.look();
+      this.#every(this.space.intervalMs, () => void this.space.measure());
+      const leaderLog = new LeaderLog(this.#node.raft, this.#nodeMetrics, log, this.#membershipTracker, peerPort.peers);
+      const healthLog = new HealthLog(log.child('health'), this.#member);
+      this.#every(leaderPollMs, () => {
+        leaderLog.poll();
         healthLog.update(performance.now());
       });
       const isStopping = (): boolean => signal.aborted || this.#stopping;
-      await untilAdded(booted, this.#node, isStopping);
+      await waitUntilAdded(booted, this.#node, isStopping);
       await bumpRevision(config, this.#member, log, isStopping);
       if (signal.aborted) stop();
-      if (this.#stopping) return await this.#ended;
+      if (this.#stopping) return await this.#exitCode;
       const clientUrls = await this.#listen();
       if (signal.aborted) stop();
       else signal.addEventListener('abort', stop);
-      const compactor = autoCompactor(config.autoCompaction, this.#member, log.part('compaction'), () =>
+      const compactor = createAutoCompactor(config.autoCompaction, this.#member, log.child('compaction'), () =>
         performance.now(),
       );
-      if (compactor !== undefined) this.#every(compactor.everyMs, () => void compactor.step());
-      const told = { ...config, advertiseClientUrls: clientUrls };
-      const publication = { config: told, self: this.#node.raft.id, member: this.#member, log };
-      void publish(publication, () => this.#stopping).then((known) => known && this.#ready());
-      return await this.#ended;
+      if (compactor !== undefined) this.#every(compactor.intervalMs, () => void compactor.step());
+      const advertisedConfig = { ...config, advertiseClientUrls: clientUrls };
+      const publication = { config: advertisedConfig, self: this.#node.raft.id, member: this.#member, log };
+      void publish(publication, () => this.#stopping).then((isPublished) => isPublished && this.#ready());
+      return await this.#exitCode;
     } finally {
       signal.removeEventListener('abort', stop);
       for (const timer of this.#timers) clearInterval(timer);
@@ -230,8 +282,8 @@ export class RunningMember {
     }
   }
 
-  /** The only voter elects itself at Raft's first tick, and has nobody to listen for until then. */
-  #hurryIfAlone(): void {
+  /** A single voter elects itself at the first Raft tick, so there is no reason to wait for that tick. */
+  #campaignIfSingleVoter(): void {
     const { raft, options } = this.#node;
     if (raft.configuration.voters.some((id) => id !== raft.id)) return;
     for (let ticks = 0; ticks < options.ticksPerRaftTick; ticks++) this.#node.enqueue({ type: 'tick' });
@@ -239,8 +291,8 @@ export class RunningMember {
 
   /** Returns the client URLs to advertise. */
   async #listen(): Promise<readonly string[]> {
-    const { config, log, booted } = this.#parts;
-    const clientUrls = await openAll(this.#listeners, config, log);
+    const { config, log, booted } = this.#deps;
+    const clientUrls = await openListeners(this.#listeners, config, log);
     const { boot, memberId, clusterId } = booted.identity;
     const { appliedIndex: applied } = this.#node.machine;
     log.info('started', { name: config.name, member: memberId, cluster: clusterId, boot, applied });
@@ -249,57 +301,84 @@ export class RunningMember {
 
   #ready(): void {
     this.#member.isPublished = true;
-    if (this.#parts.booted.foundDamage) void this.#parts.peerPort.peers.reportDiskDamage();
+    if (this.#deps.booted.foundDamage) void this.#deps.peerPort.peers.reportDiskDamage();
     void this.#logins.syncTokenActivity();
-    // etcd's words, which scripts wait for.
-    this.#parts.log.info('ready to serve client requests');
-    this.#parts.ready();
+    // Scripts wait for this message of etcd.
+    this.#deps.log.info('ready to serve client requests');
+    this.#deps.ready();
   }
 
-  #every(periodMs: number, step: () => void): void {
-    this.#timers.push(setInterval(step, periodMs));
+  #every(periodMs: number, task: () => void): void {
+    this.#timers.push(setInterval(task, periodMs));
   }
 
-  /** Begins an orderly stop, once. */
+  /** Starts a graceful shutdown. Idempotent. */
   #beginStop(): void {
     if (this.#stopping) return;
     this.#stopping = true;
     this.#stop().then(
-      () => this.#end(0),
+      () => this.#resolveExitCode(0),
       (error: unknown) => {
-        this.#parts.log.error('stopping failed', { error });
-        this.#end(1);
+        this.#deps.log.error('stopping failed', { error });
+        this.#resolveExitCode(1);
       },
     );
   }
 
-  /** Hands leadership over first, then closes the listeners, then answers pending calls. */
+  /** Transfers leadership, closes the listeners, and then completes pending requests. */
   async #stop(): Promise<void> {
-    const { log, booted, peerPort } = this.#parts;
+    const { log, booted, peerPort } = this.#deps;
     log.info('stopping');
     await this.#integrity.untilSafeToStop(this.#member);
-    const ending = new Ending(log);
-    await ending.waitFor('another member to lead', handOver(this.#node, this.#member, log));
+    const deadline = new ShutdownDeadline(log);
+    await deadline.waitFor('the leadership transfer', transferLeadership(this.#node, this.#member, log));
     const drained = Promise.all(this.#listeners.map(({ listener }) => listener.close(drainMsMax)));
     await new Promise((resolve) => setTimeout(resolve, 20));
     this.#node.enqueue({ type: 'stop' });
-    await ending.waitFor('the calls of clients', drained);
+    await deadline.waitFor('client requests', drained);
     this.#listeners.length = 0;
     // The last requests and writes may have found damage.
-    if (booted.repair.damage !== undefined) await ending.withoutDeadline(this.#integrity.untilSafeToStop(this.#member));
+    if (booted.repair.damage !== undefined)
+      await deadline.withoutDeadline(this.#integrity.untilSafeToStop(this.#member));
     const idle = this.#integrity.stop();
     this.#loop.stop();
-    await ending.waitFor('the other members', peerPort.peers.close());
-    await ending.waitFor(
+    await deadline.waitFor('peer connections to close', peerPort.peers.close());
+    await deadline.waitFor(
       'the disk of --data-dir',
-      idle.then(() => booted.disks.close()),
+      idle.then(() => booted.storage.close()),
     );
     log.info('stopped');
   }
 
-  /** Exits at once, even during an orderly stop. No further ack is sent, so nothing unacknowledged counts as done (S4). */
+  /** Exits immediately, even during shutdown, so that nothing more is acknowledged (S4). */
   #fatal(error: Error): void {
-    this.#parts.log.fatal('stopping at once', { error, stack: error.stack });
-    endAtOnce(1, this.#parts.log, `leasehold: ${error.message}`);
+    this.#deps.log.fatal('exiting after a fatal error', { error, stack: error.stack });
+    exitImmediately(1, this.#deps.log, `leasehold: ${error.message}`);
   }
+}
+
+export function createApplyObserver(
+  metrics: Metrics,
+  membershipTracker: Pick<MembershipTracker, 'applied'>,
+  log: Logger,
+): (entry: Entry, commands: readonly AppliedCommand[]) => void {
+  return (entry, commands) => {
+    if (entry.kind === 'configuration') membershipTracker.applied(entry.payload);
+    for (const { command, outcome } of commands) {
+      if (!outcome.ok) continue;
+      metrics.etcd.applied(command.type, outcome.result);
+      if (command.type === 'checkpoint') metrics.leasesCheckpointed(command.leases.length);
+      if (command.type !== 'freeze' && command.type !== 'frozen') continue;
+      const hadEffect = outcome.result.type === 'done' && outcome.result.touched > 0;
+      if (hadEffect) logFreeze(command, log);
+    }
+  };
+}
+
+function logFreeze(command: AppliedCommand['command'], log: Logger): void {
+  if (command.type === 'frozen' && command.leftMs === 0) log.info('lease expiry resumed: the freeze timed out');
+  if (command.type !== 'freeze') return;
+  const { forMs, by, why } = command;
+  if (forMs === 0) log.info('lease expiry resumed: the freeze was lifted', { by });
+  else log.warn('lease expiry is suspended: the leases are frozen', { seconds: forMs / 1_000, by, why });
 }

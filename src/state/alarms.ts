@@ -1,28 +1,28 @@
 /**
- * The raised alarms, by member and kind, and the commands they refuse (etcd: alarm store, applierV3Capped, applierV3Corrupt). Replicated:
- * every member refuses the same, at apply. An alarm stays raised until it is disarmed, even if its cause is gone. The code that raises
- * alarms is elsewhere. Keeps S5, D1.
+ * The active alarms and the commands that they block (etcd: alarm store, applierV3Capped, applierV3Corrupt). Alarms are replicated, so
+ * every member rejects the same commands at apply time. An alarm stays active until it is disarmed, even if its cause is gone. Invariants:
+ * S5, D1.
  */
 import { unreachable } from '../base/assert.ts';
 import { alarmsMax } from '../base/limits.ts';
-import type { MemberId } from '../store/entry.ts';
-import type { RaisedAlarm } from './alarm-record.ts';
-import type { Alarm, AlarmKind, Command } from './command.ts';
-import { grows } from './growth.ts';
-import type { Unsealed } from './image-fields.ts';
-import { ImageQueue } from './image-queue.ts';
-import { alarmsRecord } from './image-records.ts';
-import { type Refused, refused } from './kv.ts';
-import type { DoneResult, Refusal } from './outcome.ts';
-import { isSumOf } from './recount.ts';
-import { isReadOnly } from './txn.ts';
+import type { MemberId } from '../storage/format/entry.ts';
+import type { Alarm, AlarmKind, Command } from './commands/command.ts';
+import type { DoneResult, RejectionReason } from './commands/outcome.ts';
+import { type Rejection, rejectWith } from './mvcc/kv-store.ts';
+import { isSumOf } from './mvcc/memory-check.ts';
+import { isReadOnly } from './mvcc/txn.ts';
+import { mayGrowState } from './quota.ts';
+import type { RaisedAlarm } from './schema/alarm-record.ts';
+import type { RawRecord } from './schema/fields.ts';
+import { alarmsRecord } from './schema/records.ts';
+import { WriteQueue } from './schema/write-queue.ts';
 
 export class Alarms {
   /** Ascending by member, then by kind. */
   #raised: readonly RaisedAlarm[] = [];
-  #recorded = false;
-  /** The single record of all alarms, for the image, and its sum. */
-  readonly records = new ImageQueue();
+  #hasRecord = false;
+  /** Pending backend writes. All alarms share one record. */
+  readonly records = new WriteQueue();
 
   /** Ascending by member, then by kind. */
   list(): readonly RaisedAlarm[] {
@@ -35,54 +35,53 @@ export class Alarms {
   }
 
   /** Whether this member has raised an alarm of this kind. */
-  hasOf(member: MemberId, kind: AlarmKind): boolean {
+  hasForMember(member: MemberId, kind: AlarmKind): boolean {
     return this.#raised.some((alarm) => alarm.member === member && alarm.kind === kind);
   }
 
   /** Raises or disarms an alarm; `touched` is 0 if nothing changed. */
-  apply({ action, member, kind }: Alarm): DoneResult | Refused {
-    const raised = this.hasOf(member, kind);
+  apply({ action, member, kind }: Alarm): DoneResult | Rejection {
+    const raised = this.hasForMember(member, kind);
     if (raised === (action === 'activate')) return { type: 'done', touched: 0 };
-    if (action === 'activate' && this.#raised.length >= alarmsMax) return refused('tooManyAlarms');
+    if (action === 'activate' && this.#raised.length >= alarmsMax) return rejectWith('tooManyAlarms');
     const others = this.#raised.filter((alarm) => alarm.member !== member || alarm.kind !== kind);
     this.#set(action === 'activate' ? [...others, { member, kind }] : others);
     return { type: 'done', touched: 1 };
   }
 
   /** Disarms the alarms of members that are not in `listed`. */
-  keep(listed: ReadonlySet<MemberId>): void {
-    const kept = this.#raised.filter(({ member }) => listed.has(member));
-    if (kept.length < this.#raised.length) this.#set(kept);
+  retain(listed: ReadonlySet<MemberId>): void {
+    const remaining = this.#raised.filter(({ member }) => listed.has(member));
+    if (remaining.length < this.#raised.length) this.#set(remaining);
   }
 
-  /** The reason for which a raised alarm refuses a command; `corrupt` takes precedence. */
-  refusalOf(command: Command): Refusal | undefined {
+  /** Returns the reason if an alarm blocks the command. `corrupt` takes precedence. */
+  checkCommand(command: Command): RejectionReason | undefined {
     if (this.#raised.length === 0) return undefined;
-    if (this.has('corrupt') && isFrozen(command)) return 'corrupt';
-    if (this.has('noSpace') && grows(command)) return 'noSpace';
+    if (this.has('corrupt') && isBlockedWhenCorrupt(command)) return 'corrupt';
+    if (this.has('noSpace') && mayGrowState(command)) return 'noSpace';
     return undefined;
   }
 
-  /** Whether the alarms match their sum. */
-  get isSound(): boolean {
+  /** Whether the alarms in memory still match their running digest. */
+  get matchesDigest(): boolean {
     return isSumOf(this.records.sum, this.allRecords());
   }
 
-  /** All current image records. */
-  allRecords(): Unsealed[] {
-    return this.#recorded ? [alarmsRecord(this.#raised)] : [];
+  allRecords(): RawRecord[] {
+    return this.#hasRecord ? [alarmsRecord(this.#raised)] : [];
   }
 
-  /** Restores the alarms from an image. */
+  /** Restores the alarms from the backend. */
   restore(raised: readonly RaisedAlarm[]): void {
     this.#raised = raised;
-    this.#recorded = true;
+    this.#hasRecord = true;
     this.records.addToSum(alarmsRecord(raised));
   }
 
   #set(raised: readonly RaisedAlarm[]): void {
-    if (this.#recorded) this.records.takeFromSum(alarmsRecord(this.#raised));
-    this.#recorded = true;
+    if (this.#hasRecord) this.records.subtractFromSum(alarmsRecord(this.#raised));
+    this.#hasRecord = true;
     this.#raised = [...raised].sort(compareAlarms);
     this.records.putRecord(alarmsRecord(this.#raised));
   }
@@ -95,10 +94,10 @@ function compareAlarms(a: RaisedAlarm, b: RaisedAlarm): number {
 }
 
 /**
- * Whether a CORRUPT alarm refuses the command. While members disagree, no key or lease changes, and nothing expires, as in etcd;
- * checkpoints are still recorded, and keep-alives answered.
+ * Whether a CORRUPT alarm blocks the command. As in etcd, keys and leases cannot change and nothing expires, but checkpoints and
+ * keep-alives continue.
  */
-function isFrozen(command: Command): boolean {
+function isBlockedWhenCorrupt(command: Command): boolean {
   switch (command.type) {
     case 'grant':
     case 'revoke':

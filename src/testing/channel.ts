@@ -1,8 +1,8 @@
 /**
- * A client's channel to one member without a socket. Connects on first use, reconnects after a loss, and pauses after a refusal. Calls
- * behave as over gRPC.
+ * An in-memory `Channel` to one member. It connects on first use, reconnects after a loss, and backs off after a refused connection. Calls
+ * behave as they do over gRPC.
  */
-import { grpcPingAnswerMsMax, grpcPingMs } from '../base/limits.ts';
+import { grpcPingAckMsMax, grpcPingMs } from '../base/limits.ts';
 import { onAbort } from '../client/abort.ts';
 import type { Timer } from '../client/clock.ts';
 import { CallFailure, grpcCodes } from '../client/errors.ts';
@@ -11,73 +11,73 @@ import { ClientCall, type OpenCall } from './client-call.ts';
 import { type Acceptor, type ConnectionEnd, dial } from './connection.ts';
 import type { Host } from './host.ts';
 import type { Network } from './network.ts';
-import type { CallHead } from './server-call.ts';
+import type { CallHeader } from './server-call.ts';
 
 /** A member that accepts calls. */
-export interface Callable extends Acceptor {
-  /** Makes the member's end of a call; `end` is the client's end of the connection. Runs in the member's process. */
-  opened(end: ConnectionEnd): OpenCall;
+export interface CallAcceptor extends Acceptor {
+  /** Returns the function that creates the server side of a call, in the member's process. `end` is the client's end of the connection. */
+  createCallOpener(end: ConnectionEnd): OpenCall;
 }
 
 export interface ChannelSettings {
   readonly pingMs: number;
   /** Called for every call and every wait for a connection. */
-  asked(): void;
+  onRequest(): void;
 }
 
 /** The values of `transport/grpc-channel.ts`. */
 const backoffMsMin = 100;
 const backoffMsMax = 1_000;
-const pingAnswerMsMax = 4_000;
+const pingTimeoutMsMax = 4_000;
 /** Maximum time for one attempt to connect. */
 const dialMsMax = 20_000;
 
-type State = 'idle' | 'connecting' | 'up' | 'resting' | 'closed';
+type State = 'idle' | 'connecting' | 'up' | 'backoff' | 'closed';
 
 export class MemoryChannel implements Channel {
   readonly endpoint: string;
   readonly #host: Host;
-  readonly #member: Callable;
+  readonly #member: CallAcceptor;
   readonly #network: Network;
   readonly #pingMs: number;
-  readonly #asked: () => void;
+  readonly #onRequest: () => void;
   #state: State = 'idle';
   #end: ConnectionEnd | undefined;
-  #refusals = 0;
+  #failures = 0;
   /** Number of the current attempt; results of older ones are ignored. */
   #attempts = 0;
   #timer: Timer | undefined;
   readonly #calls = new Set<ClientCall>();
   /** Callers that wait for a connection. */
-  readonly #waiting = new Set<(failure: CallFailure | undefined) => void>();
+  readonly #waiters = new Set<(failure: CallFailure | undefined) => void>();
 
-  constructor(endpoint: string, host: Host, member: Callable, network: Network, settings: ChannelSettings) {
+  constructor(endpoint: string, host: Host, member: CallAcceptor, network: Network, settings: ChannelSettings) {
     this.endpoint = endpoint;
     this.#host = host;
     this.#member = member;
     this.#network = network;
     this.#pingMs = settings.pingMs;
-    this.#asked = () => settings.asked();
+    this.#onRequest = () => settings.onRequest();
   }
 
   ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     if (this.#state === 'up') return Promise.resolve();
-    this.#asked();
+    this.#onRequest();
     return new Promise((resolve, reject) => {
-      let undo = (): void => {};
-      const over = (failure: CallFailure | undefined): void => {
+      let unsubscribe = (): void => {};
+      const finish = (failure: CallFailure | undefined): void => {
         timer.cancel();
-        undo();
-        this.#waiting.delete(over);
+        unsubscribe();
+        this.#waiters.delete(finish);
         if (failure === undefined) resolve();
         else reject(failure);
       };
-      const timer = this.#host.after(timeoutMs, () => over(this.#noConnection(' in time')));
-      this.#waiting.add(over);
-      if (signal !== undefined) undo = onAbort(signal, () => over(cancelledFailure()));
-      if (this.#state === 'closed') over(this.#noConnection(': closed'));
-      else if (this.#state === 'resting') over(this.#noConnection(': connection refused'));
-      else if (this.#state === 'idle' && this.#waiting.size > 0) this.#dial();
+      const timer = this.#host.after(timeoutMs, () => finish(this.#noConnection(' in time')));
+      this.#waiters.add(finish);
+      if (signal !== undefined) unsubscribe = onAbort(signal, () => finish(cancelledFailure()));
+      if (this.#state === 'closed') finish(this.#noConnection(': closed'));
+      else if (this.#state === 'backoff') finish(this.#noConnection(': connection refused'));
+      else if (this.#state === 'idle' && this.#waiters.size > 0) this.#dial();
     });
   }
 
@@ -86,28 +86,28 @@ export class MemoryChannel implements Channel {
     if (this.#state === 'closed') throw closedFailure();
     if (signal?.aborted === true) throw cancelledFailure();
     return await new Promise((resolve, reject) => {
-      let undo = (): void => {};
-      let answer: Uint8Array | undefined;
+      let unsubscribe = (): void => {};
+      let response: Uint8Array | undefined;
       const sink: StreamSink = {
         message: (bytes) => {
-          answer = bytes;
+          response = bytes;
         },
         end: (failure) => {
-          undo();
+          unsubscribe();
           if (failure !== undefined) reject(failure);
-          else resolve(answer ?? new Uint8Array());
+          else resolve(response ?? new Uint8Array());
         },
       };
-      const call = this.#begin({ path, metadata, timeoutMs: Math.max(0, timeoutMs) }, sink, (made) => {
-        made.write(request);
-        made.end();
+      const call = this.#startCall({ path, metadata, timeoutMs: Math.max(0, timeoutMs) }, sink, (newCall) => {
+        newCall.write(request);
+        newCall.end();
       });
-      if (signal !== undefined) undo = onAbort(signal, () => call.cancel());
+      if (signal !== undefined) unsubscribe = onAbort(signal, () => call.cancel());
     });
   }
 
   stream(path: string, metadata: Metadata, sink: StreamSink): StreamCall {
-    return this.#begin({ path, metadata, timeoutMs: undefined }, sink);
+    return this.#startCall({ path, metadata, timeoutMs: undefined }, sink);
   }
 
   close(): void {
@@ -116,7 +116,7 @@ export class MemoryChannel implements Channel {
     this.#state = 'closed';
     this.#timer?.cancel();
     this.#end?.close();
-    for (const over of [...this.#waiting]) over(this.#noConnection(': closed'));
+    for (const finish of [...this.#waiters]) finish(this.#noConnection(': closed'));
   }
 
   get closed(): boolean {
@@ -131,28 +131,29 @@ export class MemoryChannel implements Channel {
   /** Breaks the connection at both ends, immediately. */
   disconnect(): void {
     const end = this.#end;
-    const far = end?.other;
+    const remote = end?.other;
     end?.break();
-    far?.break();
+    remote?.break();
   }
 
-  /** The client's process was killed: the member learns that the connection ended, the calls get nothing. */
+  /** Simulates a killed client process: the member sees the connection close, and pending calls never settle. */
   abandon(): void {
     this.#state = 'closed';
     this.#end?.close();
   }
 
-  /** `first` runs at once, so that its messages travel with the start of the call. */
-  #begin(head: CallHead, sink: StreamSink, first?: (call: ClientCall) => void): ClientCall {
-    const call = new ClientCall(this.#host, head, sink, (each) => this.#calls.delete(each));
+  /** `initialize` runs immediately, so that its messages are sent together with the start of the call. */
+  #startCall(header: CallHeader, sink: StreamSink, initialize?: (call: ClientCall) => void): ClientCall {
+    const call = new ClientCall(this.#host, header, sink, (each) => this.#calls.delete(each));
     this.#calls.add(call);
-    this.#asked();
-    first?.(call);
-    if (this.#end !== undefined && this.#state === 'up') call.connected(this.#end, this.#member.opened(this.#end));
+    this.#onRequest();
+    initialize?.(call);
+    if (this.#end !== undefined && this.#state === 'up')
+      call.onConnected(this.#end, this.#member.createCallOpener(this.#end));
     else if (this.#state === 'idle') this.#dial();
     else if (this.#state !== 'connecting') {
       const failure = this.#state === 'closed' ? closedFailure() : refusedFailure('connection refused');
-      queueMicrotask(() => call.failed(failure));
+      queueMicrotask(() => call.fail(failure));
     }
     return call;
   }
@@ -160,52 +161,52 @@ export class MemoryChannel implements Channel {
   #dial(): void {
     this.#state = 'connecting';
     const attempt = ++this.#attempts;
-    const current = (): boolean => this.#attempts === attempt && this.#state === 'connecting';
+    const isCurrent = (): boolean => this.#attempts === attempt && this.#state === 'connecting';
     const pings = {
-      client: { everyMs: this.#pingMs, answerMsMax: Math.min(this.#pingMs, pingAnswerMsMax) },
-      server: { everyMs: grpcPingMs, answerMsMax: grpcPingAnswerMsMax },
+      client: { intervalMs: this.#pingMs, timeoutMs: Math.min(this.#pingMs, pingTimeoutMsMax) },
+      server: { intervalMs: grpcPingMs, timeoutMs: grpcPingAckMsMax },
     };
     this.#timer = this.#host.after(dialMsMax, () => {
-      if (current()) this.#refused('timed out');
+      if (isCurrent()) this.#onRefused('timed out');
     });
     dial(this.#network, this.#host, this.#member, pings, {
-      up: (end) => {
-        if (current()) this.#connected(end);
+      onConnected: (end) => {
+        if (isCurrent()) this.#onConnected(end);
         else queueMicrotask(() => end.close());
-        return { dropped: () => this.#dropped(end) };
+        return { onDropped: () => this.#onDropped(end) };
       },
-      refused: () => {
-        if (current()) this.#refused('connection refused');
+      onRefused: () => {
+        if (isCurrent()) this.#onRefused('connection refused');
       },
     });
   }
 
-  #connected(end: ConnectionEnd): void {
+  #onConnected(end: ConnectionEnd): void {
     this.#timer?.cancel();
     this.#state = 'up';
     this.#end = end;
-    this.#refusals = 0;
+    this.#failures = 0;
     // The connection is set up only after this function returns.
     queueMicrotask(() => {
       if (!end.up) return;
-      for (const call of [...this.#calls]) call.connected(end, this.#member.opened(end));
-      for (const over of [...this.#waiting]) over(undefined);
+      for (const call of [...this.#calls]) call.onConnected(end, this.#member.createCallOpener(end));
+      for (const finish of [...this.#waiters]) finish(undefined);
     });
   }
 
-  #refused(why: string): void {
+  #onRefused(reason: string): void {
     this.#timer?.cancel();
-    this.#state = 'resting';
-    this.#fail(refusedFailure(why));
-    for (const over of [...this.#waiting]) over(this.#noConnection(`: ${why}`));
-    const backoffMs = Math.min(backoffMsMax, backoffMsMin * 1.6 ** this.#refusals) * (0.8 + 0.4 * this.#host.random());
-    this.#refusals = Math.min(this.#refusals + 1, 16);
+    this.#state = 'backoff';
+    this.#fail(refusedFailure(reason));
+    for (const finish of [...this.#waiters]) finish(this.#noConnection(`: ${reason}`));
+    const backoffMs = Math.min(backoffMsMax, backoffMsMin * 1.6 ** this.#failures) * (0.8 + 0.4 * this.#host.random());
+    this.#failures = Math.min(this.#failures + 1, 16);
     this.#timer = this.#host.after(backoffMs, () => {
       this.#state = 'idle';
     });
   }
 
-  #dropped(end: ConnectionEnd): void {
+  #onDropped(end: ConnectionEnd): void {
     if (this.#end !== end || this.#state === 'closed') return;
     this.#end = undefined;
     this.#state = 'idle';
@@ -213,16 +214,16 @@ export class MemoryChannel implements Channel {
   }
 
   #fail(failure: CallFailure): void {
-    for (const call of [...this.#calls]) call.failed(failure);
+    for (const call of [...this.#calls]) call.fail(failure);
   }
 
-  #noConnection(why: string): CallFailure {
-    return new CallFailure(grpcCodes.unavailable, `no connection to ${this.endpoint}${why}`, false);
+  #noConnection(reason: string): CallFailure {
+    return new CallFailure(grpcCodes.unavailable, `no connection to ${this.endpoint}${reason}`, false);
   }
 }
 
-function refusedFailure(why: string): CallFailure {
-  return new CallFailure(grpcCodes.unavailable, `No connection established. Last error: ${why}`, false);
+function refusedFailure(reason: string): CallFailure {
+  return new CallFailure(grpcCodes.unavailable, `No connection established. Last error: ${reason}`, false);
 }
 
 function closedFailure(): CallFailure {

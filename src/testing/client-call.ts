@@ -1,112 +1,106 @@
 /**
- * The client's end of one call. Waits for a connection if there is none, and ends once: with the member's status, or because of the
- * connection, the deadline or a cancel, with gRPC's codes.
+ * The client side of an in-memory call. It waits for a connection if necessary. It finishes exactly once, with the member's status or with
+ * the gRPC code for a lost connection, a deadline or a cancellation.
  */
 import type { Timer } from '../client/clock.ts';
 import { CallFailure, grpcCodes } from '../client/errors.ts';
 import type { StreamCall, StreamSink } from '../client/transport/channel.ts';
 import type { ConnectionEnd } from './connection.ts';
 import type { Host } from './host.ts';
-import { type Caller, type CallHead, requestBytesWaitingMax, type ServerCall } from './server-call.ts';
+import { type Caller, type CallHeader, requestBytesWaitingMax, type ServerCall } from './server-call.ts';
 import { Window } from './window.ts';
 
-/** Makes the member's end of a call, in the member's process. */
-export type OpenCall = (head: CallHead, caller: Caller) => ServerCall;
+/** Creates the server side of a call, in the member's process. */
+export type OpenCall = (header: CallHeader, caller: Caller) => ServerCall;
 
 export class ClientCall implements StreamCall, Caller {
-  readonly #head: CallHead;
+  readonly #header: CallHeader;
   readonly #sink: StreamSink;
-  readonly #over: (call: ClientCall) => void;
+  readonly #onFinish: (call: ClientCall) => void;
   readonly #requests = new Window(requestBytesWaitingMax);
-  readonly #answers = new Window(0);
+  readonly #responses = new Window(0);
   #end: ConnectionEnd | undefined;
   /** Set when the call has reached the member. */
   #server: ServerCall | undefined;
   #deadline: Timer | undefined;
-  /** Steps requested before there was a connection. */
+  /** Actions queued until there is a connection. */
   #unsent: ((server: ServerCall) => void)[] = [];
   #paused = false;
   #unread: Uint8Array[] = [];
   /** The member's final status, while earlier messages are unread. */
-  #ending: { readonly failure: CallFailure | undefined } | undefined;
-  #isOver = false;
+  #finalStatus: { readonly failure: CallFailure | undefined } | undefined;
+  #finished = false;
 
-  constructor(host: Host, head: CallHead, sink: StreamSink, over: (call: ClientCall) => void) {
-    this.#head = head;
+  constructor(host: Host, header: CallHeader, sink: StreamSink, onFinish: (call: ClientCall) => void) {
+    this.#header = header;
     this.#sink = sink;
-    this.#over = over;
-    const { timeoutMs } = head;
-    if (timeoutMs !== undefined) this.#deadline = host.after(timeoutMs, () => this.#late(timeoutMs));
+    this.#onFinish = onFinish;
+    const { timeoutMs } = header;
+    if (timeoutMs !== undefined) this.#deadline = host.after(timeoutMs, () => this.#onDeadline(timeoutMs));
   }
 
-  // ── the connection ───────────────────────────────────────────────────────────────────────────────────────────────────
-
-  connected(end: ConnectionEnd, open: OpenCall): void {
-    if (this.#isOver || this.#end !== undefined) return;
+  onConnected(end: ConnectionEnd, open: OpenCall): void {
+    if (this.#finished || this.#end !== undefined) return;
     this.#end = end;
     const unsent = this.#unsent;
     this.#unsent = [];
     end.send(() => {
-      this.#server = open(this.#head, this);
-      this.#server.begin();
-      for (const step of unsent) step(this.#server);
+      this.#server = open(this.#header, this);
+      this.#server.start();
+      for (const action of unsent) action(this.#server);
     });
   }
 
   /** The connection failed or was lost. */
-  failed(failure: CallFailure): void {
+  fail(failure: CallFailure): void {
     this.#finish(failure);
   }
 
-  // ── what the member says ─────────────────────────────────────────────────────────────────────────────────────────────
-
-  heard(bytes: Uint8Array): void {
-    if (this.#isOver) return;
+  onMessage(bytes: Uint8Array): void {
+    if (this.#finished) return;
     this.#unread.push(bytes);
     this.#read();
   }
 
-  ended(failure: CallFailure | undefined): void {
-    this.#ending = { failure };
+  onEnd(failure: CallFailure | undefined): void {
+    this.#finalStatus = { failure };
     this.#read();
   }
 
-  took(bytes: number): void {
-    this.#requests.heard(bytes);
+  onWindowUpdate(bytes: number): void {
+    this.#requests.applyUpdate(bytes);
   }
 
   #read(): void {
-    while (!this.#paused && !this.#isOver) {
+    while (!this.#paused && !this.#finished) {
       const bytes = this.#unread.shift();
       if (bytes === undefined) break;
-      const took = this.#answers.took(bytes.length);
-      if (took > 0) this.#say((server) => server.took(took));
+      const increment = this.#responses.recordRead(bytes.length);
+      if (increment > 0) this.#send((server) => server.onWindowUpdate(increment));
       this.#sink.message(bytes);
     }
-    if (this.#ending !== undefined && this.#unread.length === 0) this.#finish(this.#ending.failure);
+    if (this.#finalStatus !== undefined && this.#unread.length === 0) this.#finish(this.#finalStatus.failure);
   }
 
-  // ── StreamCall ───────────────────────────────────────────────────────────────────────────────────────────────────────
-
   write(bytes: Uint8Array): boolean {
-    if (this.#isOver) return true;
+    if (this.#finished) return true;
     // A copy, as over a socket: neither end may see later changes of the other's buffer.
     const copy = Buffer.from(bytes);
-    this.#say((server) => server.message(copy));
-    return this.#requests.sent(bytes.length);
+    this.#send((server) => server.message(copy));
+    return this.#requests.recordSent(bytes.length);
   }
 
   whenWritable(): Promise<void> {
-    return this.#requests.whenRoom();
+    return this.#requests.whenWritable();
   }
 
   end(): void {
-    if (!this.#isOver) this.#say((server) => server.halfClosed());
+    if (!this.#finished) this.#send((server) => server.onHalfClose());
   }
 
   cancel(): void {
-    if (this.#isOver) return;
-    this.#say((server) => server.cancelled());
+    if (this.#finished) return;
+    this.#send((server) => server.onCancel());
     // Asynchronous, as in grpc-js.
     queueMicrotask(() => this.#finish(this.#failure(grpcCodes.cancelled, 'Cancelled on client')));
   }
@@ -121,8 +115,8 @@ export class ClientCall implements StreamCall, Caller {
     queueMicrotask(() => this.#read());
   }
 
-  #late(timeoutMs: number): void {
-    this.#say((server) => server.cancelled());
+  #onDeadline(timeoutMs: number): void {
+    this.#send((server) => server.onCancel());
     this.#finish(
       this.#failure(grpcCodes.deadlineExceeded, `Deadline exceeded after ${(timeoutMs / 1_000).toFixed(3)}s`),
     );
@@ -132,23 +126,23 @@ export class ClientCall implements StreamCall, Caller {
     return new CallFailure(grpcCode, details, this.#end !== undefined);
   }
 
-  /** Runs a step at the member's end, once the call has a connection. */
-  #say(step: (server: ServerCall) => void): void {
-    if (this.#end === undefined) this.#unsent.push(step);
+  /** Runs an action on the server side, once the call has a connection. */
+  #send(action: (server: ServerCall) => void): void {
+    if (this.#end === undefined) this.#unsent.push(action);
     else
       this.#end.send(() => {
-        if (this.#server !== undefined) step(this.#server);
+        if (this.#server !== undefined) action(this.#server);
       });
   }
 
   #finish(failure: CallFailure | undefined): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#finished) return;
+    this.#finished = true;
     this.#deadline?.cancel();
     this.#unread = [];
     this.#unsent = [];
     this.#requests.end();
-    this.#over(this);
+    this.#onFinish(this);
     this.#sink.end(failure);
   }
 }

@@ -1,4 +1,4 @@
-/** A client's process in a test, with its own clocks and network links, which the test can disturb. Made by `TestCluster`. */
+/** A simulated client process with its own clocks and network links, into which a test can inject faults. */
 
 import { Client } from '../client/client.ts';
 import type { Clock } from '../client/clock.ts';
@@ -12,7 +12,7 @@ import type { Host, ResumeOrder } from './host.ts';
 import type { TestMember } from './member.ts';
 import type { Link, Network } from './network.ts';
 
-/** Direction of a cut link: requests, answers, or both. */
+/** The direction in which a link is cut: requests, responses (`answers`), or both. */
 export type Way = 'both' | 'requests' | 'answers';
 
 /** The default of real clients. */
@@ -25,39 +25,39 @@ export interface TestClientOptions extends Omit<ClientOptions, 'endpoints' | 'cl
 }
 
 /** The parts of the cluster that a process needs. */
-export interface ClientWorld {
+export interface ClientEnvironment {
   readonly network: Network;
   readonly members: readonly TestMember[];
   /** Called for every call. */
-  readonly asked: () => void;
+  readonly onRequest: () => void;
 }
 
-/** A client's process, which a test can pause, cut off or kill. Made by `TestCluster.process()`. */
+/** A simulated client process that a test can pause, partition or kill. Created by `TestCluster.process()`. */
 export class ClientProcess {
   readonly #host: Host;
-  readonly #world: ClientWorld;
+  readonly #environment: ClientEnvironment;
   readonly #clients = new Set<Client>();
   readonly #channels = new Set<{ readonly index: number; readonly channel: MemoryChannel }>();
 
   /** @internal */
-  constructor(host: Host, world: ClientWorld) {
+  constructor(host: Host, environment: ClientEnvironment) {
     this.#host = host;
-    this.#world = world;
+    this.#environment = environment;
   }
 
-  /** The process's clocks and timers, for code of yours that takes a clock. */
+  /** The process's clocks and timers, for application code that accepts a clock. */
   get clock(): Clock {
     return this.#host;
   }
 
-  /** The process's connections to members, for code of yours that creates its own client: `{ endpoints, clock, connect }`. */
+  /** The process's transport, for application code that creates its own client: `{ endpoints, clock, connect }`. */
   get connect(): Connect {
     return (endpoint) => this.#connect(endpoint, pingMsDefault);
   }
 
   /** Creates a client in this process. It is closed with the cluster at the latest. */
   client({ endpoints, ...options }: TestClientOptions = {}): Client {
-    const { members } = this.#world;
+    const { members } = this.#environment;
     const pingMs = durationMs(options.ping ?? pingMsDefault, 'ping');
     const client = new Client({
       ...options,
@@ -97,18 +97,18 @@ export class ClientProcess {
   // ── network ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Cuts the link to a member. As over TCP, what is sent meanwhile arrives after `heal`, unless an end has given up the connection by then.
-   * Use `disconnect` to lose it for certain.
+   * Cuts the link to a member. As with TCP, data sent meanwhile arrives after `heal`, unless either side has closed the connection by then.
+   * Use `disconnect` to drop the data.
    */
-  cut(member: number, way: Way = 'both'): void {
-    const [there, back] = this.#links(member);
-    if (way !== 'answers') there.cut();
-    if (way !== 'requests') back.cut();
+  cut(member: number, direction: Way = 'both'): void {
+    const [outbound, inbound] = this.#links(member);
+    if (direction !== 'answers') outbound.cut();
+    if (direction !== 'requests') inbound.cut();
   }
 
   /** Cuts the links to all members. */
-  isolate(way: Way = 'both'): void {
-    for (const index of this.#world.members.keys()) this.cut(index, way);
+  isolate(direction: Way = 'both'): void {
+    for (const index of this.#environment.members.keys()) this.cut(index, direction);
   }
 
   /** Delays everything to and from a member by that many milliseconds each way, until `heal`. */
@@ -118,11 +118,11 @@ export class ClientProcess {
 
   /** Restores the links to one member, or to all. */
   heal(member?: number): void {
-    for (const index of member === undefined ? this.#world.members.keys() : [member])
+    for (const index of member === undefined ? this.#environment.members.keys() : [member])
       for (const link of this.#links(index)) link.heal();
   }
 
-  /** Breaks the connections to one member, or to all, at both ends. Messages on their way are lost. */
+  /** Breaks the connections to one member, or to all, at both ends. Messages in flight are lost. */
   disconnect(member?: number): void {
     for (const { index, channel } of this.#channels) if (member === undefined || index === member) channel.disconnect();
   }
@@ -131,7 +131,7 @@ export class ClientProcess {
   kill(): void {
     for (const { channel } of this.#channels) channel.abandon();
     this.#clients.clear();
-    this.#host.end();
+    this.#host.stop();
   }
 
   /** @internal Number of pending timers and open calls; 0 once all clients are closed. */
@@ -150,25 +150,25 @@ export class ClientProcess {
 
   #connect(endpoint: string, pingMs: number): Channel {
     const { target } = parseEndpoint(endpoint, false);
-    const { members, network, asked } = this.#world;
+    const { members, network, onRequest } = this.#environment;
     const index = members.findIndex(({ plan }) => plan.endpoint === target);
     const member = members[index];
     if (member === undefined) throw new LeaseError('invalid_argument', `no member of the cluster is at ${endpoint}`);
     for (const each of this.#channels) if (each.channel.closed) this.#channels.delete(each);
-    const channel = new MemoryChannel(endpoint, this.#host, member, network, { pingMs, asked });
+    const channel = new MemoryChannel(endpoint, this.#host, member, network, { pingMs, onRequest });
     this.#channels.add({ index, channel });
     return channel;
   }
 
   #links(index: number): readonly [Link, Link] {
-    const member = this.#world.members[index];
+    const member = this.#environment.members[index];
     if (member === undefined) throw new LeaseError('invalid_argument', `the cluster has no member ${index}`);
-    const { network } = this.#world;
+    const { network } = this.#environment;
     return [network.link(this.#host, member.host), network.link(member.host, this.#host)];
   }
 }
 
-/** Error of the clocks: a `drift` of 0.001 runs a thousandth fast. */
+/** Options of `TestCluster.process()`. With a `drift` of 0.001, the process's clocks run 0.1% fast. */
 export interface ProcessOptions {
   readonly drift?: number;
 }

@@ -1,43 +1,43 @@
 /**
- * A connection between a client's process and a member. Each end learns of a loss at its own time, or never. Steps sent before a loss
- * arrive in order.
+ * A simulated connection between a client process and a member. Each end detects a loss independently, or never. Messages are callbacks
+ * that run at the other end, in order.
  */
 import type { Timer } from '../client/clock.ts';
 import type { Host } from './host.ts';
 import type { Link, Network } from './network.ts';
 
-/** The user of one end of a connection. */
-export interface ConnectionUser {
-  /** The connection is lost, or this end gave it up. Called once. */
-  dropped(): void;
+/** Receives the events of one end of a connection. */
+export interface ConnectionListener {
+  /** Called once, when the connection is lost or this end drops it. */
+  onDropped(): void;
 }
 
-/** Silence before a ping, and then the maximum wait for its answer. */
+/** The idle time before a ping, and the timeout for its acknowledgement. */
 export interface PingTimes {
-  readonly everyMs: number;
-  readonly answerMsMax: number;
+  readonly intervalMs: number;
+  readonly timeoutMs: number;
 }
 
 /** Accepts connections. */
 export interface Acceptor {
   readonly host: Host;
   /** Returns undefined to refuse. */
-  accept(end: ConnectionEnd): ConnectionUser | undefined;
+  accept(end: ConnectionEnd): ConnectionListener | undefined;
 }
 
 export class ConnectionEnd {
   readonly host: Host;
-  readonly #there: Link;
+  readonly #outbound: Link;
   readonly #ping: PingTimes;
-  #user: ConnectionUser | undefined;
+  #listener: ConnectionListener | undefined;
   #other: ConnectionEnd | undefined;
   #up = false;
-  #heardMs = 0;
-  #pinger: Timer | undefined;
+  #lastReceivedMs = 0;
+  #pingTimer: Timer | undefined;
 
-  constructor(host: Host, there: Link, ping: PingTimes) {
+  constructor(host: Host, outbound: Link, ping: PingTimes) {
     this.host = host;
-    this.#there = there;
+    this.#outbound = outbound;
     this.#ping = ping;
   }
 
@@ -50,93 +50,93 @@ export class ConnectionEnd {
     return this.#other;
   }
 
-  begin(other: ConnectionEnd, user: ConnectionUser): void {
+  establish(other: ConnectionEnd, listener: ConnectionListener): void {
     this.#other = other;
-    this.#user = user;
+    this.#listener = listener;
     this.#up = true;
-    this.#heardMs = this.host.monotonicMs();
-    this.#ask();
+    this.#lastReceivedMs = this.host.monotonicMs();
+    this.#keepAlive();
   }
 
-  /** Runs `step` at the other end, unless the connection is lost by then. */
-  send(step: () => void): void {
+  /** Runs `deliver` at the other end, unless the connection is lost by then. */
+  send(deliver: () => void): void {
     const other = this.#other;
     if (!this.#up || other === undefined) return;
-    this.#there.carry(() => other.#arrive(step));
+    this.#outbound.transmit(() => other.#receive(deliver));
   }
 
-  /** Closes the connection from this end, or because its process ended. Only the other end's user is told. */
+  /** Closes the connection from this end, also when its process exits. Only the other end's listener is notified. */
   close(): void {
     const other = this.#other;
     if (!this.#up || other === undefined) return;
-    this.forget();
-    this.#there.carry(() => other.#hearsOfEnd());
+    this.markDown();
+    this.#outbound.transmit(() => other.#onRemoteClose());
   }
 
-  /** Gives the connection up without a message to the other end. This end's user is told. */
+  /** Drops the connection without a message to the other end. This end's listener is notified. */
   drop(): void {
     if (!this.#up) return;
-    this.forget();
-    this.#user?.dropped();
+    this.markDown();
+    this.#listener?.onDropped();
   }
 
-  /** Breaks this end at once. Its user is told when its process can receive it. */
+  /** Breaks this end immediately. Its listener is notified once its process is running. */
   break(): void {
     if (!this.#up) return;
-    this.forget();
-    this.host.receive(() => this.#user?.dropped());
+    this.markDown();
+    this.host.receive(() => this.#listener?.onDropped());
   }
 
-  /** Ends the connection here without telling any user. */
-  forget(): void {
+  /** Marks this end as down without notifying any listener. */
+  markDown(): void {
     this.#up = false;
-    this.#pinger?.cancel();
+    this.#pingTimer?.cancel();
   }
 
-  #arrive(step: () => void): void {
-    // The kernel answers packets for an unknown connection with a reset.
+  #receive(deliver: () => void): void {
+    // The kernel responds to packets for an unknown connection with a reset.
     if (!this.#up) {
       const other = this.#other;
-      if (other !== undefined) this.#there.carry(() => other.#hearsOfEnd());
+      if (other !== undefined) this.#outbound.transmit(() => other.#onRemoteClose());
       return;
     }
     this.host.receive(() => {
       if (!this.#up) return;
-      this.#heardMs = this.host.monotonicMs();
-      step();
+      this.#lastReceivedMs = this.host.monotonicMs();
+      deliver();
     });
   }
 
-  #hearsOfEnd(): void {
+  #onRemoteClose(): void {
     this.host.receive(() => this.drop());
   }
 
-  /** Pings the other end after a long silence, again and again. */
-  #ask(): void {
-    const { everyMs, answerMsMax } = this.#ping;
-    const silentMs = this.host.monotonicMs() - this.#heardMs;
-    if (silentMs < everyMs) {
-      this.#pinger = this.host.after(everyMs - silentMs, () => this.#ask());
+  /** Pings the other end whenever the connection has been idle for the ping interval. */
+  #keepAlive(): void {
+    const { intervalMs, timeoutMs } = this.#ping;
+    const idleMs = this.host.monotonicMs() - this.#lastReceivedMs;
+    if (idleMs < intervalMs) {
+      this.#pingTimer = this.host.after(intervalMs - idleMs, () => this.#keepAlive());
       return;
     }
-    const askedMs = this.host.monotonicMs();
+    const sentMs = this.host.monotonicMs();
     this.send(() => this.#other?.send(() => {}));
-    this.#pinger = this.host.after(answerMsMax, () => {
-      if (this.#heardMs >= askedMs) this.#ask();
+    this.#pingTimer = this.host.after(timeoutMs, () => {
+      if (this.#lastReceivedMs >= sentMs) this.#keepAlive();
       else {
         const other = this.#other;
         this.drop();
-        if (other !== undefined) this.#there.carry(() => other.#hearsOfEnd());
+        if (other !== undefined) this.#outbound.transmit(() => other.#onRemoteClose());
       }
     });
   }
 }
 
 /** Results of an attempt to connect. */
-export interface Dialling {
-  up(end: ConnectionEnd): ConnectionUser;
-  /** The host answers, but nothing listens there. */
-  refused(): void;
+export interface DialCallbacks {
+  onConnected(end: ConnectionEnd): ConnectionListener;
+  /** The host is reachable, but nothing is listening. */
+  onRefused(): void;
 }
 
 /** One attempt to connect; it may never settle. */
@@ -145,23 +145,23 @@ export function dial(
   from: Host,
   to: Acceptor,
   pings: { readonly client: PingTimes; readonly server: PingTimes },
-  dialling: Dialling,
+  callbacks: DialCallbacks,
 ): void {
-  const there = network.link(from, to.host);
-  const back = network.link(to.host, from);
-  const near = new ConnectionEnd(from, there, pings.client);
-  const far = new ConnectionEnd(to.host, back, pings.server);
-  const refused = (): void => back.carry(() => from.receive(() => dialling.refused()));
-  there.carry(() => {
-    if (to.host.gone) return refused();
+  const outbound = network.link(from, to.host);
+  const inbound = network.link(to.host, from);
+  const local = new ConnectionEnd(from, outbound, pings.client);
+  const remote = new ConnectionEnd(to.host, inbound, pings.server);
+  const refuse = (): void => inbound.transmit(() => from.receive(() => callbacks.onRefused()));
+  outbound.transmit(() => {
+    if (to.host.stopped) return refuse();
     to.host.receive(() => {
-      const user = to.accept(far);
-      if (user === undefined) return refused();
-      far.begin(near, user);
-      back.carry(() =>
+      const listener = to.accept(remote);
+      if (listener === undefined) return refuse();
+      remote.establish(local, listener);
+      inbound.transmit(() =>
         from.receive(() => {
-          // If the far end has closed meanwhile, the message about it is already on its way.
-          near.begin(far, dialling.up(near));
+          // If the remote end has closed meanwhile, its close message is already in flight.
+          local.establish(remote, callbacks.onConnected(local));
         }),
       );
     });

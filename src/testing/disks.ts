@@ -1,20 +1,20 @@
-/** A member's data directory in memory: log, image and identity. Loads them as `disk/boot.ts` does. Invariants: S1, R11. */
+/** A member's data directory in memory: WAL, backend and identity. It is loaded in the same way as a real one. Invariants: S1, R11. */
 import { byteString } from '../base/bytes.ts';
 import { Prng } from '../base/prng.ts';
-import { snapshotMetaOfRecord } from '../disk/image-meta.ts';
-import type { NodeRestored } from '../node/options.ts';
-import { initialLog } from '../raft/membership.ts';
-import type { SnapshotHead } from '../raft/message.ts';
+import type { NodeInitialState } from '../node/options.ts';
+import { initialLog } from '../raft/confchange/bootstrap.ts';
+import type { SnapshotHeader } from '../raft/message.ts';
 import type { SnapshotMeta } from '../raft/types.ts';
-import { ImageDamage } from '../state/image-verifier.ts';
-import { Machine } from '../state/machine.ts';
-import { loadMachine } from '../state/machine-loader.ts';
-import type { Index, LogBase, MemberId, WriteGroup } from '../store/entry.ts';
-import type { ImageRecord } from '../store/image.ts';
-import { decodeMembership } from '../store/membership.ts';
-import { MemoryImage } from '../store/memory-image.ts';
-import { MemoryWal } from '../store/memory-wal.ts';
-import { MemoryFiles } from '../store/wal-memory-files.ts';
+import { loadState } from '../state/load/state-loader.ts';
+import { BackendCorruption } from '../state/schema/verifier.ts';
+import { StateMachine } from '../state/state-machine.ts';
+import type { BackendRecord } from '../storage/format/backend.ts';
+import type { Index, LogBase, MemberId, WriteGroup } from '../storage/format/entry.ts';
+import { decodeMembership } from '../storage/format/membership.ts';
+import { MemoryBackend } from '../storage/format/memory-backend.ts';
+import { MemoryFiles } from '../storage/format/memory-files.ts';
+import { MemoryWal } from '../storage/format/memory-wal.ts';
+import { decodeSnapshotMeta } from '../storage/snapshot/meta.ts';
 
 /** The owner of the directory. */
 export interface DirectoryOwner {
@@ -26,7 +26,7 @@ export interface DirectoryOwner {
 
 export interface Snapshot {
   readonly meta: SnapshotMeta;
-  readonly records: readonly ImageRecord[];
+  readonly records: readonly BackendRecord[];
 }
 
 export class Disks {
@@ -35,9 +35,9 @@ export class Disks {
   /** Number of starts. */
   boot = 0;
   wal: MemoryWal;
-  image = new MemoryImage();
+  backend = new MemoryBackend();
   #generation = 1;
-  #staged: MemoryImage | undefined;
+  #staged: MemoryBackend | undefined;
 
   /** Size of the log's segments, if given. */
   readonly #segments: { readonly segmentBytes?: number };
@@ -49,19 +49,20 @@ export class Disks {
     this.wal = this.#createWal({ index: 0, term: 0 }, initialLog(owner.membership));
   }
 
-  /** Loads the state for a start. */
-  open(): NodeRestored {
+  /** Loads the persisted state at startup. */
+  open(): NodeInitialState {
     this.boot++;
-    const records = this.image.scan();
+    const records = this.backend.scan();
     const seed = this.#prng.uint32();
-    const machine = records.length === 0 ? new Machine(seed) : loadMachine(records);
-    if (machine instanceof ImageDamage) throw machine;
+    const machine = records.length === 0 ? new StateMachine(seed) : loadState(records);
+    if (machine instanceof BackendCorruption) throw machine;
     const opened = MemoryWal.open(this.wal.files, {
       identity: this.#identity(),
       lastAtLeast: machine.appliedIndex,
       ...this.#segments,
     });
-    if (opened.type === 'damage') throw new Error(`the log of a member is damaged: ${opened.file}: ${opened.what}`);
+    if (opened.type === 'damage')
+      throw new Error(`the log of a member is damaged: ${opened.file}: ${opened.description}`);
     this.wal = opened.wal;
     const membership = decodeMembership(
       machine.configuration.length > 0 ? machine.configuration : this.#owner.membership,
@@ -75,35 +76,35 @@ export class Disks {
   /** Simulates a kill: any part of unfinished writes may be lost. */
   crash(): void {
     this.wal.crash(this.#prng);
-    this.image.crash(this.#prng);
+    this.backend.crash(this.#prng);
     this.#staged = undefined;
   }
 
-  /** The image on disk; undefined while it is empty. */
+  /** Returns a snapshot of the backend, or undefined while it is empty. */
   snapshot(): Snapshot | undefined {
-    const records = this.image.scan();
+    const records = this.backend.scan();
     const [first] = records;
-    const meta = first === undefined ? undefined : snapshotMetaOfRecord(first);
-    return meta === undefined || meta instanceof ImageDamage ? undefined : { meta, records };
+    const meta = first === undefined ? undefined : decodeSnapshotMeta(first);
+    return meta === undefined || meta instanceof BackendCorruption ? undefined : { meta, records };
   }
 
-  get mayStage(): boolean {
+  get canStage(): boolean {
     return this.#staged === undefined;
   }
 
   stage({ records }: Snapshot): void {
-    this.#staged = new MemoryImage(new Map(records.map(({ key, value }) => [byteString(key), value])));
+    this.#staged = new MemoryBackend(new Map(records.map(({ key, value }) => [byteString(key), value])));
   }
 
   discard(): void {
     this.#staged = undefined;
   }
 
-  /** Replaces image and log: the next start loads the staged image and this log. */
-  install({ meta }: SnapshotHead, log: WriteGroup): void {
-    if (this.#staged === undefined) throw new Error('no image is staged');
+  /** Replaces the backend with the staged snapshot, and the WAL with `log`. */
+  install({ meta }: SnapshotHeader, log: WriteGroup): void {
+    if (this.#staged === undefined) throw new Error('no snapshot is staged');
     this.#generation++;
-    this.image = this.#staged;
+    this.backend = this.#staged;
     this.#staged = undefined;
     this.wal = this.#createWal({ index: meta.index, term: meta.term }, log);
   }

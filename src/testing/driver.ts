@@ -12,13 +12,13 @@ interface Goal {
   /** True if its promise settled earlier. */
   done: boolean;
   /** Called when time reaches `untilMs`. */
-  reached(): void;
-  failed(error: unknown): void;
+  onReached(): void;
+  onFailed(error: unknown): void;
 }
 
-/** Maximum number of steps at one moment; more of them mean an endless loop. */
+/** The maximum number of steps at one instant. More indicate an infinite loop. */
 const stepsAtOnceMax = 1_000_000;
-/** Maximum number of quiet steps in a row before promises get a turn anyway. */
+/** The maximum number of consecutive quiet steps (see `Timeline.markQuiet`) before yielding to the event loop. */
 const quietStepsMax = 1_000;
 /** In real time. */
 const warnAfterMs = 1_000;
@@ -27,23 +27,23 @@ export class Driver {
   readonly #timeline: Timeline;
   readonly #goals = new Set<Goal>();
   /** Called after each step, before promises settle. */
-  readonly #look: () => void;
+  readonly #afterStep: () => void;
   #running = false;
   /** A call was made since the last step. */
-  #asked = false;
+  #hasNewRequest = false;
   #warning: NodeJS.Timeout | undefined;
   #stepsAtOnce = 0;
   #failure: { readonly error: unknown } | undefined;
 
-  constructor(timeline: Timeline, look: () => void) {
+  constructor(timeline: Timeline, afterStep: () => void) {
     this.#timeline = timeline;
-    this.#look = look;
+    this.#afterStep = afterStep;
   }
 
   /** Resolves after that much virtual time. */
   advance(ms: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#want({ untilMs: this.#timeline.nowMs + ms, done: false, reached: resolve, failed: reject });
+      this.#addGoal({ untilMs: this.#timeline.nowMs + ms, done: false, onReached: resolve, onFailed: reject });
     });
   }
 
@@ -53,41 +53,42 @@ export class Driver {
       const goal: Goal = {
         untilMs: this.#timeline.nowMs + withinMs,
         done: false,
-        reached: () => reject(new LeaseError('timeout', `nothing came of it in ${withinMs} ms of virtual time`)),
-        failed: reject,
+        onReached: () =>
+          reject(new LeaseError('timeout', `the promise did not settle within ${withinMs} ms of virtual time`)),
+        onFailed: reject,
       };
-      const over = (): void => {
+      const markDone = (): void => {
         goal.done = true;
       };
-      promise.then(over, over);
+      promise.then(markDone, markDone);
       promise.then(resolve, reject);
-      this.#want(goal);
+      this.#addGoal(goal);
     });
   }
 
-  /** The cluster itself failed: rejects all present and future waits. */
+  /** Reports a failure of the cluster itself, which rejects all current and future waits. */
   fail(error: unknown): void {
     this.#failure ??= { error };
   }
 
-  /** A client makes a call. If time then stands still for long, a warning says that the test must advance it. */
-  asked(): void {
-    this.#asked = true;
-    if (!this.#running) this.#watch();
+  /** Called when a client makes a request. If virtual time is not advanced soon afterwards, a warning is emitted. */
+  onRequest(): void {
+    this.#hasNewRequest = true;
+    if (!this.#running) this.#scheduleWarning();
   }
 
-  #watch(): void {
-    const text = 'a call waits and time stands still: let it pass with `await cluster.until(call)`, or `advance`';
+  #scheduleWarning(): void {
+    const text = 'a call is pending but virtual time is not advancing: use `await cluster.until(call)` or `advance`';
     clearTimeout(this.#warning);
     this.#warning = setTimeout(() => process.emitWarning(text, 'TestCluster'), warnAfterMs).unref();
   }
 
   stop(): void {
-    this.#asked = false;
+    this.#hasNewRequest = false;
     clearTimeout(this.#warning);
   }
 
-  #want(goal: Goal): void {
+  #addGoal(goal: Goal): void {
     clearTimeout(this.#warning);
     this.#goals.add(goal);
     if (this.#running) return;
@@ -97,24 +98,24 @@ export class Driver {
 
   async #run(): Promise<void> {
     for (;;) {
-      await settled();
-      const goal = this.#nearest();
+      await flushMicrotasks();
+      const goal = this.#nearestGoal();
       if (goal === undefined) break;
       try {
-        if (this.#reaches(goal.untilMs)) {
+        if (this.#runUntil(goal.untilMs)) {
           this.#goals.delete(goal);
-          goal.reached();
+          goal.onReached();
         }
       } catch (error) {
         this.fail(error);
       }
     }
     this.#running = false;
-    if (this.#asked) this.#watch();
+    if (this.#hasNewRequest) this.#scheduleWarning();
   }
 
   /** Runs steps up to the next one that may have settled promises. Returns true if there is none up to `untilMs`. */
-  #reaches(untilMs: number): boolean {
+  #runUntil(untilMs: number): boolean {
     const timeline = this.#timeline;
     for (let quietSteps = 0; quietSteps < quietStepsMax; quietSteps++) {
       const { nextMs, nowMs } = timeline;
@@ -123,23 +124,23 @@ export class Driver {
         return true;
       }
       this.#stepsAtOnce = nextMs === nowMs ? this.#stepsAtOnce + 1 : 0;
-      if (this.#stepsAtOnce > stepsAtOnceMax) throw new Error('virtual time stands still: something goes in a circle');
-      this.#asked = false;
+      if (this.#stepsAtOnce > stepsAtOnceMax) throw new Error('virtual time is not advancing: infinite loop detected');
+      this.#hasNewRequest = false;
       const quiet = timeline.runNext();
-      this.#look();
+      this.#afterStep();
       if (!quiet) break;
     }
     return false;
   }
 
   /** The unfinished goal with the earliest end. */
-  #nearest(): Goal | undefined {
+  #nearestGoal(): Goal | undefined {
     let nearest: Goal | undefined;
     for (const goal of this.#goals) {
       if (goal.done) this.#goals.delete(goal);
       else if (this.#failure !== undefined) {
         this.#goals.delete(goal);
-        goal.failed(this.#failure.error);
+        goal.onFailed(this.#failure.error);
       } else if (nearest === undefined || goal.untilMs < nearest.untilMs) nearest = goal;
     }
     return nearest;
@@ -147,9 +148,9 @@ export class Driver {
 }
 
 /**
- * Resolves when all promises that can settle have done so: Node runs microtasks to the end before an immediate. Always exactly one turn of
- * the event loop, so that work left to later turns always meets the same step.
+ * Resolves after all pending microtasks. It always takes exactly one event loop iteration, so work deferred to later iterations interleaves
+ * with the steps deterministically.
  */
-function settled(): Promise<void> {
+function flushMicrotasks(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,6 +1,6 @@
 /**
- * One process on its own host, a member's or a client's: its clocks, its timers, and its incoming messages, which wait during a pause.
- * Decides whether and when a step of the process runs, not what it does.
+ * A simulated process on its own machine, for a member or a client. It provides clocks and timers, and delivers incoming messages, which
+ * are queued while the process is paused.
  */
 import type { Prng } from '../base/prng.ts';
 import type { Clock, Timer } from '../client/clock.ts';
@@ -15,10 +15,10 @@ const wallStartMs = 1_767_225_600_000;
 /** Maximum number of cancelled timers in the list; most are cancelled, so they are removed in batches. */
 const cancelledKeptMax = 64;
 
-interface Waiting {
+interface PendingTimer {
   /** In ms of the monotonic clock. */
   readonly dueMs: number;
-  step: (() => void) | undefined;
+  callback: (() => void) | undefined;
 }
 
 export class Host implements Clock {
@@ -33,16 +33,16 @@ export class Host implements Clock {
   #sinceMs: number;
   /** Lower bound of the monotonic clock: the due time of the last timer that ran. */
   #floorMs: number;
-  #wallOffMs = 0;
-  #stands = false;
+  #wallOffsetMs = 0;
+  #paused = false;
   #suspended = false;
-  #gone = false;
+  #stopped = false;
   /** Earliest first. */
-  #timers: Waiting[] = [];
+  #timers: PendingTimer[] = [];
   /** Approximate number of cancelled timers still in the list. */
   #cancelled = 0;
-  #alarm: Step | undefined;
-  #held: (() => void)[] = [];
+  #nextStep: Step | undefined;
+  #inbox: (() => void)[] = [];
 
   /** `rate`: milliseconds on its clocks per millisecond of virtual time. */
   constructor(name: string, timeline: Timeline, prng: Prng, rate = 1, startMs = 0) {
@@ -55,82 +55,78 @@ export class Host implements Clock {
     this.#sinceMs = timeline.nowMs;
   }
 
-  // ── its clocks ───────────────────────────────────────────────────────────────────────────────────────────────────────
-
   monotonicMs(): number {
-    const passedMs = this.#suspended ? 0 : (this.timeline.nowMs - this.#sinceMs) * this.#rate;
-    return Math.max(this.#floorMs, this.#baseMs + passedMs);
+    const elapsedMs = this.#suspended ? 0 : (this.timeline.nowMs - this.#sinceMs) * this.#rate;
+    return Math.max(this.#floorMs, this.#baseMs + elapsedMs);
   }
 
   /** Continues while the host is suspended. */
   wallMs(): number {
-    return Math.floor(wallStartMs + this.timeline.nowMs * this.#rate + this.#wallOffMs);
+    return Math.floor(wallStartMs + this.timeline.nowMs * this.#rate + this.#wallOffsetMs);
   }
 
   random(): number {
     return this.#prng.unit();
   }
 
-  after(delayMs: number, step: () => void): Timer {
+  after(delayMs: number, callback: () => void): Timer {
     // Whole milliseconds and at least one, as in Node.
     const waitMs = Number.isFinite(delayMs) ? Math.max(1, Math.ceil(delayMs)) : Number.MAX_SAFE_INTEGER;
-    const waiting: Waiting = { dueMs: this.monotonicMs() + waitMs, step };
-    if (!this.#gone) {
-      const at = this.#timers.findLastIndex(({ dueMs }) => dueMs <= waiting.dueMs) + 1;
-      this.#timers.splice(at, 0, waiting);
-      if (at === 0) this.#arm();
+    const timer: PendingTimer = { dueMs: this.monotonicMs() + waitMs, callback };
+    if (!this.#stopped) {
+      const index = this.#timers.findLastIndex(({ dueMs }) => dueMs <= timer.dueMs) + 1;
+      this.#timers.splice(index, 0, timer);
+      if (index === 0) this.#arm();
     }
     return {
       cancel: () => {
-        if (waiting.step === undefined) return;
-        waiting.step = undefined;
+        if (timer.callback === undefined) return;
+        timer.callback = undefined;
         this.#cancelled++;
-        if (this.#cancelled > cancelledKeptMax && this.#cancelled > this.#timers.length / 2) this.#tidy();
+        if (this.#cancelled > cancelledKeptMax && this.#cancelled > this.#timers.length / 2) this.#removeCancelled();
       },
     };
   }
 
   /** Number of timers that will run. */
   get pending(): number {
-    return this.#timers.filter(({ step }) => step !== undefined).length;
+    return this.#timers.filter(({ callback }) => callback !== undefined).length;
   }
 
   /** Like `setInterval`. */
-  every(periodMs: number, step: () => void): Timer {
+  every(periodMs: number, callback: () => void): Timer {
     let timer: Timer;
-    const again = (): void => {
-      timer = this.after(periodMs, again);
-      step();
+    const repeat = (): void => {
+      timer = this.after(periodMs, repeat);
+      callback();
     };
-    timer = this.after(periodMs, again);
+    timer = this.after(periodMs, repeat);
     return { cancel: () => timer.cancel() };
   }
 
   jumpWall(byMs: number): void {
-    this.#wallOffMs += byMs;
+    this.#wallOffsetMs += byMs;
   }
 
-  // ── standing still ───────────────────────────────────────────────────────────────────────────────────────────────────
-
-  get stands(): boolean {
-    return this.#stands;
+  get paused(): boolean {
+    return this.#paused;
   }
 
   /** True if the process has ended or has not started. */
-  get gone(): boolean {
-    return this.#gone;
+  get stopped(): boolean {
+    return this.#stopped;
   }
 
   /** Delivers a message: at once, or after a pause. Dropped if the process is gone. */
-  receive(step: () => void): void {
-    if (this.#gone) return;
-    if (this.#stands) this.#held.push(step);
-    else step();
+  receive(callback: () => void): void {
+    if (this.#stopped) return;
+    if (this.#paused) this.#inbox.push(callback);
+    else callback();
   }
 
   /** Pauses the process; its clocks continue. */
   pause(): void {
-    this.#stands = true;
+    this.#paused = true;
     this.#arm();
   }
 
@@ -142,31 +138,31 @@ export class Host implements Clock {
 
   /** Ends a pause. Due timers and received messages are handled now, one step after the other. */
   resume(first: ResumeOrder): void {
-    if (!this.#stands) return;
+    if (!this.#paused) return;
     if (this.#suspended) this.#rebase(false);
-    this.#stands = false;
-    const held = this.#held;
-    this.#held = [];
+    this.#paused = false;
+    const inbox = this.#inbox;
+    this.#inbox = [];
     const nowMs = this.monotonicMs();
     const due = first === 'timers' ? this.#timers.filter(({ dueMs }) => dueMs <= nowMs) : [];
     this.#timers = this.#timers.slice(due.length);
-    for (const waiting of due) this.timeline.after(0, () => this.receive(() => this.#run(waiting)));
-    for (const step of held) this.timeline.after(0, () => this.receive(step));
+    for (const timer of due) this.timeline.after(0, () => this.receive(() => this.#run(timer)));
+    for (const callback of inbox) this.timeline.after(0, () => this.receive(callback));
     this.#arm();
   }
 
   /** Ends the process: no timer runs and no message arrives until `begin`. */
-  end(): void {
+  stop(): void {
     if (this.#suspended) this.#rebase(false);
-    this.#gone = true;
-    this.#stands = false;
+    this.#stopped = true;
+    this.#paused = false;
     this.#timers = [];
-    this.#held = [];
-    this.#alarm?.cancel();
+    this.#inbox = [];
+    this.#nextStep?.cancel();
   }
 
-  begin(): void {
-    this.#gone = false;
+  start(): void {
+    this.#stopped = false;
   }
 
   #rebase(suspended: boolean): void {
@@ -175,33 +171,33 @@ export class Host implements Clock {
     this.#suspended = suspended;
   }
 
-  #tidy(): void {
-    this.#timers = this.#timers.filter(({ step }) => step !== undefined);
+  #removeCancelled(): void {
+    this.#timers = this.#timers.filter(({ callback }) => callback !== undefined);
     this.#cancelled = 0;
     this.#arm();
   }
 
-  /** Sets the alarm for the earliest timer. */
+  /** Schedules a timeline step for the earliest timer. */
   #arm(): void {
-    this.#alarm?.cancel();
-    this.#alarm = undefined;
+    this.#nextStep?.cancel();
+    this.#nextStep = undefined;
     const [first] = this.#timers;
-    if (first === undefined || this.#stands) return;
-    const inMs = (first.dueMs - this.monotonicMs()) / this.#rate;
-    if (inMs < Number.MAX_SAFE_INTEGER / 2) this.#alarm = this.timeline.after(inMs, () => this.#ring());
+    if (first === undefined || this.#paused) return;
+    const delayMs = (first.dueMs - this.monotonicMs()) / this.#rate;
+    if (delayMs < Number.MAX_SAFE_INTEGER / 2) this.#nextStep = this.timeline.after(delayMs, () => this.#fireNext());
   }
 
-  #ring(): void {
+  #fireNext(): void {
     const first = this.#timers.shift();
     this.#arm();
     if (first !== undefined) this.#run(first);
   }
 
-  #run(waiting: Waiting): void {
+  #run(timer: PendingTimer): void {
     // Rates are fractions, so the clock may read slightly less than the timer's due time.
-    this.#floorMs = Math.max(this.#floorMs, waiting.dueMs);
-    const { step } = waiting;
-    waiting.step = undefined;
-    step?.();
+    this.#floorMs = Math.max(this.#floorMs, timer.dueMs);
+    const { callback } = timer;
+    timer.callback = undefined;
+    callback?.();
   }
 }

@@ -1,25 +1,23 @@
-/**
- * One member of a test cluster: node, services and disks, assembled as in `server/running-member.ts`, in a process on virtual time. Can be
- * killed and started again.
- */
+/** One member of a test cluster: the node, services and disks of a real member, in a simulated process. It can be killed and restarted. */
+
+import { createServices } from '../api/services.ts';
+import { rpcError } from '../api/wire/errors.ts';
 import { Prng } from '../base/prng.ts';
 import type { Input } from '../node/input.ts';
 import type { Node } from '../node/node.ts';
 import type { PeerMessage } from '../node/peer-message.ts';
-import { Metrics } from '../ops/metrics.ts';
-import { initialMembership, memberIdOf } from '../raft/membership.ts';
-import { ServedMember } from '../server/served-member.ts';
-import { services } from '../services/services.ts';
-import type { MemberId } from '../store/entry.ts';
-import { rpcError } from '../wire/errors.ts';
-import type { Callable } from './channel.ts';
+import { Metrics } from '../ops/metrics/metrics.ts';
+import { computeMemberId, initialMembership } from '../raft/confchange/bootstrap.ts';
+import { LocalMember } from '../server/local-member.ts';
+import type { MemberId } from '../storage/format/entry.ts';
+import type { CallAcceptor } from './channel.ts';
 import type { OpenCall } from './client-call.ts';
-import type { ConnectionEnd, ConnectionUser } from './connection.ts';
+import type { ConnectionEnd, ConnectionListener } from './connection.ts';
 import { type DirectoryOwner, Disks } from './disks.ts';
-import { HeardNode } from './heard-node.ts';
 import type { Host } from './host.ts';
-import { memberPorts } from './ports.ts';
-import { type Served, ServerCall } from './server-call.ts';
+import { ObservedNode } from './observed-node.ts';
+import { createMemberPorts } from './ports.ts';
+import { ServerCall, type ServerContext } from './server-call.ts';
 
 /** The fixed properties of a member. */
 export interface MemberPlan extends DirectoryOwner {
@@ -44,25 +42,25 @@ export interface TestMemberStatus {
 }
 
 /** Plans for a cluster of `count` members. */
-export function plansOf(count: number): readonly MemberPlan[] {
+export function planMembers(count: number): readonly MemberPlan[] {
   const entries = Array.from({ length: count }, (_, index) => {
     const name = `member${index}`;
     const peerUrls = [`http://${name}:2380`];
-    return { id: memberIdOf(clusterToken, name, peerUrls), name, peerUrls };
+    return { id: computeMemberId(clusterToken, name, peerUrls), name, peerUrls };
   });
   const { clusterId, payload: membership } = initialMembership(clusterToken, entries);
   return entries.map(({ id, name }) => ({ clusterId, memberId: id, membership, name, endpoint: `${name}:2379` }));
 }
 
 /** The parts of the cluster that a member needs. */
-export interface MemberWorld {
+export interface MemberEnvironment {
   readonly seed: bigint;
   readonly peers: {
     send(from: TestMember, to: MemberId, message: PeerMessage): void;
     sendSnapshot(from: TestMember, to: MemberId, term: number): void;
   };
   /** Reports a bug in the member. */
-  bug(error: unknown): void;
+  onBug(error: unknown): void;
 }
 
 const clusterToken = 'test-cluster';
@@ -71,31 +69,31 @@ const heartbeatMs = 100;
 const electionMs = 1_000;
 const ticksPerRaftTick = 5;
 const tickMs = heartbeatMs / ticksPerRaftTick;
-/** Small, so that a member that was away for a while needs a snapshot. */
+/** Kept small, so that a member that was down for a while needs a snapshot. */
 const logTrailingEntriesMax = 500;
 const quotaBytes = 512 * 1024 * 1024;
 const requestTimeoutMs = 5_000 + 2 * electionMs;
-const publishAgainMs = 100;
+const publishRetryMs = 100;
 
-export class TestMember implements Callable {
+export class TestMember implements CallAcceptor {
   readonly plan: MemberPlan;
   readonly host: Host;
   readonly disks: Disks;
   readonly prng: Prng;
-  readonly #world: MemberWorld;
+  readonly #environment: MemberEnvironment;
   node: Node | undefined;
-  #served: Served | undefined;
-  /** True if the current turn applied or answered something, so that promises may settle. */
-  #heard = false;
+  #server: ServerContext | undefined;
+  /** True if the current turn applied an entry or sent a response, so that promises may settle. */
+  #hadEffects = false;
   readonly #connections = new Map<ConnectionEnd, Set<ServerCall>>();
 
-  constructor(plan: MemberPlan, host: Host, world: MemberWorld) {
+  constructor(plan: MemberPlan, host: Host, environment: MemberEnvironment) {
     this.plan = plan;
     this.host = host;
-    this.#world = world;
-    this.prng = new Prng(world.seed, `member ${plan.name}`);
-    this.disks = new Disks(plan, world.seed, plan.name);
-    host.end();
+    this.#environment = environment;
+    this.prng = new Prng(environment.seed, `member ${plan.name}`);
+    this.disks = new Disks(plan, environment.seed, plan.name);
+    host.stop();
   }
 
   get id(): MemberId {
@@ -106,7 +104,7 @@ export class TestMember implements Callable {
     return this.node !== undefined;
   }
 
-  /** Number of starts; work begun under an earlier one is void. */
+  /** The number of starts. Work from an earlier boot is discarded. */
   get boot(): number {
     return this.disks.boot;
   }
@@ -114,13 +112,13 @@ export class TestMember implements Callable {
   start(): void {
     if (this.up) return;
     const restored = this.disks.open();
-    this.host.begin();
+    this.host.start();
     const { boot, host } = this;
-    const seed = new Prng(this.#world.seed, `node ${this.plan.name} ${boot}`);
-    const world = this.#world;
-    const node = new HeardNode(
+    const seed = new Prng(this.#environment.seed, `node ${this.plan.name} ${boot}`);
+    const environment = this.#environment;
+    const node = new ObservedNode(
       () => {
-        this.#heard = true;
+        this.#hadEffects = true;
       },
       {
         member: this.id,
@@ -133,17 +131,17 @@ export class TestMember implements Callable {
         quotaBytes,
         logTrailingEntriesMax,
         observe: () => {
-          this.#heard = true;
+          this.#hadEffects = true;
         },
       },
       restored,
-      memberPorts(this, {
-        send: (to, message) => world.peers.send(this, to, message),
-        sendSnapshot: (to, term) => world.peers.sendSnapshot(this, to, term),
+      createMemberPorts(this, {
+        send: (to, message) => environment.peers.send(this, to, message),
+        sendSnapshot: (to, term) => environment.peers.sendSnapshot(this, to, term),
       }),
     );
     this.node = node;
-    const member = new ServedMember(node, {
+    const member = new LocalMember(node, {
       name: this.plan.name,
       clusterId: this.plan.clusterId,
       maxTxnOps: 128,
@@ -151,24 +149,24 @@ export class TestMember implements Callable {
       electionTimeoutMs: electionMs,
       requestTimeoutMs,
       // There are no files to defragment or send.
-      upkeep: {
+      maintenance: {
         defragment: () => Promise.resolve(),
         snapshot: () => Promise.reject(rpcError('imageUnreadable')),
       },
       clock: {
         nowMs: () => host.monotonicMs(),
-        after: (ms, step) => host.after(ms, step),
-        every: (ms, step) => host.every(ms, step),
+        after: (ms, callback) => host.after(ms, callback),
+        every: (ms, callback) => host.every(ms, callback),
         random: () => host.random(),
       },
       firstLeaseNumber: seed.uint64() & 0xffff_ffff_ffffn,
       onUnavailable: () => {},
     });
-    const onBug = (error: unknown): void => world.bug(error);
-    this.#served = { member, table: services(member, { metrics: new Metrics(), onBug }), onBug };
+    const onBug = (error: unknown): void => environment.onBug(error);
+    this.#server = { member, table: createServices(member, { metrics: new Metrics(), onBug }), onBug };
     host.every(tickMs, () => {
       node.enqueue({ type: 'tick' });
-      host.timeline.quiet();
+      host.timeline.markQuiet();
     });
     void this.#publish(member, boot);
   }
@@ -177,29 +175,29 @@ export class TestMember implements Callable {
   kill(): void {
     if (!this.up) return;
     this.node = undefined;
-    this.#served = undefined;
+    this.#server = undefined;
     for (const [end, calls] of this.#connections) {
       end.close();
-      for (const call of calls) call.cancelled();
+      for (const call of calls) call.onCancel();
     }
     this.#connections.clear();
     this.disks.crash();
-    this.host.end();
+    this.host.stop();
   }
 
-  /** Passes an input to the node, if it is still in the start that caused it. */
+  /** Passes an input to the node, unless the member has restarted since `boot`. */
   enqueue(boot: number, input: Input): void {
     this.host.receive(() => {
       if (this.boot === boot) this.node?.enqueue(input);
-      this.host.timeline.quiet();
+      this.host.timeline.markQuiet();
     });
   }
 
   turn(boot: number): void {
     this.host.receive(() => {
-      this.#heard = false;
+      this.#hadEffects = false;
       if (this.boot === boot) this.node?.turn(this.host.monotonicMs());
-      if (!this.#heard) this.host.timeline.quiet();
+      if (!this.#hadEffects) this.host.timeline.markQuiet();
     });
   }
 
@@ -216,42 +214,44 @@ export class TestMember implements Callable {
 
   // ── clients ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  accept(end: ConnectionEnd): ConnectionUser | undefined {
+  accept(end: ConnectionEnd): ConnectionListener | undefined {
     if (!this.up) return undefined;
     const calls = new Set<ServerCall>();
     this.#connections.set(end, calls);
     return {
-      dropped: () => {
+      onDropped: () => {
         this.#connections.delete(end);
-        for (const call of [...calls]) call.cancelled();
+        for (const call of [...calls]) call.onCancel();
       },
     };
   }
 
-  opened(near: ConnectionEnd): OpenCall {
-    return (head, caller) => {
-      const end = near.other as ConnectionEnd;
+  createCallOpener(clientEnd: ConnectionEnd): OpenCall {
+    return (header, caller) => {
+      const end = clientEnd.other as ConnectionEnd;
       const calls = this.#connections.get(end) ?? new Set();
-      const served = this.#served as Served;
-      const call: ServerCall = new ServerCall(end, near.host.name, served, head, caller, () => calls.delete(call));
+      const server = this.#server as ServerContext;
+      const call: ServerCall = new ServerCall(end, clientEnd.host.name, server, header, caller, () =>
+        calls.delete(call),
+      );
       calls.add(call);
       return call;
     };
   }
 
   /** Publishes its name and address, and retries until that succeeds. */
-  async #publish(member: ServedMember, boot: number): Promise<void> {
+  async #publish(member: LocalMember, boot: number): Promise<void> {
     const { name, endpoint, memberId } = this.plan;
     const clientUrls = [`http://${endpoint}`];
     while (this.boot === boot && this.node !== undefined) {
-      const known = this.node.machine.published.list().find(({ id }) => id === memberId);
+      const known = this.node.machine.memberAttributes.list().find(({ id }) => id === memberId);
       member.isPublished = known?.name === name && known.clientUrls.join() === clientUrls.join();
       if (member.isPublished) return;
       try {
-        const patience = { timeoutMs: requestTimeoutMs, signal: new AbortController().signal };
-        await member.propose({ type: 'publish', member: memberId, name, clientUrls }, patience);
+        const limit = { timeoutMs: requestTimeoutMs, signal: new AbortController().signal };
+        await member.propose({ type: 'publish', member: memberId, name, clientUrls }, limit);
       } catch {
-        await new Promise<void>((resolve) => this.host.after(publishAgainMs, resolve));
+        await new Promise<void>((resolve) => this.host.after(publishRetryMs, resolve));
       }
     }
   }

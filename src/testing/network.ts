@@ -1,6 +1,6 @@
 /**
- * The network: one link per direction between two processes, with a small delay, in order. A link can be cut. As over TCP, messages on a
- * cut link wait and arrive after it is healed, unless the connection is lost by then.
+ * The simulated network: one ordered link with a small delay for each direction between two processes. As with TCP, messages on a cut link
+ * are queued and arrive after it is healed, unless the connection is lost by then.
  */
 import { Prng } from '../base/prng.ts';
 import type { Host } from './host.ts';
@@ -16,8 +16,8 @@ export class Link {
   readonly #prng: Prng;
   #lastMs = 0;
   #cut = false;
-  #slowMs = 0;
-  #waiting: (() => void)[] = [];
+  #extraDelayMs = 0;
+  #queued: (() => void)[] = [];
 
   constructor(timeline: Timeline, prng: Prng) {
     this.#timeline = timeline;
@@ -29,14 +29,14 @@ export class Link {
   }
 
   /** Runs `deliver` later, after everything that was sent before. */
-  carry(deliver: () => void): void {
-    if (this.#cut) this.#waiting.push(deliver);
-    else this.#send(this.#slowMs + delayMsMin + (delayMsMax - delayMsMin) * this.#prng.unit(), deliver);
+  transmit(deliver: () => void): void {
+    if (this.#cut) this.#queued.push(deliver);
+    else this.#send(this.#extraDelayMs + delayMsMin + (delayMsMax - delayMsMin) * this.#prng.unit(), deliver);
   }
 
   /** Sets an additional delay for everything, until it is changed or the link is healed. */
   slow(byMs: number): void {
-    this.#slowMs = byMs;
+    this.#extraDelayMs = byMs;
   }
 
   cut(): void {
@@ -44,20 +44,20 @@ export class Link {
   }
 
   heal(): void {
-    this.#slowMs = 0;
+    this.#extraDelayMs = 0;
     if (!this.#cut) return;
     this.#cut = false;
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    if (waiting.length === 0) return;
+    const queued = this.#queued;
+    this.#queued = [];
+    if (queued.length === 0) return;
     const retransmitMs = this.#prng.unit() * retransmitMsMax;
-    for (const deliver of waiting) this.#send(retransmitMs, deliver);
+    for (const deliver of queued) this.#send(retransmitMs, deliver);
   }
 
   #send(delayMs: number, deliver: () => void): void {
     this.#lastMs = Math.max(this.#timeline.nowMs + delayMs, this.#lastMs + 0.001);
     this.#timeline.at(this.#lastMs, () => {
-      if (this.#cut) this.#waiting.push(deliver);
+      if (this.#cut) this.#queued.push(deliver);
       else deliver();
     });
   }

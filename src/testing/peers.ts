@@ -1,12 +1,12 @@
 /**
- * Connections between members: one per pair. It breaks when a member is killed or silent for too long, and comes up when both are
- * reachable. Snapshots travel separately. Uses the times of `peer/timings.ts`.
+ * Simulated peer connections, one per pair of members. A connection breaks when a member is killed or unresponsive for too long, and is
+ * restored when both are reachable. Snapshots are sent separately. Timeouts are those of the real peer transport.
  */
 import { Prng } from '../base/prng.ts';
 import type { PeerMessage } from '../node/peer-message.ts';
-import { defaultTimings } from '../peer/timings.ts';
-import type { SnapshotHead } from '../raft/message.ts';
-import type { MemberId } from '../store/entry.ts';
+import type { SnapshotHeader } from '../raft/message.ts';
+import type { MemberId } from '../storage/format/entry.ts';
+import { defaultTimings } from '../transport/peer/timings.ts';
 import type { TestMember } from './member.ts';
 import type { Network } from './network.ts';
 import type { Timeline } from './timeline.ts';
@@ -21,7 +21,7 @@ class Pair {
   up = false;
   /** Number of the connection; messages of older ones are dropped. */
   connection = 0;
-  /** Since when no message gets through; undefined while they do. */
+  /** When messages stopped getting through; undefined while they do. */
   silentSinceMs: number | undefined;
 
   constructor(a: TestMember, b: TestMember) {
@@ -54,64 +54,64 @@ export class Peers {
     if (pair === undefined || target === undefined || !pair.up) return;
     const { connection } = pair;
     const { boot } = target;
-    this.#network.link(from.host, target.host).carry(() => {
+    this.#network.link(from.host, target.host).transmit(() => {
       if (pair.up && pair.connection === connection) target.enqueue(boot, { type: 'message', message });
     });
   }
 
   /** The member has started: connects it to the others. */
-  started(member: TestMember): void {
-    for (const pair of this.#of(member)) this.#connect(pair);
+  onStarted(member: TestMember): void {
+    for (const pair of this.#pairsWith(member)) this.#connect(pair);
   }
 
   /** The member was killed: the reachable members learn of it. */
-  ended(member: TestMember): void {
-    for (const pair of this.#of(member)) this.#lose(pair, !this.#cut(pair));
+  onKilled(member: TestMember): void {
+    for (const pair of this.#pairsWith(member)) this.#disconnect(pair, !this.#isPairCut(pair));
   }
 
   /** Links were cut, or a member is paused: pairs that stay silent for too long lose their connection. */
-  disturbed(): void {
+  onFault(): void {
     for (const pair of this.#pairs) {
-      if (!this.#silent(pair) || pair.silentSinceMs !== undefined) continue;
+      if (!this.#isSilent(pair) || pair.silentSinceMs !== undefined) continue;
       const sinceMs = this.#timeline.nowMs;
       pair.silentSinceMs = sinceMs;
-      this.#timeline.after(defaultTimings.silenceMs, () => {
-        if (pair.silentSinceMs === sinceMs) this.#lose(pair, true);
+      this.#timeline.after(defaultTimings.idleTimeoutMs, () => {
+        if (pair.silentSinceMs === sinceMs) this.#disconnect(pair, true);
       });
     }
   }
 
   /** Links were healed, or a member resumed. */
-  calmed(): void {
+  onRecovery(): void {
     for (const pair of this.#pairs) {
-      if (this.#silent(pair)) continue;
+      if (this.#isSilent(pair)) continue;
       pair.silentSinceMs = undefined;
       this.#connect(pair);
     }
   }
 
-  /** Sends the image on disk, on a separate connection. */
+  /** Sends a snapshot of the backend on a separate connection. */
   sendSnapshot(from: TestMember, to: MemberId, term: number): void {
     const target = this.#members.get(to);
     const { boot } = from;
     if (target === undefined) return;
-    const there = target.boot;
-    const reached = (): boolean =>
-      target.up && target.boot === there && !target.host.stands && !this.#isCut(from, target);
-    // The image is read only if a connection is possible.
-    const snapshot = reached() ? from.disks.snapshot() : undefined;
+    const targetBoot = target.boot;
+    const isReachable = (): boolean =>
+      target.up && target.boot === targetBoot && !target.host.paused && !this.#isCut(from, target);
+    // The backend is read only if the target is reachable.
+    const snapshot = isReachable() ? from.disks.snapshot() : undefined;
     this.#timeline.after(this.#prng.between(snapshotMsMin, snapshotMsMax), () => {
-      const ok = snapshot !== undefined && reached() && target.disks.mayStage;
+      const ok = snapshot !== undefined && isReachable() && target.disks.canStage;
       if (ok) {
         target.disks.stage(snapshot);
-        const head: SnapshotHead = { from: from.id, to, term, meta: snapshot.meta };
-        target.enqueue(there, { type: 'snapshotStaged', head, records: snapshot.records });
+        const header: SnapshotHeader = { from: from.id, to, term, meta: snapshot.meta };
+        target.enqueue(targetBoot, { type: 'snapshotStaged', header, records: snapshot.records });
       }
       from.enqueue(boot, { type: 'snapshotSent', to, index: snapshot?.meta.index ?? 0, ok });
     });
   }
 
-  #of(member: TestMember): readonly Pair[] {
+  #pairsWith(member: TestMember): readonly Pair[] {
     return this.#pairs.filter(({ a, b }) => a === member || b === member);
   }
 
@@ -119,7 +119,7 @@ export class Peers {
     if (pair.up) return;
     const delayMs = defaultTimings.backoffMsMin + this.#prng.unit() * defaultTimings.backoffMsMin;
     this.#timeline.after(delayMs, () => {
-      if (!pair.up && pair.a.up && pair.b.up && !this.#silent(pair)) {
+      if (!pair.up && pair.a.up && pair.b.up && !this.#isSilent(pair)) {
         pair.up = true;
         pair.connection++;
         pair.silentSinceMs = undefined;
@@ -127,23 +127,23 @@ export class Peers {
     });
   }
 
-  #lose(pair: Pair, heard: boolean): void {
+  #disconnect(pair: Pair, detectedImmediately: boolean): void {
     if (!pair.up) return;
     pair.up = false;
     const { a, b, connection } = pair;
     const boots = [a.boot, b.boot] as const;
-    this.#timeline.after(heard ? 1 : defaultTimings.silenceMs, () => {
+    this.#timeline.after(detectedImmediately ? 1 : defaultTimings.idleTimeoutMs, () => {
       if (pair.connection !== connection) return;
       a.enqueue(boots[0], { type: 'linkLost', member: b.id });
       b.enqueue(boots[1], { type: 'linkLost', member: a.id });
     });
   }
 
-  #silent(pair: Pair): boolean {
-    return this.#cut(pair) || pair.a.host.stands || pair.b.host.stands;
+  #isSilent(pair: Pair): boolean {
+    return this.#isPairCut(pair) || pair.a.host.paused || pair.b.host.paused;
   }
 
-  #cut({ a, b }: Pair): boolean {
+  #isPairCut({ a, b }: Pair): boolean {
     return this.#isCut(a, b) || this.#isCut(b, a);
   }
 

@@ -1,17 +1,17 @@
 /**
- * The node's ports in memory. Disks take a little time, and keep working while the process is paused. Every result becomes an `Input` of
- * the start that requested it.
+ * In-memory implementations of the node's ports. Disk writes have a small latency and complete even while the process is paused. Each
+ * result becomes an `Input` for the boot that requested it.
  */
 import type { Prng } from '../base/prng.ts';
 import type { Input } from '../node/input.ts';
 import type { PeerMessage } from '../node/peer-message.ts';
 import type { Ports } from '../node/ports.ts';
-import type { MemberId } from '../store/entry.ts';
+import type { MemberId } from '../storage/format/entry.ts';
 import type { Disks } from './disks.ts';
 import type { Host } from './host.ts';
 
 /** The member, as its ports use it. */
-export interface PortsUser {
+export interface PortsOwner {
   readonly host: Host;
   readonly disks: Disks;
   readonly prng: Prng;
@@ -23,7 +23,7 @@ export interface PortsUser {
 }
 
 /** Connections to the other members. */
-export interface Outward {
+export interface PeerSender {
   send(to: MemberId, message: PeerMessage): void;
   sendSnapshot(to: MemberId, term: number): void;
 }
@@ -31,25 +31,25 @@ export interface Outward {
 const turnMsMax = 0.05;
 const syncMsMin = 0.2;
 const syncMsMax = 0.8;
-const imageMsMax = 5;
+const backendWriteMsMax = 5;
 
-/** Ports for the member's current start. */
-export function memberPorts(member: PortsUser, outward: Outward): Ports {
+/** Creates the ports for the member's current boot. */
+export function createMemberPorts(member: PortsOwner, sender: PeerSender): Ports {
   const { boot, disks, prng } = member;
   const { timeline } = member.host;
-  const later = (msMin: number, msMax: number, step: () => void): void => {
+  const later = (msMin: number, msMax: number, callback: () => void): void => {
     timeline.after(msMin + (msMax - msMin) * prng.unit(), () => {
-      if (member.up && member.boot === boot) step();
+      if (member.up && member.boot === boot) callback();
     });
   };
-  let alarmSet = false;
+  let timerSet = false;
   return {
     wake: () => later(0, turnMsMax, () => member.turn(boot)),
     wakeIn: (delayMs) => {
-      if (alarmSet) return;
-      alarmSet = true;
+      if (timerSet) return;
+      timerSet = true;
       later(delayMs, delayMs + turnMsMax, () => {
-        alarmSet = false;
+        timerSet = false;
         member.turn(boot);
       });
     },
@@ -60,24 +60,24 @@ export function memberPorts(member: PortsUser, outward: Outward): Ports {
       },
       dropUpTo: (index) => disks.dropLogUpTo(index),
     },
-    image: {
+    backend: {
       write: (batch) => {
         const { appliedIndex } = batch;
-        disks.image.write(batch, () => member.enqueue(boot, { type: 'imageWritten', appliedIndex }));
-        later(1, imageMsMax, () => disks.image.completeWrite());
+        disks.backend.write(batch, () => member.enqueue(boot, { type: 'backendWritten', appliedIndex }));
+        later(1, backendWriteMsMax, () => disks.backend.completeWrite());
       },
     },
-    peers: { send: (to, message) => outward.send(to, message), reportsHealth: () => true },
+    peers: { send: (to, message) => sender.send(to, message), reportsHealth: () => true },
     snapshots: {
-      send: (to, term) => outward.sendSnapshot(to, term),
-      install: (head, log) =>
-        later(1, imageMsMax, () => {
-          disks.install(head, log);
+      send: (to, term) => sender.sendSnapshot(to, term),
+      install: (header, log) =>
+        later(1, backendWriteMsMax, () => {
+          disks.install(header, log);
           member.enqueue(boot, { type: 'snapshotInstalled' });
         }),
       discard: () => disks.discard(),
     },
     // Not used: members do not compare states here.
-    found: () => {},
+    report: () => {},
   };
 }

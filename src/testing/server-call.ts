@@ -1,28 +1,29 @@
 /**
- * The member's end of one call, on a connection in memory: the counterpart of `grpc/grpc-call.ts`, with the same codes, texts,
- * back-pressure, cancel and deadline.
+ * The server side of an in-memory call. It has the same status codes, messages, backpressure, cancellation and deadlines as the real gRPC
+ * server.
  */
-import { receiveSlackBytes, watchStreamBufferBytesMax } from '../base/limits.ts';
-import type { Timer } from '../client/clock.ts';
-import { CallFailure } from '../client/errors.ts';
-import type { Metadata } from '../client/transport/channel.ts';
-import type { Member } from '../services/member.ts';
-import { codes, type RpcError, rpcError, toRpcError } from '../wire/errors.ts';
+
+import type { Member } from '../api/member.ts';
+import { codes, type RpcError, rpcError, toRpcError } from '../api/wire/errors.ts';
 import {
-  type Answer,
-  answerOf,
   type CallContext,
+  callUnary,
   type Incoming,
   type Method,
   type Outgoing,
   type ServiceTable,
   splitMethodName,
-} from '../wire/transport.ts';
+  type UnaryResponse,
+} from '../api/wire/transport.ts';
+import { receiveSlackBytes, watchStreamBufferBytesMax } from '../base/limits.ts';
+import type { Timer } from '../client/clock.ts';
+import { CallFailure } from '../client/errors.ts';
+import type { Metadata } from '../client/transport/channel.ts';
 import type { ConnectionEnd } from './connection.ts';
 import { Window } from './window.ts';
 
-/** The member and the service table that answer the calls. */
-export interface Served {
+/** The member and the service table that handle calls. */
+export interface ServerContext {
   readonly member: Member;
   readonly table: ServiceTable;
   readonly onBug: (error: unknown) => void;
@@ -30,14 +31,14 @@ export interface Served {
 
 /** The client's end, called over the connection. */
 export interface Caller {
-  heard(bytes: Uint8Array): void;
+  onMessage(bytes: Uint8Array): void;
   /** Undefined if the status is OK. */
-  ended(failure: CallFailure | undefined): void;
+  onEnd(failure: CallFailure | undefined): void;
   /** The member has read this many bytes of the client's messages. */
-  took(bytes: number): void;
+  onWindowUpdate(bytes: number): void;
 }
 
-export interface CallHead {
+export interface CallHeader {
   readonly path: string;
   readonly metadata: Metadata;
   /** Counted from the call's arrival; undefined if unlimited. */
@@ -54,83 +55,88 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
   readonly timeoutMs: number | undefined;
   readonly metadata: CallContext['metadata'];
   readonly #end: ConnectionEnd;
-  readonly #served: Served;
+  readonly #server: ServerContext;
   readonly #caller: Caller;
   readonly #method: Method | undefined;
   readonly #path: string;
-  readonly #answers = new Window(watchStreamBufferBytesMax);
+  readonly #responses = new Window(watchStreamBufferBytesMax);
   readonly #requests = new Window(requestBytesWaitingMax);
-  readonly #over: () => void;
+  readonly #onFinish: () => void;
   #abort: AbortController | undefined;
-  #isOver = false;
+  #finished = false;
   #deadline: Timer | undefined;
   #sink: Sink | undefined;
   #paused = false;
-  #waiting: Uint8Array[] = [];
+  #unread: Uint8Array[] = [];
   #halfClosed = false;
-  #endTold = false;
-  #begun = false;
+  #endDelivered = false;
+  #started = false;
 
-  constructor(end: ConnectionEnd, peer: string, served: Served, head: CallHead, caller: Caller, over: () => void) {
+  constructor(
+    end: ConnectionEnd,
+    peer: string,
+    server: ServerContext,
+    header: CallHeader,
+    caller: Caller,
+    onFinish: () => void,
+  ) {
     this.#end = end;
     this.peer = peer;
-    this.#served = served;
+    this.#server = server;
     this.#caller = caller;
-    this.#over = over;
-    this.#path = head.path;
-    this.timeoutMs = head.timeoutMs;
-    this.metadata = { get: (name) => head.metadata[name] };
-    this.#method = served.table[head.path];
+    this.#onFinish = onFinish;
+    this.#path = header.path;
+    this.timeoutMs = header.timeoutMs;
+    this.metadata = { get: (name) => header.metadata[name] };
+    this.#method = server.table[header.path];
   }
 
   get signal(): AbortSignal {
     this.#abort ??= new AbortController();
-    if (this.#isOver) this.#abort.abort();
+    if (this.#finished) this.#abort.abort();
     return this.#abort.signal;
   }
 
-  // ── what the client sends ────────────────────────────────────────────────────────────────────────────────────────────
-
-  begin(): void {
+  start(): void {
     const method = this.#method;
     if (method === undefined) {
       const [service, name] = splitMethodName(this.#path);
-      this.#answerEnd(codes.Unimplemented, `unknown method ${name} for service ${service}`);
+      this.#sendStatus(codes.Unimplemented, `unknown method ${name} for service ${service}`);
       return;
     }
     if (this.timeoutMs !== undefined && this.timeoutMs > 0) {
-      const late = (): void => this.fail(rpcError('deadlineExceeded'));
-      this.#deadline = this.#end.host.after(this.timeoutMs, late);
+      const onDeadline = (): void => this.fail(rpcError('deadlineExceeded'));
+      this.#deadline = this.#end.host.after(this.timeoutMs, onDeadline);
     }
-    if (method.kind === 'bidi') this.#guarded(() => method.call(this, this, this));
+    if (method.kind === 'bidi') this.#runGuarded(() => method.call(this, this, this));
   }
 
   message(bytes: Uint8Array): void {
-    if (this.#isOver) return;
-    const bytesMax = this.#served.member.options.maxRequestBytes + receiveSlackBytes;
+    if (this.#finished) return;
+    const bytesMax = this.#server.member.options.maxRequestBytes + receiveSlackBytes;
     if (bytes.length > bytesMax) {
-      this.#answerEnd(
+      this.#sendStatus(
         codes.ResourceExhausted,
         `grpc: received message larger than max (${bytes.length} vs. ${bytesMax})`,
       );
       return;
     }
-    this.#waiting.push(bytes);
+    this.#unread.push(bytes);
     this.#pump();
   }
 
-  halfClosed(): void {
+  onHalfClose(): void {
     this.#halfClosed = true;
     this.#pump();
   }
 
-  /** The client has read this many bytes of the answers. */
-  took(bytes: number): void {
-    this.#answers.heard(bytes);
+  /** The client has read this many response bytes. */
+  onWindowUpdate(bytes: number): void {
+    this.#responses.applyUpdate(bytes);
   }
 
   /** The client cancelled the call, or is gone. */
-  cancelled(): void {
+  onCancel(): void {
     this.#finish();
   }
 
@@ -152,95 +158,95 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
 
   #pump(): void {
     const method = this.#method;
-    if (this.#isOver || method === undefined) return;
+    if (this.#finished || method === undefined) return;
     if (method.kind !== 'bidi') {
-      const request = this.#waiting.shift();
-      if (this.#begun) return;
-      if (request !== undefined) this.#begin(method, request);
-      else if (this.#halfClosed) this.#answerEnd(codes.Internal, 'no request was sent');
+      const request = this.#unread.shift();
+      if (this.#started) return;
+      if (request !== undefined) this.#invoke(method, request);
+      else if (this.#halfClosed) this.#sendStatus(codes.Internal, 'no request was sent');
       return;
     }
-    while (!this.#paused && !this.#isOver) {
-      const bytes = this.#waiting.shift();
+    while (!this.#paused && !this.#finished) {
+      const bytes = this.#unread.shift();
       if (bytes === undefined) break;
-      const took = this.#requests.took(bytes.length);
-      if (took > 0) this.#end.send(() => this.#caller.took(took));
-      this.#guarded(() => this.#sink?.message(bytes));
+      const increment = this.#requests.recordRead(bytes.length);
+      if (increment > 0) this.#end.send(() => this.#caller.onWindowUpdate(increment));
+      this.#runGuarded(() => this.#sink?.message(bytes));
     }
-    if (!this.#halfClosed || this.#endTold || this.#waiting.length > 0 || this.#isOver) return;
-    this.#endTold = true;
-    this.#guarded(() => this.#sink?.end());
+    if (!this.#halfClosed || this.#endDelivered || this.#unread.length > 0 || this.#finished) return;
+    this.#endDelivered = true;
+    this.#runGuarded(() => this.#sink?.end());
   }
 
   /** Starts a call with a single request. */
-  #begin(method: Exclude<Method, { kind: 'bidi' }>, request: Uint8Array): void {
-    this.#begun = true;
+  #invoke(method: Exclude<Method, { kind: 'bidi' }>, request: Uint8Array): void {
+    this.#started = true;
     // A call that is already late on arrival must have no effect, as its client no longer waits.
     if (this.timeoutMs === 0) this.fail(rpcError('deadlineExceeded'));
-    else if (method.kind === 'serverStream') this.#guarded(() => method.call(request, this, this));
-    else void this.#unary(answerOf(method.call, request, this));
+    else if (method.kind === 'serverStream') this.#runGuarded(() => method.call(request, this, this));
+    else void this.#unary(callUnary(method.call, request, this));
   }
 
   // ── Outgoing ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   write(message: Uint8Array): boolean {
-    if (this.#isOver) return true;
+    if (this.#finished) return true;
     const copy = Buffer.from(message);
-    this.#end.send(() => this.#caller.heard(copy));
-    return this.#answers.sent(message.length);
+    this.#end.send(() => this.#caller.onMessage(copy));
+    return this.#responses.recordSent(message.length);
   }
 
   whenWritable(): Promise<void> {
-    return this.#answers.whenRoom();
+    return this.#responses.whenWritable();
   }
 
   end(): void {
-    this.#answerEnd(codes.OK, '');
+    this.#sendStatus(codes.OK, '');
   }
 
   fail(error: RpcError): void {
-    this.#answerEnd(codes[error.code], error.message);
+    this.#sendStatus(codes[error.code], error.message);
   }
 
   /** Never rejects. */
-  async #unary(called: Promise<Answer>): Promise<void> {
+  async #unary(pending: Promise<UnaryResponse>): Promise<void> {
     try {
-      const made = await called;
-      const answer = Buffer.from(made instanceof Uint8Array ? made : made.whole());
-      if (this.#isOver) return;
+      const result = await pending;
+      const response = Buffer.from(result instanceof Uint8Array ? result : result.toBytes());
+      if (this.#finished) return;
       this.#finish();
       this.#end.send(() => {
-        this.#caller.heard(answer);
-        this.#caller.ended(undefined);
+        this.#caller.onMessage(response);
+        this.#caller.onEnd(undefined);
       });
     } catch (error) {
-      this.fail(toRpcError(error, this.#served.onBug));
+      this.fail(toRpcError(error, this.#server.onBug));
     }
   }
 
-  #answerEnd(code: number, details: string): void {
-    if (this.#isOver) return;
+  #sendStatus(code: number, details: string): void {
+    if (this.#finished) return;
     this.#finish();
     const failure = code === codes.OK ? undefined : new CallFailure(code, details, true);
-    this.#end.send(() => this.#caller.ended(failure));
+    this.#end.send(() => this.#caller.onEnd(failure));
   }
 
-  /** Runs a step of the service; an exception ends the call. */
-  #guarded(step: () => void): void {
+  /** Runs service code, and fails the call if it throws. */
+  #runGuarded(action: () => void): void {
     try {
-      step();
+      action();
     } catch (error) {
-      this.fail(toRpcError(error, this.#served.onBug));
+      this.fail(toRpcError(error, this.#server.onBug));
     }
   }
 
   #finish(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#finished) return;
+    this.#finished = true;
     this.#deadline?.cancel();
-    this.#waiting = [];
+    this.#unread = [];
     this.#abort?.abort();
-    this.#answers.end();
-    this.#over();
+    this.#responses.end();
+    this.#onFinish();
   }
 }

@@ -26,7 +26,7 @@ import { type Duration, durationMs } from '../client/values.ts';
 import { ClientProcess, type ProcessOptions, type TestClientOptions } from './client-process.ts';
 import { Driver } from './driver.ts';
 import { Host } from './host.ts';
-import { plansOf, TestMember, type TestMemberStatus } from './member.ts';
+import { planMembers, TestMember, type TestMemberStatus } from './member.ts';
 import { Network } from './network.ts';
 import { Peers } from './peers.ts';
 import { Timeline } from './timeline.ts';
@@ -40,11 +40,11 @@ export type { TestMemberStatus } from './member.ts';
 
 /** Options of a test cluster. */
 export interface TestClusterOptions {
-  /** One to nine; three by default. */
+  /** The number of members, from 1 to 9; 3 by default. */
   readonly members?: number;
   /** Seed of all random choices; 1 by default. */
   readonly seed?: number | bigint;
-  /** Errors of the members' clocks, in order: 0.001 runs a thousandth fast; 0 by default. */
+  /** The clock drift of each member, in order: 0.001 runs 0.1% fast. 0 by default. */
   readonly drifts?: readonly number[];
   /** @internal Called with all members after each step, before promises settle. An exception rejects every wait for time to pass. */
   readonly look?: (members: readonly TestMember[]) => void;
@@ -55,9 +55,9 @@ const membersMax = 9;
 const withinMsDefault = 300_000;
 const startMsMax = 60_000;
 /** Time between two checks of a condition. */
-const lookMs = 10;
+const pollIntervalMs = 10;
 
-/** A cluster in the test's process. Made by `start`. Stop it after use, or create it with `await using`. */
+/** An in-process cluster, created by `start`. Stop it after use, or create it with `await using`. */
 export class TestCluster implements AsyncDisposable {
   readonly #timeline = new Timeline();
   readonly #driver: Driver;
@@ -66,7 +66,7 @@ export class TestCluster implements AsyncDisposable {
   readonly #peers: Peers;
   readonly #members: readonly TestMember[];
   readonly #processes: ClientProcess[] = [];
-  readonly #own: ClientProcess;
+  readonly #defaultProcess: ClientProcess;
   #stopped = false;
 
   private constructor(count: number, seed: bigint, { drifts = [], look }: TestClusterOptions) {
@@ -75,15 +75,15 @@ export class TestCluster implements AsyncDisposable {
     this.#network = new Network(this.#timeline, seed);
     this.#peers = new Peers(this.#timeline, this.#network, seed);
     const peers = this.#peers;
-    this.#members = plansOf(count).map((plan, index) => {
+    this.#members = planMembers(count).map((plan, index) => {
       const random = new Prng(seed, `host ${plan.name}`);
       const host = new Host(plan.name, this.#timeline, random, 1 + (drifts[index] ?? 0), random.between(0, 1_000_000));
-      const bug = (error: unknown): void => this.#driver.fail(error);
-      const member = new TestMember(plan, host, { seed, peers, bug });
+      const onBug = (error: unknown): void => this.#driver.fail(error);
+      const member = new TestMember(plan, host, { seed, peers, onBug });
       peers.add(member);
       return member;
     });
-    this.#own = this.#process('test', 1, 0);
+    this.#defaultProcess = this.#createProcess('test', 1, 0);
   }
 
   /** Starts the members. Resolves when they have a leader and know each other's addresses. */
@@ -93,7 +93,7 @@ export class TestCluster implements AsyncDisposable {
       throw new LeaseError('invalid_argument', `members is ${members}; a test cluster has 1 to ${membersMax}`);
     const cluster = new TestCluster(members, BigInt(seed), options);
     for (const index of cluster.#members.keys()) cluster.restart(index);
-    await cluster.#look(startMsMax, () => cluster.#isReady());
+    await cluster.#advanceUntil(startMsMax, () => cluster.#isReady());
     return cluster;
   }
 
@@ -104,38 +104,37 @@ export class TestCluster implements AsyncDisposable {
     return this.#members.map(({ plan }) => plan.endpoint);
   }
 
-  /** Creates a client in a process that is never disturbed. For others, see `process`. */
+  /** Creates a client in the default process. To inject faults into a client, use `process`. */
   client(options?: TestClientOptions): Client {
-    return this.#own.client(options);
+    return this.#defaultProcess.client(options);
   }
 
-  /** Creates a separate process for clients, which can be disturbed. `drift` is the error of its clocks: 0.001 runs a thousandth fast. */
+  /** Creates a separate client process, into which faults can be injected. With a `drift` of 0.001, its clocks run 0.1% fast. */
   process({ drift = 0 }: ProcessOptions = {}): ClientProcess {
     const name = `client${this.#processes.length}`;
     // Monotonic clocks of different machines are unrelated.
-    return this.#process(name, 1 + drift, new Prng(this.#seed, `start ${name}`).between(0, 1_000_000_000));
+    return this.#createProcess(name, 1 + drift, new Prng(this.#seed, `start ${name}`).between(0, 1_000_000_000));
   }
 
   // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Virtual time, for code of yours that takes a clock. */
+  /** The virtual clock, for application code that accepts a clock. */
   get clock(): Clock {
-    return this.#own.clock;
+    return this.#defaultProcess.clock;
   }
 
-  /** Advances time. Resolves when everything due in it has happened, with its consequences. */
+  /** Advances virtual time. Resolves when all events in that interval have been processed. */
   async advance(duration: Duration): Promise<void> {
-    this.#mustRun();
+    this.#assertRunning();
     await this.#driver.advance(durationMs(duration, 'duration'));
   }
 
   /**
-   * Advances time until the promise settles, or that of the function, and returns its result. Rejects with a `LeaseError` (`timeout`) after
-   * `within` of virtual time, five minutes by default. Does not wait for real files or sockets: virtual time may run out before they
-   * answer.
+   * Advances time until `work` settles, and returns its result. Rejects with a `LeaseError` (`timeout`) after `within` of virtual time,
+   * five minutes by default. It does not wait for real I/O, so virtual time may run out before a file or socket responds.
    */
   async until<T>(work: Promise<T> | (() => Promise<T>), { within }: { readonly within?: Duration } = {}): Promise<T> {
-    this.#mustRun();
+    this.#assertRunning();
     const withinMs = within === undefined ? withinMsDefault : durationMs(within, 'within');
     return await this.#driver.until(typeof work === 'function' ? work() : work, withinMs);
   }
@@ -161,11 +160,11 @@ export class TestCluster implements AsyncDisposable {
 
   /** Advances time until a leader can reach a majority, and returns its index. */
   async untilLeader({ within = '60s' }: { readonly within?: Duration } = {}): Promise<number> {
-    await this.#look(durationMs(within, 'within'), () => this.#onDuty() !== undefined);
-    return this.#onDuty() as number;
+    await this.#advanceUntil(durationMs(within, 'within'), () => this.#activeLeader() !== undefined);
+    return this.#activeLeader() as number;
   }
 
-  /** The present state of a member, by index. */
+  /** Returns the current state of a member. */
   status(index: number): TestMemberStatus {
     return this.#member(index).status();
   }
@@ -175,7 +174,7 @@ export class TestCluster implements AsyncDisposable {
     const member = this.#member(index);
     if (!member.up) return;
     member.kill();
-    this.#peers.ended(member);
+    this.#peers.onKilled(member);
   }
 
   /** Kills the leader, after waiting for one if necessary, and returns its index. */
@@ -190,19 +189,19 @@ export class TestCluster implements AsyncDisposable {
     const member = this.#member(index);
     this.kill(index);
     member.start();
-    this.#peers.started(member);
+    this.#peers.onStarted(member);
   }
 
   /** Pauses a member's process until `resume`; its clock continues. */
   pause(index: number): void {
     this.#member(index).host.pause();
-    this.#peers.disturbed();
+    this.#peers.onFault();
   }
 
   /** Resumes a paused member. */
   resume(index: number): void {
     this.#member(index).host.resume('timers');
-    this.#peers.calmed();
+    this.#peers.onRecovery();
   }
 
   // ── network between members ──────────────────────────────────────────────────────────────────────────────────────────
@@ -213,7 +212,7 @@ export class TestCluster implements AsyncDisposable {
     const { host: b } = this.#member(other);
     this.#network.link(a, b).cut();
     this.#network.link(b, a).cut();
-    this.#peers.disturbed();
+    this.#peers.onFault();
   }
 
   /** Cuts a member off from all others; clients still reach it. */
@@ -224,12 +223,10 @@ export class TestCluster implements AsyncDisposable {
   /** Heals all links, also those of clients. */
   heal(): void {
     this.#network.heal();
-    this.#peers.calmed();
+    this.#peers.onRecovery();
   }
 
-  // ── the end ──────────────────────────────────────────────────────────────────────────────────────────────────────────
-
-  /** Closes all clients and ends all members. Time cannot be advanced afterwards. */
+  /** Closes all clients and stops all members. Time cannot be advanced afterwards. */
   async stop(): Promise<void> {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -249,15 +246,13 @@ export class TestCluster implements AsyncDisposable {
     return this.stop();
   }
 
-  // ── inside ───────────────────────────────────────────────────────────────────────────────────────────────────────────
-
-  #process(name: string, rate: number, startMs: number): ClientProcess {
+  #createProcess(name: string, rate: number, startMs: number): ClientProcess {
     const host = new Host(name, this.#timeline, new Prng(this.#seed, `host ${name}`), rate, startMs);
     host.advanceUntil = (work, withinMs) => this.#driver.until(work, withinMs).catch(() => {});
     const process = new ClientProcess(host, {
       network: this.#network,
       members: this.#members,
-      asked: () => this.#driver.asked(),
+      onRequest: () => this.#driver.onRequest(),
     });
     this.#processes.push(process);
     return process;
@@ -266,32 +261,33 @@ export class TestCluster implements AsyncDisposable {
   #member(index: number): TestMember {
     const member = this.#members[index];
     if (member !== undefined) return member;
-    throw new LeaseError('invalid_argument', `member ${index} of ${this.#members.length}: they are counted from 0`);
+    throw new LeaseError('invalid_argument', `no member ${index} among ${this.#members.length}; indexes start at 0`);
   }
 
   /** True if every member knows a leader and the addresses of all. */
   #isReady(): boolean {
     return this.#members.every(({ node }) => {
       if (node === undefined || node.raft.leader === 0n) return false;
-      return node.machine.published.list().filter(({ name }) => name !== '').length === this.#members.length;
+      return node.machine.memberAttributes.list().filter(({ name }) => name !== '').length === this.#members.length;
     });
   }
 
-  #onDuty(): number | undefined {
+  #activeLeader(): number | undefined {
     const { leader = -1 } = this;
-    return this.#members[leader]?.node?.dutyTerm === undefined ? undefined : leader;
+    return this.#members[leader]?.node?.primaryTerm === undefined ? undefined : leader;
   }
 
-  async #look(withinMs: number, holds: () => boolean): Promise<void> {
-    this.#mustRun();
+  async #advanceUntil(withinMs: number, condition: () => boolean): Promise<void> {
+    this.#assertRunning();
     const endMs = this.#timeline.nowMs + withinMs;
-    while (!holds()) {
-      if (this.#timeline.nowMs >= endMs) throw new LeaseError('timeout', `not within ${withinMs} ms of virtual time`);
-      await this.#driver.advance(lookMs);
+    while (!condition()) {
+      if (this.#timeline.nowMs >= endMs)
+        throw new LeaseError('timeout', `timed out after ${withinMs} ms of virtual time`);
+      await this.#driver.advance(pollIntervalMs);
     }
   }
 
-  #mustRun(): void {
+  #assertRunning(): void {
     if (this.#stopped) throw new LeaseError('closed', 'the test cluster is stopped');
   }
 }

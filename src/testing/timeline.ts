@@ -1,5 +1,5 @@
-/** Virtual time: a queue of steps, by time and then by order of request. Keeps a fingerprint of all steps that ran. */
-import { hashBytes } from '../base/hash.ts';
+/** Virtual time: a queue of steps, ordered by time and then by insertion. It keeps a fingerprint of all steps that have run. */
+import { hashBytes } from '../base/binary/hash.ts';
 
 /** A scheduled step. */
 export class Step {
@@ -36,9 +36,9 @@ export class Timeline {
   #quiet = false;
   /** A binary heap: each step is due before the two at 2i + 1 and 2i + 2. */
   #heap: Step[] = [];
-  readonly #happened = new Float64Array(4);
-  readonly #happenedBytes = new Uint8Array(this.#happened.buffer);
-  readonly #lanes = new Uint32Array(4);
+  readonly #hashInput = new Float64Array(4);
+  readonly #hashInputBytes = new Uint8Array(this.#hashInput.buffer);
+  readonly #hash = new Uint32Array(4);
 
   get nowMs(): number {
     return this.#nowMs;
@@ -65,8 +65,8 @@ export class Timeline {
     return this.#heap[0]?.atMs;
   }
 
-  /** Called inside a step: it settled no promise and started nothing else that continues by itself. */
-  quiet(): void {
+  /** Marks the running step as quiet: it settled no promise and started no asynchronous work, so the driver need not yield after it. */
+  markQuiet(): void {
     this.#quiet = true;
   }
 
@@ -77,7 +77,7 @@ export class Timeline {
     this.#quiet = false;
     this.#nowMs = step.atMs;
     this.#steps++;
-    this.note(step.seq);
+    this.record(step.seq);
     step.take()?.();
     return this.#quiet;
   }
@@ -88,17 +88,17 @@ export class Timeline {
   }
 
   /** Adds a number and the current time to the fingerprint. */
-  note(what: number): void {
-    this.#happened[0] = this.#nowMs;
-    this.#happened[1] = what;
-    this.#happened[2] = this.#lanes[0] as number;
-    this.#happened[3] = this.#lanes[1] as number;
-    hashBytes(this.#happenedBytes, 0, 32, this.#lanes);
+  record(value: number): void {
+    this.#hashInput[0] = this.#nowMs;
+    this.#hashInput[1] = value;
+    this.#hashInput[2] = this.#hash[0] as number;
+    this.#hashInput[3] = this.#hash[1] as number;
+    hashBytes(this.#hashInputBytes, 0, 32, this.#hash);
   }
 
   /** 16 hexadecimal digits; any difference in the times or the order of steps changes them. */
   get fingerprint(): string {
-    return [this.#lanes[0], this.#lanes[1]].map((lane) => (lane as number).toString(16).padStart(8, '0')).join('');
+    return [this.#hash[0], this.#hash[1]].map((word) => (word as number).toString(16).padStart(8, '0')).join('');
   }
 
   /** Removes all steps. */
@@ -108,15 +108,15 @@ export class Timeline {
 
   #push(step: Step): void {
     const heap = this.#heap;
-    let at = heap.length;
+    let index = heap.length;
     heap.push(step);
-    while (at > 0) {
-      const parent = (at - 1) >> 1;
-      if (!before(step, heap[parent] as Step)) break;
-      heap[at] = heap[parent] as Step;
-      at = parent;
+    while (index > 0) {
+      const parent = (index - 1) >> 1;
+      if (!isBefore(step, heap[parent] as Step)) break;
+      heap[index] = heap[parent] as Step;
+      index = parent;
     }
-    heap[at] = step;
+    heap[index] = step;
   }
 
   #pop(): Step | undefined {
@@ -124,20 +124,20 @@ export class Timeline {
     const first = heap[0];
     const last = heap.pop();
     if (last === undefined || last === first) return first;
-    let at = 0;
+    let index = 0;
     for (;;) {
-      let child = 2 * at + 1;
+      let child = 2 * index + 1;
       if (child >= heap.length) break;
-      if (child + 1 < heap.length && before(heap[child + 1] as Step, heap[child] as Step)) child++;
-      if (!before(heap[child] as Step, last)) break;
-      heap[at] = heap[child] as Step;
-      at = child;
+      if (child + 1 < heap.length && isBefore(heap[child + 1] as Step, heap[child] as Step)) child++;
+      if (!isBefore(heap[child] as Step, last)) break;
+      heap[index] = heap[child] as Step;
+      index = child;
     }
-    heap[at] = last;
+    heap[index] = last;
     return first;
   }
 }
 
-function before(a: Step, b: Step): boolean {
+function isBefore(a: Step, b: Step): boolean {
   return a.atMs < b.atMs || (a.atMs === b.atMs && a.seq < b.seq);
 }

@@ -1,6 +1,6 @@
-/** Command lines, durations and switches as Go's programs read them. */
+/** Go-compatible parsing of command lines, durations, booleans and integers. */
 import { describe, expect, it } from 'vitest';
-import { nearestName, parseArgv, parseDurationMs, parseSwitch, parseWhole } from '../../src/base/argv.ts';
+import { nearestName, parseArgv, parseBool, parseDurationMs, parseInteger } from '../../src/base/argv.ts';
 
 const specs = [
   { name: 'name', kind: 'value' as const },
@@ -13,7 +13,7 @@ const parse = (...argv: string[]) => {
 };
 
 describe('parseArgv', () => {
-  it('takes both spellings, short names and switches, anywhere', () => {
+  it('accepts both flag syntaxes, short names and boolean flags in any position', () => {
     expect(parse('get', '--name=a=b', 'k', '-w', 'json', '--prefix', 'end')).toEqual({
       flags: { name: 'a=b', 'write-out': 'json', prefix: 'true' },
       args: ['get', 'k', 'end'],
@@ -24,7 +24,7 @@ describe('parseArgv', () => {
     });
   });
 
-  it('a value may look like a flag or be empty; a lone dash and what follows -- are arguments', () => {
+  it('accepts empty and flag-like values, and treats a lone dash and everything after -- as arguments', () => {
     expect(parse('--name', '--prefix', '--write-out=')).toEqual({
       flags: { name: '--prefix', 'write-out': '' },
       args: [],
@@ -32,7 +32,7 @@ describe('parseArgv', () => {
     expect(parse('put', '-', '--', '--name', '-5')).toEqual({ flags: {}, args: ['put', '-', '--name', '-5'] });
   });
 
-  it('names what is wrong', () => {
+  it('reports unknown flags and missing values', () => {
     expect(parse('--nmae=x')).toEqual({ type: 'unknownFlag', flag: 'nmae', nearest: 'name' });
     expect(parse('--zzzzzz')).toEqual({ type: 'unknownFlag', flag: 'zzzzzz', nearest: undefined });
     expect(parse('-x')).toMatchObject({ type: 'unknownFlag', flag: 'x' });
@@ -67,10 +67,10 @@ it.each([
   expect(parseDurationMs(text)).toBe(ms);
 });
 
-it('reads switches as Go does', () => {
-  expect(['true', '1', 'T'].map(parseSwitch)).toEqual([true, true, true]);
-  expect(['false', '0', 'FALSE'].map(parseSwitch)).toEqual([false, false, false]);
-  expect(['yes', '', 'on'].map(parseSwitch)).toEqual([undefined, undefined, undefined]);
+it('parses booleans as Go does', () => {
+  expect(['true', '1', 'T'].map(parseBool)).toEqual([true, true, true]);
+  expect(['false', '0', 'FALSE'].map(parseBool)).toEqual([false, false, false]);
+  expect(['yes', '', 'on'].map(parseBool)).toEqual([undefined, undefined, undefined]);
 });
 
 it.each([
@@ -87,6 +87,6 @@ it.each([
   ['1.5', undefined],
   ['_1', undefined],
   ['0x', undefined],
-])('parseWhole(%j) is %s', (text, number) => {
-  expect(parseWhole(text)).toBe(number);
+])('parseInteger(%j) is %s', (text, number) => {
+  expect(parseInteger(text)).toBe(number);
 });

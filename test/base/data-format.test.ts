@@ -7,7 +7,7 @@ import {
   releaseOfDataFormat,
 } from '../../src/base/data-format.ts';
 
-it('has a row for each format from the oldest to the newest, and this release knows them all', () => {
+it('lists every format from oldest to newest, and this release supports them all', () => {
   const numbers = Array.from({ length: newestDataFormat - oldestDataFormat + 1 }, (_, i) => oldestDataFormat + i);
   expect(dataFormats.map(({ number }) => number)).toEqual(numbers);
   expect(releaseOfDataFormat(newestDataFormat)?.localeCompare(release, 'en', { numeric: true })).toBeLessThanOrEqual(0);

@@ -1,4 +1,4 @@
-/** V6: a shared limit refuses its heaviest clients first. */
+/** V6: a shared limit rejects its heaviest clients first. */
 import { expect, test } from 'vitest';
 import { SharedLimit } from '../../src/base/shared-limit.ts';
 
@@ -7,10 +7,10 @@ function fill(account) {
   return account.used;
 }
 
-test('one connection gets 80 %, is named when it is refused, and is admitted again after a release', () => {
-  const refused = [];
-  const account = new SharedLimit(1_000, (name) => refused.push(name)).account('a');
-  expect([fill(account), refused]).toEqual([800, ['a']]);
+test('one connection gets 80 %, is reported when rejected, and is admitted again after a release', () => {
+  const rejected = [];
+  const account = new SharedLimit(1_000, (name) => rejected.push(name)).account('a');
+  expect([fill(account), rejected]).toEqual([800, ['a']]);
   account.release(5);
   expect(fill(account)).toBe(800);
 });
@@ -30,8 +30,8 @@ test('no number of connections takes the last tenth from other groups, and no nu
   expect(limit.used).toBe(1_000);
 });
 
-test('groups that have come and gone change nothing', () => {
-  const [fresh, worn] = [0, 5_000].map((visitors) => {
+test('inactive groups do not affect admission', () => {
+  const [fresh, afterChurn] = [0, 5_000].map((visitors) => {
     const limit = new SharedLimit(1_000);
     fill(limit.account('a'));
     for (let n = 0; n < visitors; n++) {
@@ -40,5 +40,5 @@ test('groups that have come and gone change nothing', () => {
     }
     return [fill(limit.account('a')), fill(limit.account('b'))];
   });
-  expect(worn).toEqual(fresh);
+  expect(afterChurn).toEqual(fresh);
 });

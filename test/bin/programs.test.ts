@@ -1,5 +1,5 @@
 /**
- * A program is one file, with what V8 made of it beside it: that may be missing, damaged, old or not ours to write, and costs only time.
+ * The bundled programs and their code caches. A missing, corrupt, stale or unwritable cache must cost only time.
  * @module-tag slow
  */
 import { spawn, spawnSync } from 'node:child_process';
@@ -9,15 +9,15 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { freePorts } from '../../cluster/layout.ts';
-import { Fixture, until } from '../services/wire-client.ts';
+import { freePorts } from '../../cluster/launcher/layout.ts';
+import { Fixture, until } from '../api/wire-client.ts';
 import { tempDir } from '../support/temp.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const said = /^leasectl version: \S+\nAPI version: 3\.7\n$/;
-/** Nobody, for whom a folder of ours is not to be written; only root can run as somebody else. */
+const versionOutput = /^leasectl version: \S+\nAPI version: 3\.7\n$/;
+/** Root can write anywhere, so it runs the read-only test as `nobody`. */
 const nobody = 65_534;
-const other = process.getuid?.() === 0 ? { uid: nobody, gid: nobody } : {};
+const unprivileged = process.getuid?.() === 0 ? { uid: nobody, gid: nobody } : {};
 
 let home = '';
 let programs = '';
@@ -39,31 +39,31 @@ const run = (node: readonly string[] = [], as: object = {}) =>
     encoding: 'utf8',
     ...as,
   });
-const codes = (): readonly string[] => readdirSync(programs).filter((file) => file.endsWith('.code'));
-/** A script for `node -e` that runs a program, and prints each flag that it gives V8 behind the value of `label`. */
-const showingFlags = (program: string, label = "'flag'"): string => `const set = v8.setFlagsFromString;
+const cacheFiles = (): readonly string[] => readdirSync(programs).filter((file) => file.endsWith('.code'));
+/** A script for `node -e` that runs a program and prints each V8 flag that it sets, prefixed with the value of `label`. */
+const flagLoggingScript = (program: string, label = "'flag'"): string => `const set = v8.setFlagsFromString;
   v8.setFlagsFromString = (flag) => {
     console.error(${label}, flag);
     set(flag);
   };
   require('./dist/bin/${program}.js');`;
-const codeFile = (): string => join(programs, codes()[0] ?? 'none');
+const cacheFile = (): string => join(programs, cacheFiles()[0] ?? 'none');
 
 test('a start with a valid code cache does not rewrite it', () => {
-  const { ino } = statSync(codeFile());
-  expect(run().stdout).toMatch(said);
-  expect(codes()).toHaveLength(1);
-  expect(statSync(codeFile()).ino).toBe(ino);
+  const { ino } = statSync(cacheFile());
+  expect(run().stdout).toMatch(versionOutput);
+  expect(cacheFiles()).toHaveLength(1);
+  expect(statSync(cacheFile()).ino).toBe(ino);
 });
 
 test('the first start writes a code cache for the next', () => {
-  rmSync(codeFile());
-  expect(run().stdout).toMatch(said);
-  const { ino, mode } = statSync(codeFile());
+  rmSync(cacheFile());
+  expect(run().stdout).toMatch(versionOutput);
+  const { ino, mode } = statSync(cacheFile());
   expect(mode & 0o777).toBe(0o644);
-  expect(run().stdout).toMatch(said);
-  expect(statSync(codeFile()).ino).toBe(ino);
-  expect(run(['--max-old-space-size=300']).stdout).toMatch(said);
+  expect(run().stdout).toMatch(versionOutput);
+  expect(statSync(cacheFile()).ino).toBe(ino);
+  expect(run(['--max-old-space-size=300']).stdout).toMatch(versionOutput);
 });
 
 test('two builds of Node with the same V8 cache tag do not share a code cache', () => {
@@ -73,8 +73,8 @@ test('two builds of Node with the same V8 cache tag do not share a code cache', 
     cwd: home,
     encoding: 'utf8',
   });
-  expect(stdout).toMatch(said);
-  expect(codes()).toHaveLength(2);
+  expect(stdout).toMatch(versionOutput);
+  expect(cacheFiles()).toHaveLength(2);
 });
 
 test('the server embeds no package, and each package in the tools has its licence', () => {
@@ -83,7 +83,7 @@ test('the server embeds no package, and each package in the tools has its licenc
     [...read(`programs/${name}.cjs`).matchAll(/^\/\/ \S*node_modules\/((?:@[^/]+\/)?[^/]+)/gm)].map(
       (match) => match[1],
     );
-  expect(['leasehold', 'image-thread', 'lock-supervisor'].flatMap(embedded)).toEqual([]);
+  expect(['leasehold', 'load-worker', 'lock-supervisor'].flatMap(embedded)).toEqual([]);
   expect(embedded('leasectl')).toContain('protobufjs');
   const licenses = read('THIRD-PARTY-LICENSES.txt');
   for (const name of new Set(['leasectl', 'cluster'].flatMap(embedded))) expect(licenses).toContain(`===== ${name} `);
@@ -95,22 +95,22 @@ test("a member sets V8's flags once its state is loaded", async () => {
     if (/^leasehold\.cjs(\.\w+\.code)?$/.test(file)) cpSync(join(root, 'dist', 'programs', file), join(programs, file));
   symlinkSync(join(root, 'node_modules'), join(home, 'node_modules'), 'junction');
   cpSync(join(root, 'package.json'), join(home, 'package.json'));
-  // A start writes MARKS behind its load.
-  const script = showingFlags('leasehold', "fs.existsSync('data/member/MARKS') ? 'loaded' : 'early'");
+  // The MARKS file is written after the state is loaded.
+  const script = flagLoggingScript('leasehold', "fs.existsSync('data/member/MARKS') ? 'loaded' : 'early'");
   const [clients, peers] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
   const flags = ['--data-dir=data', `--listen-client-urls=${clients}`, `--advertise-client-urls=${clients}`];
   const member = spawn(process.execPath, ['-e', script, 'leasehold', ...flags, `--listen-peer-urls=${peers}`], {
     cwd: home,
     timeout: 50_000,
   });
-  const gone = once(member, 'exit');
+  const exited = once(member, 'exit');
   let lines = '';
   for await (const chunk of member.stderr) {
     lines += chunk;
     if (lines.includes('ready to serve')) break;
   }
   member.kill('SIGKILL');
-  await gone;
+  await exited;
   expect(lines).toContain('ready to serve');
   expect(lines).toContain('loaded --no-flush-bytecode');
   expect(lines).not.toContain('early --');
@@ -118,53 +118,53 @@ test("a member sets V8's flags once its state is loaded", async () => {
 
 test('a code cache that V8 rejects is removed, and the next start writes a new one', () => {
   // Valid checksums around content that is not code.
-  const rejected = readFileSync(codeFile()).fill(0, 8);
+  const rejected = readFileSync(cacheFile()).fill(0, 8);
   rejected.writeUInt32LE(crc32(rejected.subarray(8)), 4);
-  writeFileSync(codeFile(), rejected);
-  expect(run().stdout).toMatch(said);
-  expect(codes()).toEqual([]);
-  expect(run().stdout).toMatch(said);
-  expect(codes()).toHaveLength(1);
+  writeFileSync(cacheFile(), rejected);
+  expect(run().stdout).toMatch(versionOutput);
+  expect(cacheFiles()).toEqual([]);
+  expect(run().stdout).toMatch(versionOutput);
+  expect(cacheFiles()).toHaveLength(1);
 });
 
-test('code that does not fit on the disk leaves no file', () => {
-  rmSync(codeFile());
+test('a code cache that does not fit on the disk leaves no file', () => {
+  rmSync(cacheFile());
   const before = readdirSync(programs);
   const limited = `ulimit -f 100; exec "$0" "$1" version`;
   const tool = join(home, 'dist', 'bin', 'leasectl.js');
-  expect(spawnSync('sh', ['-c', limited, process.execPath, tool], { encoding: 'utf8' }).stdout).toMatch(said);
+  expect(spawnSync('sh', ['-c', limited, process.execPath, tool], { encoding: 'utf8' }).stdout).toMatch(versionOutput);
   expect(readdirSync(programs)).toEqual(before);
 });
 
-test('damaged code is not run, and is replaced', () => {
-  const file = codeFile();
-  const whole = readFileSync(file);
-  const flipped = Buffer.from(whole);
-  flipped.writeUInt8(whole.readUInt8(whole.length >> 1) ^ 1, whole.length >> 1);
-  for (const damaged of [flipped, whole.subarray(0, whole.length >> 1), Buffer.alloc(3)]) {
+test('a corrupt code cache is ignored and replaced', () => {
+  const file = cacheFile();
+  const intact = readFileSync(file);
+  const flipped = Buffer.from(intact);
+  flipped.writeUInt8(intact.readUInt8(intact.length >> 1) ^ 1, intact.length >> 1);
+  for (const damaged of [flipped, intact.subarray(0, intact.length >> 1), Buffer.alloc(3)]) {
     writeFileSync(file, damaged);
-    expect(run().stdout).toMatch(said);
+    expect(run().stdout).toMatch(versionOutput);
     const { ino } = statSync(file);
     expect(readFileSync(file).equals(damaged)).toBe(false);
-    expect(run().stdout).toMatch(said);
+    expect(run().stdout).toMatch(versionOutput);
     expect(statSync(file).ino).toBe(ino);
   }
 });
 
-test('code of another program of the same length is not run', () => {
+test('the code cache of another program of the same length is ignored', () => {
   const program = join(programs, 'leasectl.cjs');
   writeFileSync(program, readFileSync(program, 'latin1').replaceAll('API version: ', 'API VERSION: '), 'latin1');
   expect(run().stdout).toContain('API VERSION: 3.7');
 });
 
-test('where nothing can be written it just runs, and compiles only what it needs', () => {
-  rmSync(codeFile());
+test('in a read-only directory the program runs with lazy compilation', () => {
+  rmSync(cacheFile());
   for (const path of [home, programs]) chmodSync(path, 0o555);
-  const argv = ['-e', showingFlags('leasectl'), 'leasectl', 'version'];
-  const { stdout, stderr } = spawnSync(process.execPath, argv, { cwd: home, encoding: 'utf8', ...other });
-  expect(stdout).toMatch(said);
+  const argv = ['-e', flagLoggingScript('leasectl'), 'leasectl', 'version'];
+  const { stdout, stderr } = spawnSync(process.execPath, argv, { cwd: home, encoding: 'utf8', ...unprivileged });
+  expect(stdout).toMatch(versionOutput);
   expect(stderr).not.toContain('--no-lazy');
-  expect(codes()).toEqual([]);
+  expect(cacheFiles()).toEqual([]);
 });
 
 test('a stack trace names files and lines of the sources', () => {
@@ -178,18 +178,18 @@ test('a stack trace names files and lines of the sources', () => {
   expect(source[Number(line) - 1]).toContain('process.stdout.write(');
 });
 
-test('a signal ends the tool as it ends other programs, so that a loop in a shell ends too', async () => {
+test('leasectl dies of the signal that interrupts it, so that a shell loop ends too', async () => {
   const fixture = await Fixture.start();
   try {
     for (const signal of ['SIGINT', 'SIGTERM'] as const) {
       const argv = ['watch', 'k', `--endpoints=127.0.0.1:${fixture.port}`];
       const child = spawn(process.execPath, [join(home, 'dist', 'bin', 'leasectl.js'), ...argv], { env: {} });
-      const gone = once(child, 'exit');
+      const exited = once(child, 'exit');
       await until(() => fixture.member.hub.count === 1, 'it watches');
       fixture.member.put('k', signal);
       await once(child.stdout, 'data');
       child.kill(signal);
-      expect(await gone).toEqual([null, signal]);
+      expect(await exited).toEqual([null, signal]);
       await until(() => fixture.member.hub.count === 0, 'the watcher is gone');
     }
   } finally {

@@ -3,30 +3,30 @@
  * @module-tag slow
  */
 import { expect, test } from 'vitest';
-import { wire } from '../../src/wire/messages.ts';
-import { budgets, excess, said } from './budgets.ts';
-import { clientCounts, count } from './count.ts';
-import { roads } from './roads.ts';
+import { wire } from '../../src/api/wire/messages.ts';
+import { budgets, findExcesses, formatExcess } from './budgets.ts';
+import { clientCounts, countWork } from './count.ts';
+import { workloads } from './workloads.ts';
 
-test.each(budgets)('$road with $clients clients is within its budget', async (budget) => {
-  const counters = await count(budget.road, budget.clients);
-  expect(excess(budget, counters).map((each) => said(budget, each))).toEqual([]);
+test.each(budgets)('$workload with $clients clients is within its budget', async (budget) => {
+  const counters = await countWork(budget.workload, budget.clients);
+  expect(findExcesses(budget, counters).map((each) => formatExcess(budget, each))).toEqual([]);
 });
 
 test('every workload has a budget', () => {
-  const all = Object.keys(roads).flatMap((road) => clientCounts.map((clients) => `${road} ${clients}`));
-  expect(budgets.map(({ road, clients }) => `${road} ${clients}`)).toEqual(all);
+  const all = Object.keys(workloads).flatMap((workload) => clientCounts.map((clients) => `${workload} ${clients}`));
+  expect(budgets.map(({ workload, clients }) => `${workload} ${clients}`)).toEqual(all);
 });
 
-test.each(budgets.filter(({ road }) => ['grant', 'range, follower', 'keep-alive'].includes(road)))(
-  '$road with $clients clients exceeds its budget with one more command',
+test.each(budgets.filter(({ workload }) => ['grant', 'range, follower', 'keep-alive'].includes(workload)))(
+  '$workload with $clients clients exceeds its budget with one more command',
   async (budget) => {
-    const counters = await count(budget.road, budget.clients, async (cluster) => {
+    const counters = await countWork(budget.workload, budget.clients, async (cluster) => {
       await cluster.unary(cluster.leader, '/etcdserverpb.Lease/LeaseGrant', [
         wire.LeaseGrantRequest.encode({ TTL: 60 }),
       ]);
     });
-    expect(excess(budget, counters).map(({ counter }) => counter)).toEqual(
+    expect(findExcesses(budget, counters).map(({ counter }) => counter)).toEqual(
       expect.arrayContaining(['walEntries', 'walSyncs', 'walBytes', 'peerMessages', 'turns']),
     );
   },

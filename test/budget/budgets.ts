@@ -1,36 +1,36 @@
 /**
- * What an operation may cost a cluster of three, all members together, road by road: counted work, not time. Counts are as they are today;
- * bytes have a little room. Whoever makes a road cheaper lowers its row; whoever makes one dearer says here why.
+ * The maximum cost of one operation of each workload, summed over three members and measured in counted work rather than time. Counts are
+ * exact, and byte limits have a small margin. Lower a row after an optimization, and give the reason here when raising one.
  */
 import type { Clients } from './count.ts';
 import type { Counter, Counters } from './counters.ts';
-import type { RoadName } from './roads.ts';
+import type { WorkloadName } from './workloads.ts';
 
-/** In the order of the rows. */
+/** The counters, in the order of the values in each row. */
 export const columns: readonly Counter[] = [
   'walEntries',
   'walSyncs',
   'walBytes',
-  'imageBatches',
-  'imageRecords',
-  'imageBytes',
+  'backendBatches',
+  'backendRecords',
+  'backendBytes',
   'peerMessages',
   'peerBytes',
   'turns',
-  'answers',
-  'answerBytes',
+  'responses',
+  'responseBytes',
   'writes',
 ];
 
 export interface Budget {
-  readonly road: RoadName;
-  /** Operations at the same time. */
+  readonly workload: WorkloadName;
+  /** The number of concurrent operations. */
   readonly clients: Clients;
   readonly max: Readonly<Record<Counter, number>>;
 }
 
-const row = (road: RoadName, clients: Clients, ...max: readonly number[]): Budget => ({
-  road,
+const row = (workload: WorkloadName, clients: Clients, ...max: readonly number[]): Budget => ({
+  workload,
   clients,
   max: Object.fromEntries(columns.map((counter, at) => [counter, max[at] ?? 0])) as Record<Counter, number>,
 });
@@ -65,18 +65,20 @@ export const budgets: readonly Budget[] = [
 
 export interface Excess {
   readonly counter: Counter;
-  readonly seen: number;
+  readonly actual: number;
   readonly max: number;
 }
 
-/** What is above its budget. */
-export function excess(budget: Budget, seen: Counters): readonly Excess[] {
+/** Returns the counters that exceed the budget. */
+export function findExcesses(budget: Budget, actual: Counters): readonly Excess[] {
   return columns
-    .map((counter) => ({ counter, seen: seen[counter], max: budget.max[counter] }))
-    .filter((each) => each.seen > each.max + 1e-9);
+    .map((counter) => ({ counter, actual: actual[counter], max: budget.max[counter] }))
+    .filter((each) => each.actual > each.max + 1e-9);
 }
 
-/** One line for each, as a test that fails shows it. */
-export function said({ road, clients }: Pick<Budget, 'road' | 'clients'>, { counter, seen, max }: Excess): string {
-  return `${road}, ${clients} at once: ${counter} ${seen} an operation, and the budget is ${max}`;
+export function formatExcess(
+  { workload, clients }: Pick<Budget, 'workload' | 'clients'>,
+  { counter, actual, max }: Excess,
+): string {
+  return `${workload}, ${clients} clients: ${counter} is ${actual} per operation, but the budget is ${max}`;
 }

@@ -1,60 +1,64 @@
 /**
- * Three counted members in one process, pumped by hand: in a round all that was sent arrives, all that was written is on disk, and then
- * each member that has something to do takes one turn. No time passes unless the test says so, so nothing beats, and the same work
- * is the same count on every machine, however slow.
+ * Three instrumented members in one process, driven in rounds. Each round delivers all messages, completes all disk writes, and runs one
+ * turn of each member that has work. Time advances only on request, so there are no heartbeats, and counts are the same on every machine.
  */
+
+import { totalLength } from '../../src/api/wire/framed-messages.ts';
+import {
+  type BidiStream,
+  type CallContext,
+  callUnary,
+  type Incoming,
+  type Outgoing,
+} from '../../src/api/wire/transport.ts';
 import { commitNoticeMsMax, gatherFreshMsMax } from '../../src/base/limits.ts';
-import { MessageReader } from '../../src/grpc/grpc-frames.ts';
-import { plansOf } from '../../src/testing/member.ts';
-import { lengthOf } from '../../src/wire/framed-messages.ts';
-import type { BidiStream, CallContext, Incoming, Outgoing } from '../../src/wire/transport.ts';
-import { answerOf } from '../../src/wire/transport.ts';
-import { type Counters, noWork } from './counters.ts';
+import { planMembers } from '../../src/testing/member.ts';
+import { MessageReader } from '../../src/transport/grpc/framing.ts';
+import { type Counters, zeroCounters } from './counters.ts';
 import { CountedMember } from './member.ts';
 
 const electionRoundsMax = 1_000;
 const roundsMax = 100_000;
-/** Promises and what services put off to the next turn of the event loop are through after so many rounds without work. */
+/** After this many idle rounds, pending promises and deferred work have finished. */
 const idleRounds = 3;
 const tickMs = 20;
-/** An image is written at the latest when it is so old (base/limits.ts: a second). */
-const imageMs = 1_200;
-/** A turn takes no more at once for time that passed, and the rest for a stall. */
+/** Longer than the maximum delay of a backend write, which is one second. */
+const backendFlushMs = 1_200;
+/** A turn treats any larger jump in time as a stall. */
 const stepMs = 200;
 
-/** A stream at the member that serves it. */
 export interface OpenStream {
   send(request: Uint8Array): void;
 }
 
 export class CountedCluster {
-  readonly counters: Counters = noWork();
+  readonly counters: Counters = zeroCounters();
   readonly members: readonly CountedMember[];
   #nowMs = 0;
 
   readonly #ids: readonly bigint[];
 
   private constructor() {
-    const plans = plansOf(3);
+    const plans = planMembers(3);
     this.members = plans.map((plan, n) => new CountedMember(plan, BigInt(n + 1), this.counters));
     this.#ids = plans.map(({ memberId }) => memberId);
   }
-  /** Resolves when one of them is on duty. */
+  /** Resolves when one member has become the primary. */
   static async start(): Promise<CountedCluster> {
     const cluster = new CountedCluster();
     for (let round = 0; round < electionRoundsMax; round++) {
-      if (cluster.members.some(({ node }) => node.dutyTerm !== undefined)) break;
+      if (cluster.members.some(({ node }) => node.primaryTerm !== undefined)) break;
       cluster.#nowMs += tickMs;
       for (const member of cluster.members) member.tick();
       await cluster.settle();
     }
-    await cluster.writeImages();
+    await cluster.flushBackends();
     return cluster;
   }
 
   get leader(): CountedMember {
-    const leader = this.members.find(({ node }) => node.dutyTerm !== undefined);
-    if (leader === undefined) throw new Error('nobody leads');
+    const leader = this.members.find(({ node }) => node.primaryTerm !== undefined);
+    if (leader === undefined) throw new Error('no leader');
     return leader;
   }
 
@@ -63,10 +67,10 @@ export class CountedCluster {
     return this.members.find((member) => member !== leader) as CountedMember;
   }
 
-  /** Pumps until nothing is left to do, and lets so much time pass that nobody waits for those who were answered before. */
+  /** Runs rounds until all members are idle, then advances time so that batching no longer waits for the previous clients. */
   async settle(): Promise<void> {
     for (let round = 0, idle = 0; idle < idleRounds; round++) {
-      if (round > roundsMax) throw new Error('work that does not end');
+      if (round > roundsMax) throw new Error('the cluster did not become idle');
       await new Promise<void>((resolve) => setImmediate(resolve));
       for (const sent of this.members.flatMap((member) => member.takeSent()))
         this.members[this.#ids.indexOf(sent.to)]?.receive(sent.bytes);
@@ -76,14 +80,14 @@ export class CountedCluster {
     this.#nowMs += gatherFreshMsMax + 1;
   }
 
-  /** Lets so much time pass that images are written; leases are to live longer. The turns that it takes are nobody's work. */
-  async writeImages(): Promise<void> {
+  /** Advances time until the backends are written, without counting the turns. Leases must have a longer TTL than this takes. */
+  async flushBackends(): Promise<void> {
     const { turns } = this.counters;
-    // What may wait a moment goes first, so that every member has applied all that its image is to hold.
+    // Send delayed commit notices first, so that every member has applied everything before it writes its backend.
     this.#nowMs += commitNoticeMsMax;
     for (const { node } of this.members) node.turn(this.#nowMs);
     await this.settle();
-    for (let passedMs = 0; passedMs < imageMs; passedMs += stepMs) {
+    for (let passedMs = 0; passedMs < backendFlushMs; passedMs += stepMs) {
       this.#nowMs += stepMs;
       for (const { node } of this.members) node.turn(this.#nowMs);
     }
@@ -91,15 +95,15 @@ export class CountedCluster {
     this.counters.turns = turns;
   }
 
-  /** Calls all of them at once, pumps, and returns the answers. */
+  /** Sends all requests at once, drives the cluster, and returns the responses. */
   async unary(member: CountedMember, path: string, requests: readonly Uint8Array[]): Promise<readonly Uint8Array[]> {
     const method = member.table[path];
-    if (method?.kind !== 'unary') throw new Error(`${path} is no unary call`);
-    const answers = requests.map(async (request) => {
-      const answer = await answerOf(method.call, request, new Context());
-      return answer instanceof Uint8Array ? answer : answer.whole();
+    if (method?.kind !== 'unary') throw new Error(`${path} is not a unary RPC`);
+    const responses = requests.map(async (request) => {
+      const response = await callUnary(method.call, request, new Context());
+      return response instanceof Uint8Array ? response : response.toBytes();
     });
-    const all = Promise.all(answers);
+    const all = Promise.all(responses);
     let isPending = true;
     void all.catch(() => undefined).then(() => (isPending = false));
     await this.settle();
@@ -109,33 +113,33 @@ export class CountedCluster {
       this.leader.node.turn(this.#nowMs);
       await this.settle();
     }
-    for (const answer of await all) {
+    for (const response of await all) {
       this.counters.writes++;
-      this.#answered(answer);
+      this.#countResponse(response);
     }
     return await all;
   }
 
-  open(member: CountedMember, path: string, heard: (answer: Uint8Array) => void): OpenStream {
+  open(member: CountedMember, path: string, onResponse: (response: Uint8Array) => void): OpenStream {
     const method = member.table[path];
-    if (method?.kind !== 'bidi') throw new Error(`${path} is no stream`);
-    const wrote = (answers: readonly Uint8Array[]): void => {
+    if (method?.kind !== 'bidi') throw new Error(`${path} is not a streaming RPC`);
+    const onWrite = (responses: readonly Uint8Array[]): void => {
       this.counters.writes++;
-      for (const answer of answers) {
-        this.#answered(answer);
-        heard(answer);
+      for (const response of responses) {
+        this.#countResponse(response);
+        onResponse(response);
       }
     };
-    return openStream(method.call, wrote);
+    return openStream(method.call, onWrite);
   }
 
-  #answered(answer: Uint8Array): void {
-    this.counters.answers++;
-    this.counters.answerBytes += answer.length;
+  #countResponse(response: Uint8Array): void {
+    this.counters.responses++;
+    this.counters.responseBytes += response.length;
   }
 }
 
-/** As transports have it: who does not ask for the signal does not pay for it. */
+/** Creates its signal lazily, as the real transports do. */
 class Context implements CallContext {
   readonly peer = 'test';
   readonly metadata = { get: (): undefined => undefined };
@@ -148,8 +152,8 @@ class Context implements CallContext {
   }
 }
 
-/** `wrote` hears what one write brings. */
-function openStream(call: BidiStream, wrote: (answers: readonly Uint8Array[]) => void): OpenStream {
+/** `onWrite` receives the responses of each write. */
+function openStream(call: BidiStream, onWrite: (responses: readonly Uint8Array[]) => void): OpenStream {
   let sink: Parameters<Incoming['listen']>[0] | undefined;
   const incoming: Incoming = {
     listen: (given) => {
@@ -160,16 +164,16 @@ function openStream(call: BidiStream, wrote: (answers: readonly Uint8Array[]) =>
   };
   const outgoing: Outgoing = {
     write: (message) => {
-      wrote([message]);
+      onWrite([message]);
       return true;
     },
     writeFramed: (pieces) => {
-      const answers: Uint8Array[] = [];
-      const reader = new MessageReader(lengthOf(pieces), {
-        message: (bytes, from, to) => answers.push(bytes.subarray(from, to)) > 0,
+      const responses: Uint8Array[] = [];
+      const reader = new MessageReader(totalLength(pieces), {
+        message: (bytes, from, to) => responses.push(bytes.subarray(from, to)) > 0,
       });
       for (const piece of pieces) reader.push(piece, 0, piece.length);
-      wrote(answers);
+      onWrite(responses);
       return true;
     },
     whenWritable: () => Promise.resolve(),

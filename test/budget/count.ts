@@ -1,40 +1,39 @@
-/** Counts the work of a road: so many operations at a time, several times over, on a cluster of its own. */
+/** Counts the work of a workload by running waves of concurrent operations on a fresh cluster. */
 import { CountedCluster } from './cluster.ts';
-import { type Counter, type Counters, noWork } from './counters.ts';
-import { type RoadName, roads } from './roads.ts';
+import { type Counter, type Counters, zeroCounters } from './counters.ts';
+import { type WorkloadName, workloads } from './workloads.ts';
 
-/** Operations at the same time: one client, or a hundred. */
+/** The tested levels of concurrency. */
 export const clientCounts = [1, 100] as const;
 export type Clients = (typeof clientCounts)[number];
 
-/** Uncounted before, so that what is made once is made. */
+/** Warm-up waves are not counted, which excludes one-time setup. */
 const warmWaves = 10;
-const wavesOf: Readonly<Record<Clients, number>> = { 1: 50, 100: 5 };
+const wavesByClients: Readonly<Record<Clients, number>> = { 1: 50, 100: 5 };
 
-/** That are counted. */
-export function operationsOf(clients: Clients): number {
-  return clients * wavesOf[clients];
+export function countedOperations(clients: Clients): number {
+  return clients * wavesByClients[clients];
 }
 
-/** What an operation costs all members together. `spoil`, if given, runs after each wave, to show that counts tell. */
-export async function count(
-  name: RoadName,
+/** Returns the cost per operation over all members. `extraWork` runs after each wave, to test that the counters detect it. */
+export async function countWork(
+  name: WorkloadName,
   clients: Clients,
-  spoil?: (cluster: CountedCluster) => Promise<void>,
+  extraWork?: (cluster: CountedCluster) => Promise<void>,
 ): Promise<Counters> {
   const cluster = await CountedCluster.start();
-  const waves = wavesOf[clients];
-  const wave = await roads[name](cluster, clients, warmWaves + waves);
+  const waves = wavesByClients[clients];
+  const wave = await workloads[name](cluster, clients, warmWaves + waves);
   for (let n = 0; n < warmWaves; n++) await wave(n);
-  await cluster.writeImages();
-  Object.assign(cluster.counters, noWork());
+  await cluster.flushBackends();
+  Object.assign(cluster.counters, zeroCounters());
   for (let n = 0; n < waves; n++) {
     await wave(warmWaves + n);
-    await spoil?.(cluster);
+    await extraWork?.(cluster);
   }
-  await cluster.writeImages();
-  const perOperation = noWork();
+  await cluster.flushBackends();
+  const perOperation = zeroCounters();
   for (const counter of Object.keys(perOperation) as Counter[])
-    perOperation[counter] = cluster.counters[counter] / operationsOf(clients);
+    perOperation[counter] = cluster.counters[counter] / countedOperations(clients);
   return perOperation;
 }

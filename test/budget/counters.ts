@@ -1,43 +1,43 @@
-/** What is counted of a cluster's work, over all its members. */
+/** Counters of a cluster's work, summed over all members. */
 
 export interface Counters {
-  /** Entries written to logs: one entry of a cluster of three is three. */
+  /** An entry counts once for each member that writes it. */
   walEntries: number;
-  /** Writes to logs, each with one sync. */
+  /** WAL writes, each with one sync. */
   walSyncs: number;
-  /** In whole sectors, as they are written. */
+  /** Rounded up to whole sectors, as on disk. */
   walBytes: number;
-  /** Image batches, each one LevelDB batch with one sync; and what is in them. */
-  imageBatches: number;
-  imageRecords: number;
-  imageBytes: number;
-  /** Between members, with their frames. */
+  /** Each backend batch is one LevelDB batch with one sync. */
+  backendBatches: number;
+  backendRecords: number;
+  backendBytes: number;
+  /** Peer traffic, including framing. */
   peerMessages: number;
   peerBytes: number;
-  /** Turns of nodes. */
+  /** Iterations of the node loop. */
   turns: number;
-  /** Answers of services, before HTTP/2 frames. */
-  answers: number;
-  answerBytes: number;
-  /** Handed to a transport: several answers of a stream may go in one. */
+  /** Responses to clients, excluding HTTP/2 framing. */
+  responses: number;
+  responseBytes: number;
+  /** Writes to a transport. One write can carry several responses of a stream. */
   writes: number;
 }
 
 export type Counter = keyof Counters;
 
-export function noWork(): Counters {
+export function zeroCounters(): Counters {
   return {
     walEntries: 0,
     walSyncs: 0,
     walBytes: 0,
-    imageBatches: 0,
-    imageRecords: 0,
-    imageBytes: 0,
+    backendBatches: 0,
+    backendRecords: 0,
+    backendBytes: 0,
     peerMessages: 0,
     peerBytes: 0,
     turns: 0,
-    answers: 0,
-    answerBytes: 0,
+    responses: 0,
+    responseBytes: 0,
     writes: 0,
   };
 }

@@ -1,26 +1,26 @@
-/** A member whose work is counted: the node, its services and its disks as a server has them, with nothing that takes time. */
+/** An instrumented member: the real node and services, on in-memory disks without latency. */
 
+import { hostClock } from '../../src/api/host-clock.ts';
+import { createServices } from '../../src/api/services.ts';
+import type { ServiceTable } from '../../src/api/wire/transport.ts';
 import { Node } from '../../src/node/node.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
-import { Metrics } from '../../src/ops/metrics.ts';
-import { decodePeerMessage, writePeerMessage } from '../../src/peer/codec.ts';
-import { FrameWriter, frameHeaderBytes } from '../../src/peer/frame.ts';
-import { ServedMember } from '../../src/server/served-member.ts';
-import { hostClock } from '../../src/services/host-clock.ts';
-import { services } from '../../src/services/services.ts';
-import type { MemberId } from '../../src/store/entry.ts';
-import { groupSizeBytes } from '../../src/store/wal-group.ts';
+import { Metrics } from '../../src/ops/metrics/metrics.ts';
+import { LocalMember } from '../../src/server/local-member.ts';
+import type { MemberId } from '../../src/storage/format/entry.ts';
+import { groupSizeBytes } from '../../src/storage/format/wal-group.ts';
 import { Disks } from '../../src/testing/disks.ts';
 import type { MemberPlan } from '../../src/testing/member.ts';
-import type { ServiceTable } from '../../src/wire/transport.ts';
+import { FrameWriter, frameHeaderBytes } from '../../src/transport/peer/wire/frame.ts';
+import { decodePeerMessage, writePeerMessage } from '../../src/transport/peer/wire/message-codec.ts';
 import type { Counters } from './counters.ts';
 
 const tickMs = 20;
 const electionTicks = 10;
 const electionTimeoutMs = 1_000;
 
-/** A message on its way: a frame, as on a socket. */
-export interface Sent {
+/** A peer message in flight, framed as on a socket. */
+export interface SentFrame {
   readonly to: MemberId;
   readonly bytes: Buffer;
 }
@@ -30,15 +30,15 @@ export class CountedMember {
   readonly table: ServiceTable;
   readonly #disks: Disks;
   readonly #counters: Counters;
-  readonly #sent: Sent[] = [];
+  readonly #sent: SentFrame[] = [];
   readonly #writer = new FrameWriter();
   #awake = false;
   #logWriting = false;
-  #imageWriting = false;
+  #backendWriting = false;
 
   constructor(plan: MemberPlan, seed: bigint, counters: Counters) {
     this.#counters = counters;
-    // One segment for all that is counted: to make another is work of the test's disk, not of the member.
+    // One segment holds the whole run, so that segment rotation is not counted.
     this.#disks = new Disks(plan, seed, plan.name, 4 * 1024 * 1024);
     const restored = this.#disks.open();
     this.node = new Node(
@@ -56,7 +56,7 @@ export class CountedMember {
         wake: () => {
           this.#awake = true;
         },
-        // Nothing falls due here.
+        // Timers never fire in these tests.
         wakeIn: () => {},
         wal: {
           write: (group) => {
@@ -68,29 +68,29 @@ export class CountedMember {
           },
           dropUpTo: (index) => this.#disks.dropLogUpTo(index),
         },
-        image: {
+        backend: {
           write: (batch) => {
-            counters.imageBatches++;
-            counters.imageRecords += batch.ops.length;
-            for (const { key, value } of batch.ops) counters.imageBytes += key.length + (value?.length ?? 0);
-            this.#imageWriting = true;
+            counters.backendBatches++;
+            counters.backendRecords += batch.ops.length;
+            for (const { key, value } of batch.ops) counters.backendBytes += key.length + (value?.length ?? 0);
+            this.#backendWriting = true;
             const { appliedIndex } = batch;
-            this.#disks.image.write(batch, () => this.node.enqueue({ type: 'imageWritten', appliedIndex }));
+            this.#disks.backend.write(batch, () => this.node.enqueue({ type: 'backendWritten', appliedIndex }));
           },
         },
         peers: { send: (to, message) => this.#send(to, message) },
         snapshots: { send: unexpected, install: unexpected, discard: unexpected },
-        found: unexpected,
+        report: unexpected,
       },
     );
-    const served = new ServedMember(this.node, {
+    const served = new LocalMember(this.node, {
       name: plan.name,
       clusterId: plan.clusterId,
       maxTxnOps: 128,
       maxRequestBytes: 1_572_864,
       electionTimeoutMs,
       requestTimeoutMs: 7_000,
-      upkeep: { defragment: unexpected, snapshot: unexpected },
+      maintenance: { defragment: unexpected, snapshot: unexpected },
       // The admission window must not depend on the speed of the machine.
       clock: { ...hostClock, nowMs: () => 0, busyMs: () => 0 },
       firstLeaseNumber: seed,
@@ -101,25 +101,25 @@ export class CountedMember {
     const onBug = (error: unknown): never => {
       throw error;
     };
-    this.table = services(served, { metrics: new Metrics(), onBug });
+    this.table = createServices(served, { metrics: new Metrics(), onBug });
   }
 
-  /** What disks had to do is done; what was sent since the last time is given out. */
-  takeSent(): readonly Sent[] {
+  /** Completes pending disk writes, and returns the messages sent since the last call. */
+  takeSent(): readonly SentFrame[] {
     if (this.#logWriting) this.#disks.wal.completeSync();
     this.#logWriting = false;
-    if (this.#imageWriting) this.#disks.image.completeWrite();
-    this.#imageWriting = false;
+    if (this.#backendWriting) this.#disks.backend.completeWrite();
+    this.#backendWriting = false;
     return this.#sent.splice(0);
   }
 
   receive(bytes: Buffer): void {
     const decoded = decodePeerMessage(bytes.subarray(frameHeaderBytes), false);
-    if (!decoded.ok) throw new Error(decoded.why);
+    if (!decoded.ok) throw new Error(decoded.reason);
     this.node.enqueue({ type: 'message', message: decoded.message });
   }
 
-  /** One turn if somebody asked for it. Returns whether there was one. */
+  /** Runs one turn if the node has been woken. Returns whether it ran. */
   turn(nowMs: number): boolean {
     if (!this.#awake) return false;
     this.#awake = false;
@@ -134,7 +134,7 @@ export class CountedMember {
 
   #send(to: MemberId, message: PeerMessage): void {
     const frame = this.#writer.frame('message', (writer) => writePeerMessage(writer, message));
-    if (frame === undefined) throw new Error('a message that is larger than a frame');
+    if (frame === undefined) throw new Error('message exceeds the frame size');
     this.#counters.peerMessages++;
     this.#counters.peerBytes += frame.bytes;
     this.#sent.push({
@@ -145,5 +145,5 @@ export class CountedMember {
 }
 
 function unexpected(): never {
-  throw new Error('nothing of what is counted asks for this');
+  throw new Error('unexpected call in a counted workload');
 }

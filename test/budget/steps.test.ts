@@ -1,33 +1,33 @@
 /**
- * What one step of a large request may do, counted in looks at versions: each is a miss of the processor's cache, and a thousand take about
- * a millisecond. The figures do not grow with the store.
+ * Limits the work in one step of a large request, counted in version lookups. Each lookup is a CPU cache miss, and a thousand take about a
+ * millisecond. The limits do not depend on the size of the store.
  * @module-tag slow
  */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { Blocks } from '../../src/state/blocks.ts';
-import type { Command, Range, Txn } from '../../src/state/command.ts';
-import { KeyVersion } from '../../src/state/key-version.ts';
-import { Machine } from '../../src/state/machine.ts';
-import type { RangeResult, TxnResult } from '../../src/state/outcome.ts';
-import { VersionList } from '../../src/state/version-list.ts';
-import type { LongAnswer } from '../../src/wire/long-answer.ts';
-import { longAnswer } from '../../src/wire/long-kv-answers.ts';
-import { compare, del, entryOf, put, range, txn } from '../state/commands.ts';
+import { buildLargeResponse } from '../../src/api/wire/encode/large-kv-responses.ts';
+import type { LargeResponse } from '../../src/api/wire/encode/large-response.ts';
+import type { Command, Range, Txn } from '../../src/state/commands/command.ts';
+import type { RangeResult, TxnResult } from '../../src/state/commands/outcome.ts';
+import { Blocks } from '../../src/state/mvcc/memory/blocks.ts';
+import { KeyVersion } from '../../src/state/mvcc/memory/key-version.ts';
+import { VersionList } from '../../src/state/mvcc/memory/version-list.ts';
+import { StateMachine } from '../../src/state/state-machine.ts';
+import { compare, del, makeEntry, put, range, txn } from '../state/support/commands.ts';
 
 const keys = 20_000;
 const lease = 7n;
 const header = Uint8Array.of(0x0a, 0);
 
-let looks = 0;
+let lookups = 0;
 const { at: blocksAt } = Blocks.prototype;
 const { at: listAt } = VersionList.prototype;
 beforeAll(() => {
-  Blocks.prototype.at = function (place) {
-    looks++;
-    return blocksAt.call(this, place);
+  Blocks.prototype.at = function (address) {
+    lookups++;
+    return blocksAt.call(this, address);
   };
   VersionList.prototype.at = function (index) {
-    looks++;
+    lookups++;
     return listAt.call(this, index);
   };
 });
@@ -36,88 +36,92 @@ afterAll(() => {
   VersionList.prototype.at = listAt;
 });
 
-/** Does the work; returns its result, and the most looks of a step. */
-function counted<T>(steps: Iterator<unknown, T>): { readonly result: T; readonly most: number } {
-  for (let most = 0; ; ) {
-    looks = 0;
+/** Runs all steps. Returns the result and the largest number of lookups in one step. */
+function runCounted<T>(steps: Iterator<unknown, T>): { readonly result: T; readonly peak: number } {
+  for (let peak = 0; ; ) {
+    lookups = 0;
     const step = steps.next();
-    most = Math.max(most, looks);
-    if (step.done === true) return { result: step.value, most };
+    peak = Math.max(peak, lookups);
+    if (step.done === true) return { result: step.value, peak };
   }
 }
 
-const applying = (machine: Machine, command: Command) =>
-  machine.applying(entryOf(machine.appliedIndex + 1, 1, [command]));
+const apply = (machine: StateMachine, command: Command) =>
+  machine.applyInSteps(makeEntry(machine.appliedIndex + 1, 1, [command]));
 
-function filled(): Machine {
-  const machine = new Machine();
-  counted(applying(machine, { type: 'grant', id: lease, ttlMs: 60_000 }));
+function createFilledMachine(): StateMachine {
+  const machine = new StateMachine();
+  runCounted(apply(machine, { type: 'grant', id: lease, ttlMs: 60_000 }));
   const puts = Array.from({ length: keys }, (_, n) => put(`k/${n}`, `${(n * 7_919) % keys}`.padEnd(1_000), { lease }));
-  for (let from = 0; from < keys; from += 100) counted(applying(machine, txn([], puts.slice(from, from + 100))));
+  for (let from = 0; from < keys; from += 100) runCounted(apply(machine, txn([], puts.slice(from, from + 100))));
   return machine;
 }
 
-function* answering(machine: Machine, asked: Range): Generator<unknown, void> {
-  const read = machine.openRange(asked);
+function* serveRange(machine: StateMachine, request: Range): Generator<unknown, void> {
+  const read = machine.openRange(request);
   for (; read.result === undefined; read.step()) yield;
   yield;
-  const answer = longAnswer(header, read.result.value as RangeResult, machine.revision) as LongAnswer;
-  yield* answer.sizing();
-  yield* answer.parts();
+  const response = buildLargeResponse(header, read.result.value as RangeResult, machine.revision) as LargeResponse;
+  yield* response.measure();
+  yield* response.chunks();
 }
 
-/** Three to the power of `levels` puts. */
-function nested(levels: number, name = 'n'): Txn {
+/** Builds a txn with 3 ** `levels` puts. */
+function nestedTxn(levels: number, name = 'n'): Txn {
   return txn(
     [],
-    [0, 1, 2].map((n) => (levels === 1 ? put(`${name}${n}`, 'v') : nested(levels - 1, `${name}${n}`))),
+    [0, 1, 2].map((n) => (levels === 1 ? put(`${name}${n}`, 'v') : nestedTxn(levels - 1, `${name}${n}`))),
   );
 }
 
 const all = (more: Parameters<typeof range>[2] = {}): Range => range('k/', 'k0', more);
-const budgets: readonly (readonly [string, number, (machine: Machine) => Iterator<unknown>])[] = [
-  ['a list', 256, (machine) => answering(machine, all())],
-  ['a list by value', 700, (machine) => answering(machine, all({ sortOrder: 'ascend', sortTarget: 'value' }))],
+const budgets: readonly (readonly [string, number, (machine: StateMachine) => Iterator<unknown>])[] = [
+  ['a list', 256, (machine) => serveRange(machine, all())],
+  ['a list by value', 700, (machine) => serveRange(machine, all({ sortOrder: 'ascend', sortTarget: 'value' }))],
   [
     'a list of the newest first',
     2_050,
-    (machine) => answering(machine, all({ sortOrder: 'descend', sortTarget: 'mod' })),
+    (machine) => serveRange(machine, all({ sortOrder: 'descend', sortTarget: 'mod' })),
   ],
-  ['a deletion of all', 50, (machine) => applying(machine, del('k/', 'k0'))],
-  ['a revoke of their lease', 2_050, (machine) => applying(machine, { type: 'revoke', id: lease })],
-  ['a nested txn', 50, (machine) => applying(machine, nested(9))],
+  ['a deletion of all', 50, (machine) => apply(machine, del('k/', 'k0'))],
+  ['a revoke of their lease', 2_050, (machine) => apply(machine, { type: 'revoke', id: lease })],
+  ['a nested txn', 50, (machine) => apply(machine, nestedTxn(9))],
 ];
 
-test.each(budgets)('a step of %s looks at %i versions at most', (_, looksMax, request) => {
-  const { most } = counted(request(filled()));
-  expect(most).toBeGreaterThan(0);
-  expect(most).toBeLessThanOrEqual(looksMax);
+test.each(budgets)('a step of %s looks up at most %i versions', (_, lookupsMax, request) => {
+  const { peak } = runCounted(request(createFilledMachine()));
+  expect(peak).toBeGreaterThan(0);
+  expect(peak).toBeLessThanOrEqual(lookupsMax);
 });
 
-test('a part of the answer to a nested txn has 12 kB at most, as its messages are tiny', () => {
-  const machine = new Machine();
-  const outcome = counted(applying(machine, nested(9))).result[0]?.outcome;
-  const answer = longAnswer(header, (outcome?.ok && outcome.result) as TxnResult, machine.revision) as LongAnswer;
-  counted(answer.sizing());
-  const lengths = Array.from(answer.parts(), ({ length }) => length);
-  expect(lengths.reduce((sum, length) => sum + length)).toBe(answer.length);
+test('each part of the response to a nested txn is at most 12 kB', () => {
+  const machine = new StateMachine();
+  const outcome = runCounted(apply(machine, nestedTxn(9))).result[0]?.outcome;
+  const response = buildLargeResponse(
+    header,
+    (outcome?.ok && outcome.result) as TxnResult,
+    machine.revision,
+  ) as LargeResponse;
+  runCounted(response.measure());
+  const lengths = Array.from(response.chunks(), ({ length }) => length);
+  expect(lengths.reduce((sum, length) => sum + length)).toBe(response.length);
   expect(Math.max(...lengths)).toBeLessThanOrEqual(12_000);
 });
 
 const largeValue = 'v'.repeat(500_000);
 const largeKeys = Array.from({ length: 30 }, (_, n) => `k/${n}`);
-const keeping = largeKeys.map((key) => put(key, '', { ignoreValue: true }));
+const ignoreValuePuts = largeKeys.map((key) => put(key, '', { ignoreValue: true }));
 
 test.each<readonly [string, Command[]]>([
-  ['puts that keep them', keeping],
-  ['a txn of such puts', [txn([], keeping)]],
+  ['puts that keep them', ignoreValuePuts],
+  ['a txn of such puts', [txn([], ignoreValuePuts)]],
   ['a compare with all of them', [txn([compare('k/', 'value', 'equal', largeValue, 'k0')], [])]],
-])('large values: a step of %s reads two at most, however small the request', (_, commands) => {
-  const machine = new Machine();
-  for (const key of largeKeys) counted(applying(machine, put(key, largeValue)));
+])('large values: a step of %s reads at most two, however small the request', (_, commands) => {
+  const machine = new StateMachine();
+  for (const key of largeKeys) runCounted(apply(machine, put(key, largeValue)));
   const reads = vi.spyOn(KeyVersion.prototype, 'valueBytes', 'get');
   onTestFinished(() => reads.mockRestore());
-  const steps = machine.applying(entryOf(machine.appliedIndex + 1, 1, commands));
+  const steps = machine.applyInSteps(makeEntry(machine.appliedIndex + 1, 1, commands));
   const counts: number[] = [];
   for (let isDone = false; !isDone; reads.mockClear()) {
     isDone = steps.next().done === true;

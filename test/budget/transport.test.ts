@@ -1,34 +1,35 @@
-/** What answers cost on their way out: socket writes and bytes, of answers that are there in the same turn, counted on the server's socket. */
+/** Counts the socket writes and bytes that the server needs for responses that become ready in the same turn. */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { ask, Listening } from '../../scripts/bench/load/ask.ts';
+import { callUnary, StreamCall } from '../../scripts/bench/load/calls.ts';
 import { Connection } from '../../scripts/bench/load/connection.ts';
-import { GrpcServer } from '../../src/grpc/grpc-server.ts';
-import { DirectSocket } from '../../src/socket/direct-socket.ts';
-import type { Outgoing, ServiceTable, Unary } from '../../src/wire/transport.ts';
+import type { Outgoing, ServiceTable, Unary } from '../../src/api/wire/transport.ts';
+import { GrpcServer } from '../../src/transport/grpc/server.ts';
+import { DirectSocket } from '../../src/transport/socket/direct-socket.ts';
 
-const answer = Buffer.alloc(40, 'a');
-const framed = Buffer.concat([Buffer.from([0, 0, 0, 0, 40]), answer]);
-/** A frame's head, and gRPC's before a message. */
-const headBytes = 9;
-const messageHeadBytes = 5;
+const response = Buffer.alloc(40, 'a');
+const framed = Buffer.concat([Buffer.from([0, 0, 0, 0, 40]), response]);
+/** The sizes of an HTTP/2 frame header and of a gRPC message prefix. */
+const frameHeaderBytes = 9;
+const messagePrefixBytes = 5;
 
-/** What a call's answer takes: headers and trailers that the client knows from the call before, and the message. */
-const unaryBytesMax = headBytes + 4 + (headBytes + messageHeadBytes + answer.length) + headBytes + 4;
-const streamedBytesMax = headBytes + messageHeadBytes + answer.length;
+/** A unary response consists of the message, and of headers and trailers that are already in the HPACK table. */
+const unaryBytesMax =
+  frameHeaderBytes + 4 + (frameHeaderBytes + messagePrefixBytes + response.length) + frameHeaderBytes + 4;
+const streamedBytesMax = frameHeaderBytes + messagePrefixBytes + response.length;
 
 const closers: (() => void)[] = [];
 afterEach(() => {
   for (const close of closers.splice(0)) close();
 });
 
-interface Counted {
+interface WriteCounts {
   writes: number;
   bytes: number;
 }
 
-async function serve(table: ServiceTable): Promise<{ readonly connection: Connection; readonly counted: Counted }> {
-  const counted: Counted = { writes: 0, bytes: 0 };
+async function serve(table: ServiceTable): Promise<{ readonly connection: Connection; readonly counts: WriteCounts }> {
+  const counts: WriteCounts = { writes: 0, bytes: 0 };
   const grpc = new GrpcServer(table, {
     receiveBytesMax: 1_000_000,
     streamsPerConnectionMax: 1_000,
@@ -39,13 +40,13 @@ async function serve(table: ServiceTable): Promise<{ readonly connection: Connec
   });
   const server: Server = createServer((socket) => {
     socket.on('error', () => undefined);
-    count(socket, counted);
+    count(socket, counts);
     grpc.serve({
       socket,
-      allow: () => undefined,
-      whenLate: () => undefined,
-      keepsBy: () => undefined,
-      mayKeep: () => true,
+      setTimeout: () => undefined,
+      onTimeout: () => undefined,
+      trackBufferedBytes: () => undefined,
+      tryReserve: () => true,
       full: false,
     });
   });
@@ -57,107 +58,107 @@ async function serve(table: ServiceTable): Promise<{ readonly connection: Connec
     server.close();
   });
   await connection.ready;
-  return { connection, counted };
+  return { connection, counts };
 }
 
-/** Everything that is written to it goes one of these two ways. */
-function count(socket: Socket, counted: Counted): void {
+/** Intercepts both paths by which the server writes to a socket. */
+function count(socket: Socket, counts: WriteCounts): void {
   const write = socket.write.bind(socket) as (chunk: Uint8Array) => boolean;
   socket.write = ((chunk: Uint8Array) => {
-    counted.writes++;
-    counted.bytes += chunk.length;
+    counts.writes++;
+    counts.bytes += chunk.length;
     return write(chunk);
   }) as Socket['write'];
-  const { offer } = DirectSocket.prototype;
-  DirectSocket.prototype.offer = function (bytes, length) {
-    const taken = offer.call(this, bytes, length);
-    counted.writes++;
-    counted.bytes += taken;
+  const { tryWrite } = DirectSocket.prototype;
+  DirectSocket.prototype.tryWrite = function (bytes, length) {
+    const taken = tryWrite.call(this, bytes, length);
+    counts.writes++;
+    counts.bytes += taken;
     return taken;
   };
   closers.push(() => {
-    DirectSocket.prototype.offer = offer;
+    DirectSocket.prototype.tryWrite = tryWrite;
   });
 }
 
-/** Answers that leave when they are told to, all in one step. */
-class Held {
-  readonly #answers: (() => void)[] = [];
+/** Holds responses back and then releases them all at once. */
+class ResponseGate {
+  readonly #responders: (() => void)[] = [];
   #awaited: { readonly count: number; readonly reached: () => void } | undefined;
 
-  hold(answering: () => void): void {
-    this.#answers.push(answering);
-    if (this.#awaited?.count === this.#answers.length) this.#awaited.reached();
+  hold(respond: () => void): void {
+    this.#responders.push(respond);
+    if (this.#awaited?.count === this.#responders.length) this.#awaited.reached();
   }
 
-  /** Resolves when so many are held, and what came with them is dealt with. */
-  async here(count: number): Promise<void> {
+  /** Resolves when `count` responses are held and related I/O has settled. */
+  async waitFor(count: number): Promise<void> {
     await new Promise<void>((reached) => {
       this.#awaited = { count, reached };
-      if (this.#answers.length === count) reached();
+      if (this.#responders.length === count) reached();
     });
     for (let turns = 0; turns < 5; turns++) await new Promise<void>((resolve) => setImmediate(resolve));
   }
 
   release(): void {
-    for (const answering of this.#answers.splice(0)) answering();
+    for (const respond of this.#responders.splice(0)) respond();
   }
 }
 
-describe('answers of one turn', () => {
-  it('leave in one write, a hundred calls of one connection', async () => {
-    const held = new Held();
-    const call: Unary = (_request, _ctx, reply) => held.hold(() => reply.done(answer));
-    const { connection, counted } = await serve({ '/a.B/C': { kind: 'unary', call } });
+describe('responses of one turn', () => {
+  it('are sent in one write, for 100 unary calls on one connection', async () => {
+    const gate = new ResponseGate();
+    const call: Unary = (_request, _ctx, reply) => gate.hold(() => reply.done(response));
+    const { connection, counts } = await serve({ '/a.B/C': { kind: 'unary', call } });
     for (const calls of [1, 100, 1]) {
-      const answers = Array.from({ length: calls }, () => ask(connection, '/a.B/C', framed));
-      await held.here(calls);
-      Object.assign(counted, { writes: 0, bytes: 0 });
-      held.release();
-      for (const { code, message } of await Promise.all(answers)) expect([code, message]).toEqual([0, answer]);
-      expect(counted.writes, `${calls} calls`).toBe(1);
-      // The first answer of a connection spells its headers out.
-      if (calls === 100) expect(counted.bytes / calls).toBeLessThanOrEqual(unaryBytesMax);
+      const responses = Array.from({ length: calls }, () => callUnary(connection, '/a.B/C', framed));
+      await gate.waitFor(calls);
+      Object.assign(counts, { writes: 0, bytes: 0 });
+      gate.release();
+      for (const { code, message } of await Promise.all(responses)) expect([code, message]).toEqual([0, response]);
+      expect(counts.writes, `${calls} calls`).toBe(1);
+      // The first response on a connection has literal headers, so it is larger.
+      if (calls === 100) expect(counts.bytes / calls).toBeLessThanOrEqual(unaryBytesMax);
     }
   });
 
-  it('leave in one write, on one stream and on a hundred', async () => {
-    const held = new Held();
+  it('are sent in one write, on one stream and on 100 streams', async () => {
+    const gate = new ResponseGate();
     const outgoings: Outgoing[] = [];
     const call = (incoming: { listen(sink: { message(): void; end(): void }): void }, outgoing: Outgoing): void => {
       outgoings.push(outgoing);
       incoming.listen({
-        message: () => held.hold(() => void outgoing.write(answer)),
+        message: () => gate.hold(() => void outgoing.write(response)),
         end: () => outgoing.end(),
       });
     };
-    const { connection, counted } = await serve({ '/a.B/S': { kind: 'bidi', call } });
-    let heard = 0;
+    const { connection, counts } = await serve({ '/a.B/S': { kind: 'bidi', call } });
+    let received = 0;
     const all: { readonly count: number; readonly done: () => void }[] = [];
     const streams = Array.from({ length: 100 }, () => {
-      const stream = new Listening(
+      const stream = new StreamCall(
         connection,
         () => {
-          heard++;
-          if (all.at(-1)?.count === heard) all.at(-1)?.done();
+          received++;
+          if (all.at(-1)?.count === received) all.at(-1)?.done();
         },
         () => undefined,
       );
       connection.open('/a.B/S', stream);
       return stream;
     });
-    for (const from of [streams, streams, Array.from({ length: 100 }, () => streams[0] as Listening)]) {
-      heard = 0;
+    for (const from of [streams, streams, Array.from({ length: 100 }, () => streams[0] as StreamCall)]) {
+      received = 0;
       for (const stream of from) connection.send(stream, framed);
       connection.flush();
-      await held.here(100);
-      Object.assign(counted, { writes: 0, bytes: 0 });
+      await gate.waitFor(100);
+      Object.assign(counts, { writes: 0, bytes: 0 });
       const done = new Promise<void>((resolve) => all.push({ count: 100, done: resolve }));
       const isFirst = all.length === 1;
-      held.release();
+      gate.release();
       await done;
-      expect(counted.writes).toBe(1);
-      if (!isFirst) expect(counted.bytes / 100).toBeLessThanOrEqual(streamedBytesMax);
+      expect(counts.writes).toBe(1);
+      if (!isFirst) expect(counts.bytes / 100).toBeLessThanOrEqual(streamedBytesMax);
     }
     expect(outgoings).toHaveLength(100);
   });

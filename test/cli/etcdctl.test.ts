@@ -1,6 +1,6 @@
 /**
- * leasectl beside etcdctl 3.7, against etcd 3.7 and against a member of ours: the same command lines, the same bytes and exit codes. What
- * is left different on purpose stands in `src/cli/output/answer.ts` and is not in these tables.
+ * Compares the output and exit codes of leasectl and etcdctl 3.7, against both etcd 3.7 and leasehold. The deliberate differences are
+ * described in `src/cli/output/output.ts` and are not compared.
  * @module-tag slow
  */
 import { execFile, spawn } from 'node:child_process';
@@ -8,17 +8,18 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { leasectl } from '../../src/cli/leasectl.ts';
-import { Fixture } from '../services/wire-client.ts';
-import { judge } from '../support/etcd-programs.ts';
+import { Fixture } from '../api/wire-client.ts';
+import { referenceEtcd } from '../support/etcd-programs.ts';
 import { RealEtcd } from '../support/real-etcd.ts';
-import { type ToolRun, tool } from './run-tool.ts';
+import { type CliResult, runLeasectl } from './run-leasectl.ts';
 
-const program = join(dirname(judge ?? ''), 'etcdctl');
-const sides = judge !== undefined && existsSync(program) ? ['etcd', 'leasehold'] : [];
-if (sides.length === 0) it('is not compared: etcdctl 3.7 is not built here', () => expect(judge).toBeUndefined());
+const program = join(dirname(referenceEtcd ?? ''), 'etcdctl');
+const sides = referenceEtcd !== undefined && existsSync(program) ? ['etcd', 'leasehold'] : [];
+if (sides.length === 0)
+  it('is not compared: etcdctl 3.7 is not built here', () => expect(referenceEtcd).toBeUndefined());
 
-/** etcdctl's answer without the retry warnings that its library logs (they hold random ids). */
-function etcdctl(endpoint: string, argv: readonly string[], input = ''): Promise<ToolRun> {
+/** Runs etcdctl and strips its retry warnings, which contain random IDs. */
+function etcdctl(endpoint: string, argv: readonly string[], input = ''): Promise<CliResult> {
   return new Promise((resolve) => {
     const options = { env: { PATH: process.env['PATH'] }, encoding: 'latin1' as const };
     const child = execFile(program, ['--endpoints', endpoint, ...argv], options, (error, out, err) => {
@@ -30,30 +31,30 @@ function etcdctl(endpoint: string, argv: readonly string[], input = ''): Promise
   });
 }
 
-/** What differs from run to run and not from tool to tool. */
-function masked({ code, out, err }: ToolRun): ToolRun {
+/** Masks values that vary between runs. */
+function maskRun({ code, out, err }: CliResult): CliResult {
   const mask = (text: string): string =>
     text
       .replace(/\d[\dms.]*(ms|µs|Âµs|\ds)(?![a-z])/g, 'TIME')
       .replace(/remaining\(\d+s\)/g, 'remaining(Ns)')
-      // Go's words for a refusal that is not one of etcd's.
+      // Go adds this prefix to errors that etcd does not define.
       .replace(/rpc error: code = \w+ desc = /, '')
       .replace(/("ttl":|"TTL" : |"raft(?:Applied)?Index":|"Raft(?:Applied)?Index" : )\d+/g, '$1N');
   return { code, out: mask(out), err: mask(err) };
 }
 
-/** Words between blanks; '' is an empty one. */
-const wordsOf = (line: string): readonly string[] => line.split(' ').map((word) => (word === "''" ? '' : word));
+/** Splits at spaces. '' stands for an empty argument. */
+const splitArgs = (line: string): readonly string[] => line.split(' ').map((word) => (word === "''" ? '' : word));
 
 describe.each(sides)('against %s', (side) => {
   let endpoint = '';
   let stop = async (): Promise<void> => {};
   let lease = '';
-  const theirs = (line: string, input = '') => etcdctl(endpoint, wordsOf(line), input);
-  const ours = (line: string, input = '') => tool(['--endpoints', endpoint, ...wordsOf(line)], {}, input);
-  /** Asks both and compares; what changes nothing, so that the second sees what the first saw. */
-  const same = async (lines: readonly string[]): Promise<void> => {
-    for (const line of lines) expect(masked(await ours(line)), line).toEqual(masked(await theirs(line)));
+  const theirs = (line: string, input = '') => etcdctl(endpoint, splitArgs(line), input);
+  const ours = (line: string, input = '') => runLeasectl(['--endpoints', endpoint, ...splitArgs(line)], {}, input);
+  /** Runs each line with both tools and compares the results. The lines must not change any state. */
+  const expectSame = async (lines: readonly string[]): Promise<void> => {
+    for (const line of lines) expect(maskRun(await ours(line)), line).toEqual(maskRun(await theirs(line)));
   };
 
   beforeAll(async () => {
@@ -84,14 +85,14 @@ describe.each(sides)('against %s', (side) => {
       'member list --hex',
       'alarm list',
     ];
-    await same(lines.map((line) => `${line} -w ${format}`));
-    if (format !== 'protobuf') await same([`lease timetolive ${lease} --keys -w ${format}`]);
+    await expectSame(lines.map((line) => `${line} -w ${format}`));
+    if (format !== 'protobuf') await expectSame([`lease timetolive ${lease} --keys -w ${format}`]);
     if (format === 'json' || format === 'fields')
-      await same([`endpoint status -w ${format}`, `endpoint hashkv -w ${format}`]);
+      await expectSame([`endpoint status -w ${format}`, `endpoint hashkv -w ${format}`]);
   });
 
-  it('health, renewals, and what a server refuses', { timeout: 60_000 }, async () => {
-    await same([
+  it('health, renewals and server errors', { timeout: 60_000 }, async () => {
+    await expectSame([
       'endpoint health',
       `lease keep-alive --once ${lease}`,
       `lease keep-alive --once ${lease} -w fields`,
@@ -115,11 +116,11 @@ describe.each(sides)('against %s', (side) => {
     ]);
   });
 
-  it('users and roles, or that there are none', { timeout: 60_000 }, async () => {
-    const made = ['user add anna:pw', 'role add r', 'role grant-permission r readwrite one', 'user grant-role anna r'];
+  it('users and roles', { timeout: 60_000 }, async () => {
+    const setup = ['user add anna:pw', 'role add r', 'role grant-permission r readwrite one', 'user grant-role anna r'];
     const more = ['role grant-permission r read a/ --prefix', 'role grant-permission r write b c'];
-    for (const line of [...made, ...more, 'role grant-permission r read z --from-key']) await theirs(line);
-    await same([
+    for (const line of [...setup, ...more, 'role grant-permission r read z --from-key']) await theirs(line);
+    await expectSame([
       'user list',
       'user get anna --detail',
       'role get r',
@@ -129,7 +130,7 @@ describe.each(sides)('against %s', (side) => {
     ]);
   });
 
-  it('writes: each tool does it in turn', { timeout: 60_000 }, async () => {
+  it('writes', { timeout: 60_000 }, async () => {
     const lines = [
       'put w1 a',
       'put w1 b --prev-kv',
@@ -139,7 +140,7 @@ describe.each(sides)('against %s', (side) => {
       'lease grant 100',
     ];
     for (const format of ['simple', 'json', 'fields']) {
-      const noIds = (run: ToolRun) =>
+      const noIds = (run: CliResult) =>
         run.out
           .replace(/\b\d{16,}\b|\b[0-9a-f]{16}\b|(?<="ID" ?: ?)\d+/g, 'ID')
           .replace(/evision":\d+|Revision" : \d+/g, 'N');
@@ -166,7 +167,7 @@ describe.each(sides)('against %s', (side) => {
       expect((await ours('txn', input)).code, input).toBe((await theirs('txn', input)).code);
   });
 
-  it('command lines that cannot be read: the same exit codes', { timeout: 60_000 }, async () => {
+  it('invalid command lines have the same exit codes', { timeout: 60_000 }, async () => {
     const lines = [
       'nosuch',
       'e',
@@ -193,27 +194,27 @@ describe.each(sides)('against %s', (side) => {
     const rev = /"revision":(\d+)/.exec((await theirs('put watched old -w json')).out)?.[1] ?? '';
     for (const line of ['put watched new', 'del watched', 'put watchlast v', 'put watchover v']) await theirs(line);
     const argv = ['--endpoints', endpoint, ...`watch watch --prefix --prev-kv -w ${format} --rev=${rev}`.split(' ')];
-    const mark = format === 'json' ? Buffer.from('watchover').toString('base64') : 'watchover';
-    const upToMark = (out: string): string | undefined => {
-      const end = out.indexOf('\n', out.includes(mark) ? out.indexOf(mark) : out.length);
+    const marker = format === 'json' ? Buffer.from('watchover').toString('base64') : 'watchover';
+    const upToMarker = (out: string): string | undefined => {
+      const end = out.indexOf('\n', out.includes(marker) ? out.indexOf(marker) : out.length);
       return end < 0 ? undefined : out.slice(0, end);
     };
     const child = spawn(program, argv, { env: {} });
     let theirOut = '';
-    const gone = new Promise((resolve) => child.once('exit', resolve));
+    const exited = new Promise((resolve) => child.once('exit', resolve));
     child.stdout.on('data', (bytes: Buffer) => {
       theirOut += bytes.toString('latin1');
-      if (upToMark(theirOut) !== undefined) child.kill('SIGINT');
+      if (upToMarker(theirOut) !== undefined) child.kill('SIGINT');
     });
-    await gone;
+    await exited;
     const interrupt = new AbortController();
     let ourOut = '';
     const out = (text: string | Uint8Array): void => {
       ourOut += Buffer.from(text as string).toString('latin1');
-      if (upToMark(ourOut) !== undefined) setImmediate(() => interrupt.abort());
+      if (upToMarker(ourOut) !== undefined) setImmediate(() => interrupt.abort());
     };
-    const world = { env: {}, interrupted: interrupt.signal, input: async () => Buffer.alloc(0) };
-    await leasectl(argv, { ...world, sink: { out, err: () => {} } });
-    expect(upToMark(ourOut)).toBe(upToMark(theirOut));
+    const host = { env: {}, interrupted: interrupt.signal, input: async () => Buffer.alloc(0) };
+    await leasectl(argv, { ...host, sink: { out, err: () => {} } });
+    expect(upToMarker(ourOut)).toBe(upToMarker(theirOut));
   });
 });

@@ -1,12 +1,12 @@
-/** The tool's outputs, exit codes and requests against a server that answers from a script; `compare.test.ts` has etcdctl beside it. */
+/** Tests leasectl's output, exit codes and requests against a scripted server. `etcdctl.test.ts` compares it with etcdctl. */
 import { type AddressInfo, createServer } from 'node:net';
 import { resolve as resolvePath } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { prefixEnd } from '../../src/cli/key-requests.ts';
+import { prefixEnd } from '../../src/cli/kv-requests.ts';
 import { leasectl } from '../../src/cli/leasectl.ts';
-import { table } from '../../src/cli/output/table.ts';
-import { tool } from './run-tool.ts';
-import { type Script, ScriptedServer, silence } from './scripted-server.ts';
+import { formatTable } from '../../src/cli/output/table.ts';
+import { runLeasectl } from './run-leasectl.ts';
+import { noResponse, type Script, ScriptedServer } from './scripted-server.ts';
 
 const header = { cluster_id: '7222109305586615858', member_id: '17767816877210000001', revision: '13', raft_term: '2' };
 const kv1 = { key: Buffer.from('k1'), create_revision: 9, mod_revision: 10, version: 2, value: Buffer.from('v2') };
@@ -74,7 +74,7 @@ beforeEach(async () => {
 });
 afterEach(() => server.stop());
 
-const run = (...argv: string[]) => tool(['--endpoints', server.endpoint, ...argv]);
+const run = (...argv: string[]) => runLeasectl(['--endpoints', server.endpoint, ...argv]);
 const hexId = '5a81a2057d41781f';
 const hdr = '"cluster_id":7222109305586615858,"member_id":17767816877210000001,"revision":13,"raft_term":2';
 const fieldsHeader =
@@ -91,11 +91,11 @@ describe('simple output', () => {
     ],
     ['lease timetolive 77', 'lease 0000000000000077 already expired\n'],
     ['lease list', `found 2 leases\n${hexId}\n0000000000000001\n`],
-    // As of a server that has only etcd's calls.
-    ['lease list --wide', `LEASE             ENDS IN     OF  KEYS\n${hexId}   99.0 s  100 s  k1  k2\n`],
-    ['lease list --prefix=k2', `LEASE             ENDS IN     OF  KEYS\n${hexId}   99.0 s  100 s  k2  and 1 more\n`],
-    ['lease list --without-keys', 'LEASE  ENDS IN  OF  KEYS\n'],
-    ['lease list --left-below=99s', 'LEASE  ENDS IN  OF  KEYS\n'],
+    // The server implements only etcd's RPCs, so these use the fallback.
+    ['lease list --wide', `LEASE             EXPIRES    TTL  KEYS\n${hexId}   99.0 s  100 s  k1  k2\n`],
+    ['lease list --prefix=k2', `LEASE             EXPIRES    TTL  KEYS\n${hexId}   99.0 s  100 s  k2  and 1 more\n`],
+    ['lease list --without-keys', 'LEASE  EXPIRES  TTL  KEYS\n'],
+    ['lease list --left-below=99s', 'LEASE  EXPIRES  TTL  KEYS\n'],
     [`lease keep-alive --once ${hexId}`, `lease ${hexId} keepalived with TTL(100)\n`],
     ['lease keep-alive 77', 'lease 0000000000000077 expired or revoked.\n'],
     [`put k1 v1 --lease=${hexId}`, 'OK\n'],
@@ -201,7 +201,7 @@ describe('table output', () => {
       ['127.0.0.1:47379', 'true', '4.267816ms', ''],
       ['127.0.0.1:1', 'false', '5.002859387s', 'context deadline exceeded'],
     ];
-    expect(table(['ENDPOINT', 'HEALTH', 'TOOK', 'ERROR'], rows)).toBe(
+    expect(formatTable(['ENDPOINT', 'HEALTH', 'TOOK', 'ERROR'], rows)).toBe(
       `+-----------------+--------+--------------+---------------------------+
 |    ENDPOINT     | HEALTH |     TOOK     |           ERROR           |
 +-----------------+--------+--------------+---------------------------+
@@ -213,14 +213,14 @@ describe('table output', () => {
   });
 
   it('wraps a long cell at words', () => {
-    const drawn = table(['A'], [['one two three four five six seven eight nine ten']]).split('\n');
+    const drawn = formatTable(['A'], [['one two three four five six seven eight nine ten']]).split('\n');
     expect(drawn.slice(3, -2).map((line) => line.slice(2, -2).trim())).toEqual([
       'one two three four five six',
       'seven eight nine ten',
     ]);
   });
 
-  it('refuses what has no rows before it is sent', async () => {
+  it('rejects non-tabular commands before sending a request', async () => {
     for (const line of [
       `lease revoke ${hexId}`,
       'put k v',
@@ -239,7 +239,7 @@ describe('table output', () => {
   });
 });
 
-describe('mistakes and failures', () => {
+describe('errors', () => {
   it.each<[string, number, string]>([
     ['lease grant', 128, 'lease grant command needs TTL argument'],
     ['lease grant abc', 128, 'bad TTL (strconv.ParseInt: parsing "abc": invalid syntax)'],
@@ -289,33 +289,37 @@ describe('mistakes and failures', () => {
       128,
       '`--keys-only` and `--count-only` cannot be set at the same time, choose one',
     ],
-    ['get a --cert=/dev/null', 128, '--cert and --key go together; give both, or neither'],
+    ['get a --cert=/dev/null', 128, '--cert and --key must be given together'],
   ])('%s', async (line, code, message) => {
     expect(await run(...line.split(' '))).toEqual({ code, out: '', err: `Error: ${message}\n` });
   });
 
   it.each([
     ['ftp://h:1', 128, 'endpoint "ftp://h:1" has the unknown scheme ftp; use http or https'],
-    ['h', 128, 'endpoint "h" names no port, or no host; write it as in h:2379'],
+    ['h', 128, 'endpoint "h" is missing a port or host; use the form h:2379'],
     [' , ', 2, 'etcdclient: no available endpoints'],
     ['', 2, 'etcdclient: no available endpoints'],
   ])('endpoint %j', async (endpoint, code, message) => {
-    expect(await tool(['--endpoints', endpoint, 'get', 'a'])).toEqual({ code, out: '', err: `Error: ${message}\n` });
+    expect(await runLeasectl(['--endpoints', endpoint, 'get', 'a'])).toEqual({
+      code,
+      out: '',
+      err: `Error: ${message}\n`,
+    });
   });
 
-  it('a member that is not there: etcdctl’s texts, after the command timeout, and why', async () => {
+  it('an unreachable member causes etcdctl’s timeout message, with the reason', async () => {
     const dead = ['--endpoints=127.0.0.1:1', '--command-timeout=300ms'];
-    expect(await tool([...dead, 'get', 'a'])).toEqual({
+    expect(await runLeasectl([...dead, 'get', 'a'])).toEqual({
       code: 1,
       out: '',
       err: 'no connection to 127.0.0.1:1: connect ECONNREFUSED 127.0.0.1:1\nError: context deadline exceeded\n',
     });
-    expect(await tool([...dead, 'endpoint', 'status'])).toEqual({
+    expect(await runLeasectl([...dead, 'endpoint', 'status'])).toEqual({
       code: 1,
       out: '',
       err: 'Failed to get the status of endpoint 127.0.0.1:1 (context deadline exceeded)\n',
     });
-    const mixed = await tool([
+    const mixed = await runLeasectl([
       `--endpoints=127.0.0.1:1,${server.endpoint}`,
       '--command-timeout=1s',
       'endpoint',
@@ -331,38 +335,38 @@ describe('mistakes and failures', () => {
   });
 
   it('one dead endpoint among several does not matter', async () => {
-    expect(await tool([`--endpoints=127.0.0.1:1,${server.endpoint}`, 'lease', 'grant', '5'])).toMatchObject({
+    expect(await runLeasectl([`--endpoints=127.0.0.1:1,${server.endpoint}`, 'lease', 'grant', '5'])).toMatchObject({
       code: 0,
     });
   });
 
-  it('moves on from a member that is unavailable; with a write only if it was not done', {
+  it('fails over from an unavailable member, but does not retry a write that may have been applied', {
     tags: ['slow'],
   }, async () => {
-    const asked: string[] = [];
-    const away = (method: string, details: string) => () => {
-      asked.push(method);
+    const received: string[] = [];
+    const unavailable = (method: string, details: string) => () => {
+      received.push(method);
       return { code: 14, details };
     };
     const lost = await ScriptedServer.start({
-      Range: away('get', 'etcdserver: no leader'),
-      Put: away('put', 'etcdserver: request timed out'),
+      Range: unavailable('get', 'etcdserver: no leader'),
+      Put: unavailable('put', 'etcdserver: request timed out'),
     });
-    const only = await tool([`--endpoints=${lost.endpoint}`, '--command-timeout=300ms', 'get', 'a']);
+    const only = await runLeasectl([`--endpoints=${lost.endpoint}`, '--command-timeout=300ms', 'get', 'a']);
     expect(only).toEqual({ code: 1, out: '', err: 'Error: etcdserver: no leader\n' });
-    // Whichever is asked first.
+    // Either endpoint may be tried first.
     for (let i = 0; i < 5; i++)
-      expect((await tool([`--endpoints=${lost.endpoint},${server.endpoint}`, 'get', 'a'])).code).toBe(0);
-    asked.length = 0;
-    const write = await tool([`--endpoints=${lost.endpoint}`, 'put', 'a', 'b']);
-    expect([write.err, asked]).toEqual(['Error: etcdserver: request timed out\n', ['put']]);
+      expect((await runLeasectl([`--endpoints=${lost.endpoint},${server.endpoint}`, 'get', 'a'])).code).toBe(0);
+    received.length = 0;
+    const write = await runLeasectl([`--endpoints=${lost.endpoint}`, 'put', 'a', 'b']);
+    expect([write.err, received]).toEqual(['Error: etcdserver: request timed out\n', ['put']]);
     lost.stop();
   });
 });
 
-describe('what is sent', () => {
+describe('requests', () => {
   const sent = async (line: readonly string[], input = '') => {
-    await tool(['--endpoints', server.endpoint, ...line], {}, input);
+    await runLeasectl(['--endpoints', server.endpoint, ...line], {}, input);
     return server.requests.at(-1)?.request;
   };
   it('ranges', async () => {
@@ -403,28 +407,28 @@ describe('what is sent', () => {
 });
 
 describe('environment', () => {
-  it('LEASECTL_ over ETCDCTL_, flags over both', async () => {
+  it('LEASECTL_ overrides ETCDCTL_, and flags override both', async () => {
     const env = {
       ETCDCTL_ENDPOINTS: '127.0.0.1:1',
       LEASECTL_ENDPOINTS: server.endpoint,
       ETCDCTL_WRITE_OUT: 'json',
       ETCDCTL_API: '3',
     };
-    expect((await tool(['lease', 'grant', '5'], env)).out).toContain('"TTL":5');
-    expect((await tool(['lease', 'grant', '5', '-w', 'simple'], env)).out).toContain('granted with TTL(5s)');
-    expect((await tool(['get', 'a'], { ...env, ETCDCTL_CACERT: '/x' })).err).toContain(
+    expect((await runLeasectl(['lease', 'grant', '5'], env)).out).toContain('"TTL":5');
+    expect((await runLeasectl(['lease', 'grant', '5', '-w', 'simple'], env)).out).toContain('granted with TTL(5s)');
+    expect((await runLeasectl(['get', 'a'], { ...env, ETCDCTL_CACERT: '/x' })).err).toContain(
       `--cacert: ENOENT: no such file or directory, open '${resolvePath('/x')}'`,
     );
   });
 });
 
 describe('keep-alive', () => {
-  it('goes on until the lease is gone', async () => {
-    let answers = 0;
+  it('continues until the lease is gone', async () => {
+    let responses = 0;
     const short = await ScriptedServer.start({
-      LeaseKeepAlive: (request) => ({ header, ID: request['ID'], TTL: ++answers > 2 ? 0 : 1 }),
+      LeaseKeepAlive: (request) => ({ header, ID: request['ID'], TTL: ++responses > 2 ? 0 : 1 }),
     });
-    expect(await tool(['--endpoints', short.endpoint, 'lease', 'keep-alive', '5'])).toEqual({
+    expect(await runLeasectl(['--endpoints', short.endpoint, 'lease', 'keep-alive', '5'])).toEqual({
       code: 0,
       out: `${'lease 0000000000000005 keepalived with TTL(1)\n'.repeat(2)}lease 0000000000000005 expired or revoked.\n`,
       err: '',
@@ -432,7 +436,7 @@ describe('keep-alive', () => {
     short.stop();
   });
 
-  it('moves on from a member that is lost or silent, and says so only when nobody renews for a TTL', {
+  it('fails over from an unresponsive member, and fails only after a TTL without renewal', {
     tags: ['slow'],
   }, async () => {
     let silent = false;
@@ -444,24 +448,24 @@ describe('keep-alive', () => {
     });
     const first = await ScriptedServer.start({
       LeaseKeepAlive: (request) => {
-        if (silent) return silence;
+        if (silent) return noResponse;
         silent = true;
         return { header, ID: request['ID'], TTL: 3 };
       },
     });
     const endpoints = `${first.endpoint},${second.endpoint}`;
-    const ended = await tool(['--command-timeout=1s', `--endpoints=${endpoints}`, 'lease', 'keep-alive', '5']);
-    // Whichever is asked first.
-    expect(ended.out.trimEnd().split('\n').sort()).toEqual([
+    const result = await runLeasectl(['--command-timeout=1s', `--endpoints=${endpoints}`, 'lease', 'keep-alive', '5']);
+    // Either endpoint may be tried first.
+    expect(result.out.trimEnd().split('\n').sort()).toEqual([
       'lease 0000000000000005 keepalived with TTL(2)',
       'lease 0000000000000005 keepalived with TTL(3)',
     ]);
-    expect(ended.code).toBe(2);
-    expect(ended.err).toMatch(/^Error: /);
+    expect(result.code).toBe(2);
+    expect(result.err).toMatch(/^Error: /);
     first.stop();
   });
 
-  it('ends at once when interrupted, with 5', async () => {
+  it('exits with 5 immediately when interrupted', async () => {
     const interrupt = new AbortController();
     const slow = await ScriptedServer.start({
       LeaseKeepAlive: (request) => {
@@ -469,56 +473,61 @@ describe('keep-alive', () => {
         return { header, ID: request['ID'], TTL: 9_000_000 };
       },
     });
-    const ended = await tool(['--endpoints', slow.endpoint, 'lease', 'keep-alive', '5'], {}, '', interrupt.signal);
-    expect({ code: ended.code, err: ended.err }).toEqual({ code: 5, err: '' });
+    const result = await runLeasectl(
+      ['--endpoints', slow.endpoint, 'lease', 'keep-alive', '5'],
+      {},
+      '',
+      interrupt.signal,
+    );
+    expect({ code: result.code, err: result.err }).toEqual({ code: 5, err: '' });
     slow.stop();
   });
 });
 
-it('Ctrl-C ends any command at once, with 5', async () => {
+it('any command exits with 5 immediately on Ctrl-C', async () => {
   const interrupt = new AbortController();
   const silent = createServer();
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
   const { port } = silent.address() as AddressInfo;
   const argv = [`--endpoints=127.0.0.1:${port}`, '--command-timeout=1h', 'get', 'a'];
-  const never = tool(argv, {}, '', interrupt.signal);
+  const never = runLeasectl(argv, {}, '', interrupt.signal);
   interrupt.abort();
   expect((await never).code).toBe(5);
   silent.close();
 });
 
 describe('help', () => {
-  it('lists all commands, a family, or what one command is for', async () => {
-    const first = (await tool([])).out;
+  it('describes all commands, a family or one command', async () => {
+    const first = (await runLeasectl([])).out;
     expect(first).toMatch(/^ {2}lease {2}grant, keep-alive, /m);
-    expect((await tool(['help'])).out).toBe(first);
-    const family = (await tool(['lease'])).out;
+    expect((await runLeasectl(['help'])).out).toBe(first);
+    const family = (await runLeasectl(['lease'])).out;
     expect(family).toContain('lease keep-alive');
     expect(family).not.toContain('endpoint');
-    const one = (await tool(['get', '--help'])).out;
-    expect((await tool(['help', 'get'])).out).toBe(one);
+    const one = (await runLeasectl(['get', '--help'])).out;
+    expect((await runLeasectl(['help', 'get'])).out).toBe(one);
     for (const text of ['leasectl get <key> [range_end] [flags]', '--sort-by TEXT', 'Examples'])
       expect(one).toContain(text);
-    expect((await tool(['options'])).out).toContain('--keepalive-time TIME');
+    expect((await runLeasectl(['options'])).out).toContain('--keepalive-time TIME');
   });
 
   it('has colours on a terminal only', async () => {
     const out: string[] = [];
-    const world = {
+    const host = {
       sink: { out: (text: string | Uint8Array) => void out.push(String(text)), err: () => {} },
       interrupted: new AbortController().signal,
       input: async () => Buffer.alloc(0),
       terminals: { out: true, err: true },
     };
-    for (const env of [{}, { NO_COLOR: '1' }, { TERM: 'dumb' }]) await leasectl(['options'], { ...world, env });
+    for (const env of [{}, { NO_COLOR: '1' }, { TERM: 'dumb' }]) await leasectl(['options'], { ...host, env });
     expect(out.map((text) => text.includes('\u001b['))).toEqual([true, false, false]);
     out.length = 0;
-    await leasectl(['options'], { ...world, env: { NO_COLOR: '1' }, columns: 80 });
+    await leasectl(['options'], { ...host, env: { NO_COLOR: '1' }, columns: 80 });
     for (const line of out.join('').split('\n').slice(0, 20)) expect(line.length).toBeLessThanOrEqual(80);
   });
 });
 
-describe('short forms', () => {
+describe('abbreviations', () => {
   it.each([
     ['compact 12', 'compacted revision 12\n'],
     ['member li -wsimple', /^f693f74fd84ada81, started, e1, /],
@@ -526,27 +535,27 @@ describe('short forms', () => {
     ['endpoint stat -w=json', /^\[\{"Endpoint":/],
     ['le gr 30 -w simple', `lease ${hexId} granted with TTL(30s)\n`],
   ])('%s', async (line, out) => {
-    const ended = await run(...line.split(' '));
-    expect([ended.code, ended.err]).toEqual([0, '']);
-    if (typeof out === 'string') expect(ended.out).toBe(out);
-    else expect(ended.out).toMatch(out);
+    const result = await run(...line.split(' '));
+    expect([result.code, result.err]).toEqual([0, '']);
+    if (typeof out === 'string') expect(result.out).toBe(out);
+    else expect(result.out).toMatch(out);
   });
 
-  it('a beginning of two commands is neither', async () => {
+  it('rejects an ambiguous prefix', async () => {
     expect((await run('e')).err).toContain('unknown command "e" for "leasectl" (elect or endpoint?)');
   });
 });
 
-it('a variable that is set to nothing is not set', async () => {
+it('an empty environment variable counts as unset', async () => {
   const names = ['COMMAND_TIMEOUT', 'DIAL_TIMEOUT', 'WRITE_OUT', 'HEX', 'INSECURE_TRANSPORT', 'CACERT', 'USER'];
   const empty = Object.fromEntries(names.map((name) => [`ETCDCTL_${name}`, '']));
   const env = { ...empty, LEASECTL_ENDPOINTS: '', ETCDCTL_ENDPOINTS: server.endpoint };
-  expect(await tool(['get', 'a'], env)).toEqual({ code: 0, out: 'k1\nv2\nk2\nv3\n', err: '' });
+  expect(await runLeasectl(['get', 'a'], env)).toEqual({ code: 0, out: 'k1\nv2\nk2\nv3\n', err: '' });
 });
 
-it('what a shell completes', async () => {
+it('completes commands, flags and flag values', async () => {
   const next = async (...words: string[]) =>
-    (await tool(['__complete', ...words])).out.split('\n').map((line) => line.split('\t')[0]);
+    (await runLeasectl(['__complete', ...words])).out.split('\n').map((line) => line.split('\t')[0]);
   expect(await next('le')).toEqual(['lease', '']);
   expect(await next('lease', 'g')).toEqual(['grant', '']);
   expect(await next('get', '--cou')).toEqual(['--count-only', '']);

@@ -1,7 +1,4 @@
-/**
- * A gRPC server that answers from a script, for tests of the tool: responses are made from our own proto files, requests are
- * kept for the test to look at.
- */
+/** A mock gRPC server for leasectl tests. It responds from a script and records the requests. */
 
 import { fileURLToPath } from 'node:url';
 import {
@@ -14,26 +11,26 @@ import {
 } from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
 
-/** What a method answers: a message's fields, or an error. */
-export type Scripted = Readonly<Record<string, unknown>> | { readonly code: number; readonly details: string };
-/** A stream's request that is left without an answer. */
-export const silence: Scripted = { code: 0, details: 'none' };
-/** Method name → answer to the request. */
-export type Script = Readonly<Record<string, (request: Record<string, unknown>) => Scripted>>;
+/** The fields of a response message, or an error. */
+export type ScriptedResponse = Readonly<Record<string, unknown>> | { readonly code: number; readonly details: string };
+/** Makes a stream ignore the request. */
+export const noResponse: ScriptedResponse = { code: 0, details: 'none' };
+/** Handlers by method name. */
+export type Script = Readonly<Record<string, (request: Record<string, unknown>) => ScriptedResponse>>;
 
-/** A request that came in, int64 as text, enums by name. */
-export interface Received {
+/** A recorded request, with int64 values and enums as strings. */
+export interface RecordedRequest {
   readonly method: string;
   readonly request: Record<string, unknown>;
 }
 
-/** A started server; `stop` it. */
+/** Call `stop` when the test is done. */
 export class ScriptedServer {
   readonly endpoint: string;
-  readonly requests: readonly Received[];
+  readonly requests: readonly RecordedRequest[];
   readonly #server: Server;
 
-  private constructor(server: Server, port: number, requests: readonly Received[]) {
+  private constructor(server: Server, port: number, requests: readonly RecordedRequest[]) {
     this.#server = server;
     this.requests = requests;
     this.endpoint = `127.0.0.1:${port}`;
@@ -45,7 +42,7 @@ export class ScriptedServer {
     root.resolvePath = (_origin, target) => (target.startsWith('google/api/') ? null : `${folder}${target}`);
     root.loadSync('etcd/rpc.proto', { keepCase: true });
     const server = new Server();
-    const requests: Received[] = [];
+    const requests: RecordedRequest[] = [];
     for (const name of ['KV', 'Lease', 'Cluster', 'Maintenance', 'Watch']) mount(server, root, name, script, requests);
     const port = await new Promise<number>((resolve, reject) =>
       server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) =>
@@ -60,7 +57,7 @@ export class ScriptedServer {
   }
 }
 
-function mount(server: Server, root: protobuf.Root, name: string, script: Script, requests: Received[]): void {
+function mount(server: Server, root: protobuf.Root, name: string, script: Script, requests: RecordedRequest[]): void {
   const methods = Object.values(root.lookupService(`etcdserverpb.${name}`).methods);
   const definition = Object.fromEntries(
     methods.map((method) => {
@@ -83,37 +80,38 @@ function mount(server: Server, root: protobuf.Root, name: string, script: Script
       ];
     }),
   );
-  const answer = (method: string, request: Record<string, unknown>): Scripted => {
+  const respond = (method: string, request: Record<string, unknown>): ScriptedResponse => {
     requests.push({ method, request });
     return script[method]?.(request) ?? { code: 12, details: 'not in the script' };
   };
   const unary =
     (method: string) => (call: ServerUnaryCall<Record<string, unknown>, object>, done: sendUnaryData<object>) => {
-      const given = answer(method, call.request);
-      if (typeof given['code'] === 'number') done(given as { code: number; details: string });
-      else done(null, given);
+      const response = respond(method, call.request);
+      if (typeof response['code'] === 'number') done(response as { code: number; details: string });
+      else done(null, response);
     };
   const stream = (method: string) => (call: ServerDuplexStream<Record<string, unknown>, object>) => {
     call.on('data', (request: Record<string, unknown>) => {
-      // A watch stands before it tells anything.
+      // A watch is confirmed before it delivers events.
       if (method === 'Watch') call.write({ header: {}, created: true });
-      const given = answer(method, request);
-      if (given !== silence) call.write(given);
+      const response = respond(method, request);
+      if (response !== noResponse) call.write(response);
     });
     call.on('end', () => call.end());
     call.on('error', () => {});
   };
-  /** What the script answers under `messages`, one after the other. With `stalls`, the stream never ends. */
-  const answers = (method: string) => (call: ServerWritableStream<Record<string, unknown>, object>) => {
-    const given = answer(method, call.request);
-    for (const message of 'messages' in given ? (given['messages'] as readonly object[]) : []) call.write(message);
-    if (typeof given['code'] === 'number') call.emit('error', given);
-    else if (!('stalls' in given)) call.end();
+  /** Streams the script's `messages` in order. With `stalls`, the stream never ends. */
+  const serverStream = (method: string) => (call: ServerWritableStream<Record<string, unknown>, object>) => {
+    const response = respond(method, call.request);
+    for (const message of 'messages' in response ? (response['messages'] as readonly object[]) : [])
+      call.write(message);
+    if (typeof response['code'] === 'number') call.emit('error', response);
+    else if (!('stalls' in response)) call.end();
   };
   const implementation = Object.fromEntries(
     methods.map(({ name: method, requestStream, responseStream }) => {
       if (requestStream === true) return [method, stream(method)];
-      return [method, responseStream === true ? answers(method) : unary(method)];
+      return [method, responseStream === true ? serverStream(method) : unary(method)];
     }),
   );
   server.addService(definition, implementation);

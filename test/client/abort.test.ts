@@ -1,40 +1,40 @@
-/** Listening to signals: one listener, whoever waits; none when nobody does. */
+/** Tests that the abort utilities share one listener per signal and remove it when unused. */
 import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
 import { onAbort, unlessAborted } from '../../src/client/abort.ts';
 
 const listeners = (signal: AbortSignal): number => getEventListeners(signal, 'abort').length;
 
-test('each step is called once, when the signal fires, unless it was taken back', () => {
+test('calls each callback once on abort, unless it was unsubscribed', () => {
   const controller = new AbortController();
-  const told: number[] = [];
-  const step = (): void => {
-    told.push(0);
+  const received: number[] = [];
+  const callback = (): void => {
+    received.push(0);
   };
-  const undo = [onAbort(controller.signal, step), onAbort(controller.signal, step)];
-  onAbort(controller.signal, () => undo[1]?.());
-  onAbort(controller.signal, () => told.push(controller.signal.reason));
+  const unsubscribe = [onAbort(controller.signal, callback), onAbort(controller.signal, callback)];
+  onAbort(controller.signal, () => unsubscribe[1]?.());
+  onAbort(controller.signal, () => received.push(controller.signal.reason));
   expect(listeners(controller.signal)).toBe(1);
-  undo[0]?.();
+  unsubscribe[0]?.();
   controller.abort(1);
-  expect(told).toEqual([0, 1]);
-  undo[1]?.();
-  onAbort(controller.signal, () => told.push(2));
-  expect(told).toEqual([0, 1, 2]);
+  expect(received).toEqual([0, 1]);
+  unsubscribe[1]?.();
+  onAbort(controller.signal, () => received.push(2));
+  expect(received).toEqual([0, 1, 2]);
 });
 
-test('nothing is left on a signal that nobody waits for', async () => {
+test('leaves no listener after the last unsubscribe', async () => {
   const { signal } = new AbortController();
-  const undo = Array.from({ length: 20 }, () => onAbort(signal, () => {}));
+  const unsubscribe = Array.from({ length: 20 }, () => onAbort(signal, () => {}));
   expect(listeners(signal)).toBe(1);
-  for (const each of undo) each();
+  for (const each of unsubscribe) each();
   expect(listeners(signal)).toBe(0);
   expect(await unlessAborted(Promise.resolve(1), signal)).toBe(1);
   await expect(unlessAborted(Promise.reject(new Error('2')), signal)).rejects.toThrow('2');
   expect(listeners(signal)).toBe(0);
 });
 
-test('a wait ends with the reason of its signal, and what it waited for may fail unheard', async () => {
+test('unlessAborted rejects with the abort reason and ignores a later rejection', async () => {
   const controller = new AbortController();
   const reason = new Error('enough');
   let fail = (_: Error): void => {};

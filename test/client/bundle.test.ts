@@ -1,5 +1,5 @@
 /**
- * What `import 'leasehold/client'` brings along: the library, gRPC, protobufjs, and nothing of the server.
+ * Tests that `leasehold/client` depends only on grpc-js and protobufjs, and on no server code.
  * @module-tag slow
  */
 import { spawnSync } from 'node:child_process';
@@ -9,7 +9,7 @@ import { expect, test } from 'vitest';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 
-async function inputsOf(
+async function listBundleInputs(
   entry: string,
 ): Promise<{ readonly own: readonly string[]; readonly packages: ReadonlySet<string> }> {
   const { metafile } = await build({
@@ -28,23 +28,23 @@ async function inputsOf(
   return { own: inputs.filter((path) => !path.includes('node_modules')), packages: new Set(packages) };
 }
 
-test('the client pulls in nothing of the server, and two packages with what these need', async () => {
-  const { own, packages } = await inputsOf('src/client/client.ts');
+test('the client imports no server code and only two direct dependencies', async () => {
+  const { own, packages } = await listBundleInputs('src/client/client.ts');
   expect(own).toContain('src/client/client.ts');
   expect(own.filter((path) => !/^src\/client\/(?!testing\/)/.test(path))).toEqual([]);
   const needed = ['@grpc/grpc-js', 'protobufjs'];
   expect(needed.filter((name) => !packages.has(name))).toEqual([]);
-  const behind = ['@grpc/proto-loader', 'lodash.camelcase', 'long', 'yargs'];
-  const others = [...packages].filter((name) => !needed.includes(name) && !behind.includes(name));
+  const transitive = ['@grpc/proto-loader', 'lodash.camelcase', 'long', 'yargs'];
+  const others = [...packages].filter((name) => !needed.includes(name) && !transitive.includes(name));
   expect(others.filter((name) => !name.startsWith('@protobufjs/') && !name.startsWith('@js-sdsl/'))).toEqual([]);
 });
 
-test('the codec for msgpack is apart, and brings one package without its machine code', async () => {
-  const { own, packages } = await inputsOf('src/client/msgpack.ts');
+test('the msgpack codec is separate and imports msgpackr without its native addon', async () => {
+  const { own, packages } = await listBundleInputs('src/client/msgpack.ts');
   expect([own, [...packages]]).toEqual([['src/client/msgpack.ts'], ['msgpackr']]);
 });
 
-test('a bundle of the client is one file that runs by itself', async () => {
+test('the client runs from a single-file bundle', async () => {
   const { outputFiles } = await build({
     absWorkingDir: root,
     stdin: {

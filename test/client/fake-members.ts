@@ -1,4 +1,4 @@
-/** Members without a socket, and a clock that the test moves: what the library sends is seen, what it is told is the test's to say. */
+/** A manual clock, and fake members that record the client's requests and return scripted responses. */
 import type { Clock, Timer } from '../../src/client/clock.ts';
 import { CallFailure, grpcCodes } from '../../src/client/errors.ts';
 import type { Channel, StreamCall, StreamSink } from '../../src/client/transport/channel.ts';
@@ -6,14 +6,14 @@ import { decode, encode, type Sparse } from '../../src/client/wire/codec.ts';
 import type { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from '../../src/client/wire/messages.ts';
 import { calls } from '../../src/client/wire/schema.ts';
 
-interface Waiting extends Timer {
+interface PendingTimer extends Timer {
   readonly atMs: number;
-  readonly step: () => void;
+  readonly callback: () => void;
 }
 
 export class FakeClock implements Clock {
   #nowMs = 0;
-  #waiting: Waiting[] = [];
+  #timers: PendingTimer[] = [];
 
   monotonicMs(): number {
     return this.#nowMs;
@@ -27,40 +27,40 @@ export class FakeClock implements Clock {
     return 0.5;
   }
 
-  after(delayMs: number, step: () => void): Timer {
+  after(delayMs: number, callback: () => void): Timer {
     const timer = {
       atMs: this.#nowMs + delayMs,
-      step,
+      callback,
       cancel: () => {
-        this.#waiting = this.#waiting.filter((each) => each !== timer);
+        this.#timers = this.#timers.filter((each) => each !== timer);
       },
     };
-    this.#waiting.push(timer);
+    this.#timers.push(timer);
     return timer;
   }
 
-  /** How many steps wait for their time. */
+  /** The number of pending timers. */
   get timers(): number {
-    return this.#waiting.length;
+    return this.#timers.length;
   }
 
-  /** Moves time, step by step, and lets what follows from each happen. */
+  /** Advances time, firing timers in order and letting promises settle after each. */
   async advance(ms: number): Promise<void> {
     const endMs = this.#nowMs + ms;
     for (;;) {
-      await settled();
-      const [next] = this.#waiting.filter(({ atMs }) => atMs <= endMs).sort((a, b) => a.atMs - b.atMs);
+      await flush();
+      const [next] = this.#timers.filter(({ atMs }) => atMs <= endMs).sort((a, b) => a.atMs - b.atMs);
       if (next === undefined) break;
       this.#nowMs = Math.max(this.#nowMs, next.atMs);
       next.cancel();
-      next.step();
+      next.callback();
     }
     this.#nowMs = endMs;
   }
 }
 
-/** Everything that waits for no time has happened. */
-export async function settled(): Promise<void> {
+/** Lets pending promises and immediates run. */
+export async function flush(): Promise<void> {
   for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
@@ -70,7 +70,7 @@ export class FakeStream implements StreamCall {
   readonly #sink: StreamSink;
   cancelled = false;
   ended = false;
-  /** Takes no more until `drain`. */
+  /** Applies backpressure until `drain`. */
   full = false;
   #drained: (() => void)[] = [];
 
@@ -102,23 +102,23 @@ export class FakeStream implements StreamCall {
 
   resume(): void {}
 
-  tell(answer: Sparse<WatchResponse>): void {
-    this.#sink.message(encode('WatchResponse', answer));
+  send(response: Sparse<WatchResponse>): void {
+    this.#sink.message(encode('WatchResponse', response));
   }
 
-  tellBytes(bytes: Uint8Array): void {
+  sendBytes(bytes: Uint8Array): void {
     this.#sink.message(bytes);
   }
 
-  /** Answers a creation. */
-  created(watchId: bigint, revision: bigint): void {
-    this.tell({ watchId, created: true, header: { revision } });
+  /** Acknowledges the creation of a watch. */
+  sendCreated(watchId: bigint, revision: bigint): void {
+    this.send({ watchId, created: true, header: { revision } });
   }
 
-  /** Puts, one event each. */
-  puts(watchId: bigint, puts: readonly (readonly [key: string, revision: bigint])[], fragment = false): void {
-    const events = puts.map(([key, modRevision]) => ({ kv: { key: Buffer.from(key), modRevision, version: 1n } }));
-    this.tell({ watchId, events, fragment, header: { revision: puts.at(-1)?.[1] ?? 0n } });
+  /** Sends one put event per entry. */
+  sendPuts(watchId: bigint, sendPuts: readonly (readonly [key: string, revision: bigint])[], fragment = false): void {
+    const events = sendPuts.map(([key, modRevision]) => ({ kv: { key: Buffer.from(key), modRevision, version: 1n } }));
+    this.send({ watchId, events, fragment, header: { revision: sendPuts.at(-1)?.[1] ?? 0n } });
   }
 
   break(grpcCode: number = grpcCodes.unavailable, text = 'connection reset'): void {
@@ -131,32 +131,32 @@ export class FakeStream implements StreamCall {
     return this.sent.flatMap(({ cancelRequest }) => (cancelRequest ? [cancelRequest.watchId] : []));
   }
 
-  /** Where the watches that were asked for begin. */
+  /** The start revisions of the requested watches. */
   get starts(): readonly bigint[] {
     return this.sent.flatMap(({ createRequest }) => (createRequest ? [createRequest.startRevision] : []));
   }
 }
 
-/** All members of a client, as one. */
+/** One fake that serves all endpoints of a client. */
 export class FakeMembers {
   readonly streams: FakeStream[] = [];
   readonly ranges: RangeRequest[] = [];
   /** Methods of unary calls, in order. */
-  readonly asked: string[] = [];
-  /** How unary calls but ranges are answered. */
+  readonly unaryCalls: string[] = [];
+  /** Handles unary calls other than Range. */
   onOther: (path: string) => Uint8Array = (path) => {
     throw new CallFailure(grpcCodes.unimplemented, path, true);
   };
-  /** How listings are answered. */
+  /** Handles Range calls. */
   onRange: (request: RangeRequest) => Sparse<RangeResponse> = () => ({ header: { revision: 1n } });
-  /** Streams fail as soon as they are opened. */
-  refuse: CallFailure | undefined;
+  /** If set, streams fail with this as soon as they are opened. */
+  streamFailure: CallFailure | undefined;
 
   readonly connect = (endpoint: string): Channel => ({
     endpoint,
     ready: async () => {},
     unary: async (path, body) => {
-      this.asked.push(path);
+      this.unaryCalls.push(path);
       if (path !== calls.range[0]) return this.onOther(path);
       const request = decode('RangeRequest', body);
       this.ranges.push(request);
@@ -165,7 +165,7 @@ export class FakeMembers {
     stream: (_path, _metadata, sink) => {
       const stream = new FakeStream(sink);
       this.streams.push(stream);
-      if (this.refuse !== undefined) stream.break(this.refuse.grpcCode, this.refuse.message);
+      if (this.streamFailure !== undefined) stream.break(this.streamFailure.grpcCode, this.streamFailure.message);
       return stream;
     },
     close: () => {},

@@ -20,8 +20,8 @@ interface Example {
   readonly runs: boolean;
 }
 
-/** Named by the heading they stand under. */
-function examplesOf(path: string): readonly Example[] {
+/** Each example is named after its heading. */
+function readExamples(path: string): readonly Example[] {
   let name = '';
   const found: Example[] = [];
   const text = readFileSync(`${root}${path}`, 'utf8');
@@ -32,10 +32,10 @@ function examplesOf(path: string): readonly Example[] {
   return found;
 }
 
-const examples = readdirSync(`${root}docs/develop`).flatMap((name) => examplesOf(`docs/develop/${name}`));
+const examples = readdirSync(`${root}docs/develop`).flatMap((name) => readExamples(`docs/develop/${name}`));
 
-/** What examples find around them. */
-const around = `import type { Client as AnyClient } from 'leasehold/client';
+/** The globals that examples may use. */
+const globals = `import type { Client as AnyClient } from 'leasehold/client';
 declare global {
   const client: AnyClient;
   const signal: AbortSignal;
@@ -67,15 +67,15 @@ test('every example compiles, and so do programs for earlier releases', () => {
   const { options } = ts.parseJsonConfigFileContent({ ...config, include: [], files: ['a.ts'] }, ts.sys, root);
   const all = [...examples, { code: releasedPrograms }];
   const sources = new Map(all.map(({ code }, i) => [`${root}example-${i}.ts`, `${code}\nexport {};\n`]));
-  sources.set(`${root}around.ts`, around);
+  sources.set(`${root}around.ts`, globals);
   const strict = { ...options, incremental: false, noUnusedLocals: false };
   const host = ts.createCompilerHost(strict);
   const { fileExists, readFile, getSourceFile } = host;
   host.fileExists = (path) => sources.has(path) || fileExists(path);
   host.readFile = (path) => sources.get(path) ?? readFile(path);
-  host.getSourceFile = (path, ...how) => {
+  host.getSourceFile = (path, ...args) => {
     const text = sources.get(path);
-    return text === undefined ? getSourceFile(path, ...how) : ts.createSourceFile(path, text, how[0]);
+    return text === undefined ? getSourceFile(path, ...args) : ts.createSourceFile(path, text, args[0]);
   };
   const program = ts.createProgram({ rootNames: [...sources.keys()], options: strict, host });
   const problems = [...sources.keys()].flatMap((path) => {
@@ -96,15 +96,15 @@ const AsyncFunction = Object.getPrototypeOf(async () => {}).constructor as new (
   ...source: string[]
 ) => (...values: unknown[]) => Promise<void>;
 
-/** What the page says that it prints, in order. */
-function promised(code: string): readonly string[] {
+/** Returns the output given in `// prints` comments, in order. */
+function expectedOutput(code: string): readonly string[] {
   return [...code.matchAll(/\/\/ prints (.*)$/gm)].map(([, text]) => text ?? '');
 }
 
-test.each(examples.filter(({ runs }) => runs))('runs as the page says: $name', async ({ code }) => {
+test.each(examples.filter(({ runs }) => runs))('runs as documented: $name', async ({ code }) => {
   await using cluster = await testing.TestCluster.start();
   const { connect, clock } = cluster.process();
-  /** Members are found in the process, whatever the example names. */
+  /** Connects to the test cluster, regardless of the example's endpoints. */
   class Client extends library.Client {
     constructor(options: library.ClientOptions) {
       super({ ...options, endpoints: cluster.endpoints, connect, clock });
@@ -130,15 +130,15 @@ test.each(examples.filter(({ runs }) => runs))('runs as the page says: $name', a
   };
   const { outputText } = ts.transpileModule(code, { compilerOptions });
   const run = new AsyncFunction(...Object.keys(values), `{\n${outputText}\n}`);
-  // One that has a cluster of its own moves the time itself.
+  // An example with its own cluster advances time itself.
   if (code.includes('TestCluster')) await run(...Object.values(values));
   else await cluster.until(() => run(...Object.values(values)));
-  expect(printed).toEqual(promised(code));
+  expect(printed).toEqual(expectedOutput(code));
   // A key that the first run left in the lock's queue would keep the second one waiting.
   if (code.includes('client.lock(')) await cluster.until(() => run(...Object.values(values)));
 });
 
 test('the page has examples, and most of them run', () => {
   expect(examples.filter(({ runs }) => runs).length).toBeGreaterThanOrEqual(9);
-  expect(examples.flatMap(({ code }) => promised(code)).length).toBeGreaterThanOrEqual(12);
+  expect(examples.flatMap(({ code }) => expectedOutput(code)).length).toBeGreaterThanOrEqual(12);
 });

@@ -1,41 +1,39 @@
 /**
- * A process that does with the library what users do, over and over, then says what is left of it. Told what to do by its argument, as JSON;
- * answers with one line of JSON on stdout.
+ * Exercises the library repeatedly and reports the resources that remain. It takes its options as a JSON argument and prints one line of
+ * JSON.
  */
 import { createHook } from 'node:async_hooks';
 import { getEventListeners } from 'node:events';
 import { Client, LeaseError } from '../../src/client/client.ts';
 
-interface Told {
+interface Options {
   readonly endpoints: readonly string[];
-  /** Cycles with these endpoints; they are counted among the first and the last tenth, and between. */
   readonly cycles: number;
 }
 
-/** What was there, by kind. */
-type Left = Readonly<Record<string, number>>;
+type Counts = Readonly<Record<string, number>>;
 
-export interface Said {
-  /** What keeps the process going, before the first client and after the last. */
-  readonly resourcesBefore: Left;
-  readonly resourcesAfter: Left;
+export interface LeakReport {
+  /** Resources that keep the process alive, before the first client and after the last. */
+  readonly resourcesBefore: Counts;
+  readonly resourcesAfter: Counts;
   readonly handlesBefore: number;
   readonly handlesAfter: number;
-  /** Timers that wait, those that keep nobody waiting included. */
+  /** Pending timers, including unreferenced ones. */
   readonly timersBefore: number;
   readonly timersAfter: number;
-  /** MiB after a collection, when a tenth of the cycles were over, two tenths, … */
+  /** The heap size after garbage collection, sampled after each tenth of the cycles. */
   readonly heapMib: readonly number[];
-  /** Listeners on the signal that outlives all clients, and on the lease and the session of a client that lives long. */
-  readonly listeners: Left;
-  /** Answers and errors that cycles came to, by kind and code; so that the test knows that they did what they are for. */
-  readonly outcomes: Left;
+  /** Listeners on the shared signal, and on the lease and session of a long-lived client. */
+  readonly listeners: Counts;
+  /** Results by scenario and error code, so that the test can verify that the scenarios ran. */
+  readonly outcomes: Counts;
   readonly unhandled: readonly string[];
 }
 
 const inFlight = 10;
 const ttl = '2s';
-const { endpoints, cycles } = JSON.parse(process.argv[2] ?? '') as Told;
+const { endpoints, cycles } = JSON.parse(process.argv[2] ?? '') as Options;
 const unreachable = process.argv[3] === 'unreachable';
 
 const timers = new Set<number>();
@@ -57,16 +55,16 @@ const count = (name: string): void => {
   outcomes[name] = (outcomes[name] ?? 0) + 1;
 };
 
-/** A signal of a user's that outlives all that it is given to. */
+/** A signal that outlives every object that uses it. */
 const { signal } = new AbortController();
 const timeout = unreachable ? 60 : 20_000;
-const how = { signal, timeout } as const;
+const settings = { signal, timeout } as const;
 
 const gc = (globalThis as unknown as { gc(): void }).gc;
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const tick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** What comes of a step: an error of the library's is an outcome, any other a mistake. */
-async function ask(name: string, step: () => PromiseLike<unknown>): Promise<void> {
+/** Counts the outcome of a step. Rethrows anything but a `LeaseError`. */
+async function recordOutcome(name: string, step: () => PromiseLike<unknown>): Promise<void> {
   try {
     await step();
     count(`${name} ok`);
@@ -76,43 +74,43 @@ async function ask(name: string, step: () => PromiseLike<unknown>): Promise<void
   }
 }
 
-/** What users do with a client; `n` tells names apart. Each is used on clients of its own and on one that lives long. */
-const deeds: readonly (readonly [name: string, deed: (client: Client, n: number) => Promise<unknown>])[] = [
+/** Each scenario runs on short-lived clients and on a long-lived one. `n` makes names unique. */
+const scenarios: readonly (readonly [name: string, deed: (client: Client, n: number) => Promise<unknown>])[] = [
   ['nothing', () => Promise.resolve()],
-  ['lease closed', async (client) => (await client.lease({ ttl, ...how })).close()],
+  ['lease closed', async (client) => (await client.lease({ ttl, ...settings })).close()],
   [
     'lease with listeners revoked',
     async (client) => {
-      const lease = await client.lease({ ttl, ...how });
-      lease.addEventListener('lost', () => count('told lost'));
-      lease.signal.addEventListener('abort', () => count('told by signal'));
-      await lease.revoke(how);
+      const lease = await client.lease({ ttl, ...settings });
+      lease.addEventListener('lost', () => count('lost event'));
+      lease.signal.addEventListener('abort', () => count('lease signal aborted'));
+      await lease.revoke(settings);
     },
   ],
-  ['lease left to the client', (client) => client.lease({ ttl, ...how })],
+  ['lease left to the client', (client) => client.lease({ ttl, ...settings })],
   [
     'watch read and closed',
     async (client, n) => {
       const watch = client.watch(`w${n}`, { signal });
       await watch.started();
-      await client.put(`w${n}`, 'v', how);
+      await client.put(`w${n}`, 'v', settings);
       for await (const _ of watch) break;
     },
   ],
   ['watch closed at once', async (client, n) => client.watch(`w${n}`, { signal }).close()],
   ['watch left to the client', async (client, n) => void client.watch(`w${n}`, { signal })],
-  ['view closed', async (client, n) => (await client.view({ prefix: `w${n}` }, undefined, how)).close()],
-  ['lock released', (client, n) => client.lock(`l${n}`, { ttl, ...how }, () => count('under the lock'))],
-  ['lock left to the client', (client, n) => client.lock(`l${n}`, { ttl, ...how })],
+  ['view closed', async (client, n) => (await client.view({ prefix: `w${n}` }, undefined, settings)).close()],
+  ['lock released', (client, n) => client.lock(`l${n}`, { ttl, ...settings }, () => count('under the lock'))],
+  ['lock left to the client', (client, n) => client.lock(`l${n}`, { ttl, ...settings })],
   [
-    'lock waited for in vain',
+    'lock wait cancelled',
     async (client, n) => {
-      await using _ = await client.lock(`l${n}`, { ttl, ...how });
+      await using _ = await client.lock(`l${n}`, { ttl, ...settings });
       const stop = new AbortController();
       const waiting = client.lock(`l${n}`, { ttl, signal: stop.signal });
-      // It may reject in that turn, before it is waited for below.
+      // It may reject before it is awaited below.
       waiting.catch(() => {});
-      await turn();
+      await tick();
       stop.abort();
       await waiting;
     },
@@ -128,47 +126,47 @@ const deeds: readonly (readonly [name: string, deed: (client: Client, n: number)
   [
     'session closed',
     async (client, n) => {
-      const session = await client.session({ ttl, ...how });
-      session.signal.addEventListener('abort', () => count('session told'));
-      await client.tryLock(`s${n}`, { session, ...how });
-      await session.close(how);
+      const session = await client.session({ ttl, ...settings });
+      session.signal.addEventListener('abort', () => count('session signal aborted'));
+      await client.tryLock(`s${n}`, { session, ...settings });
+      await session.close(settings);
     },
   ],
-  ['registration closed', async (client, n) => (await client.register(`r${n}`, 'v', { ttl, ...how })).close()],
+  ['registration closed', async (client, n) => (await client.register(`r${n}`, 'v', { ttl, ...settings })).close()],
   [
     'keepAlive left and revoked',
     async (client) => {
-      const { id } = await client.grant(ttl, how);
-      for await (const _ of client.keepAlive(id, how)) break;
-      await client.keepAliveOnce(id, how);
-      await client.revoke(id, how);
+      const { id } = await client.grant(ttl, settings);
+      for await (const _ of client.keepAlive(id, settings)) break;
+      await client.keepAliveOnce(id, settings);
+      await client.revoke(id, settings);
     },
   ],
   [
     'keepAlive left to the client',
     async (client) => {
-      const { id } = await client.grant(ttl, how);
-      void ask('keepAlive left', async () => {
-        for await (const _ of client.keepAlive(id, how));
+      const { id } = await client.grant(ttl, settings);
+      void recordOutcome('keepAlive left', async () => {
+        for await (const _ of client.keepAlive(id, settings));
       });
     },
   ],
   [
     'keepAlive of no lease',
     async (client, n) => {
-      for await (const _ of client.keepAlive(BigInt(n + 1), how)) break;
+      for await (const _ of client.keepAlive(BigInt(n + 1), settings)) break;
     },
   ],
 ];
 
-/** Deeds that wait for as long as there is no member, whatever the timeout: for them the client is closed meanwhile. */
-const patient = new Set(['watch read and closed', 'election won and left', 'lock waited for in vain']);
+/** Scenarios that wait indefinitely without a member, and are ended by closing the client. */
+const unbounded = new Set(['watch read and closed', 'election won and left', 'lock wait cancelled']);
 
 async function cycle(n: number, shared: Client | undefined): Promise<void> {
-  const [name, deed] = deeds[n % deeds.length] as (typeof deeds)[number];
-  const round = Math.floor(n / deeds.length) % 4;
+  const [name, scenario] = scenarios[n % scenarios.length] as (typeof scenarios)[number];
+  const round = Math.floor(n / scenarios.length) % 4;
   if (round === 3 && shared !== undefined && !name.endsWith('left to the client')) {
-    await ask(name, () => deed(shared, n));
+    await recordOutcome(name, () => scenario(shared, n));
     return;
   }
   const client = new Client({
@@ -176,15 +174,15 @@ async function cycle(n: number, shared: Client | undefined): Promise<void> {
     prefer: round === 0 ? 'leader' : 'any',
     discover: round === 0 && !unreachable,
   });
-  // In every other round the client is closed while the deed is being done.
-  const doing = ask(round === 1 ? `${name}, cut short` : name, () => deed(client, n));
-  if (round === 1 || (unreachable && patient.has(name))) for (let turns = n % 23; turns >= 0; turns--) await turn();
-  else await doing;
+  // In one of four rounds, the client is closed in the middle of the scenario.
+  const running = recordOutcome(round === 1 ? `${name}, cut short` : name, () => scenario(client, n));
+  if (round === 1 || (unreachable && unbounded.has(name))) for (let ticks = n % 23; ticks >= 0; ticks--) await tick();
+  else await running;
   await client.close();
-  await doing;
+  await running;
 }
 
-function kinds(): Left {
+function countResources(): Counts {
   const found: Record<string, number> = {};
   for (const kind of process.getActiveResourcesInfo()) found[kind] = (found[kind] ?? 0) + 1;
   return found;
@@ -192,17 +190,17 @@ function kinds(): Left {
 
 const handles = (): number => (process as unknown as { _getActiveHandles(): unknown[] })._getActiveHandles().length;
 
-/** Waits until no more is there than before, for a bounded time. */
-async function settled(before: Left, timersBefore: number): Promise<void> {
+/** Waits, for a bounded time, until resource counts are back at their initial values. */
+async function waitForCleanup(before: Counts, timersBefore: number): Promise<void> {
   const endMs = performance.now() + 10_000;
   const more = (): boolean =>
-    timers.size > timersBefore || Object.entries(kinds()).some(([kind, left]) => left > (before[kind] ?? 0));
-  while (more() && performance.now() < endMs) await turn();
+    timers.size > timersBefore || Object.entries(countResources()).some(([kind, left]) => left > (before[kind] ?? 0));
+  while (more() && performance.now() < endMs) await tick();
 }
 
-async function main(): Promise<Said> {
-  await turn();
-  const resourcesBefore = kinds();
+async function main(): Promise<LeakReport> {
+  await tick();
+  const resourcesBefore = countResources();
   const handlesBefore = handles();
   const timersBefore = timers.size;
   const shared = unreachable ? undefined : new Client({ endpoints });
@@ -211,19 +209,21 @@ async function main(): Promise<Said> {
   const heapMib: number[] = [];
   let n = 0;
   for (let tenth = 1; tenth <= 10; tenth++) {
-    const lane = async (): Promise<void> => {
+    const worker = async (): Promise<void> => {
       while (n < (cycles * tenth) / 10) {
         const at = n++;
         await cycle(at, shared);
         if (session !== undefined && at % 5 === 0)
-          await ask('lock in the session', () => (shared as Client).lock(`x${at}`, { session }, () => undefined));
+          await recordOutcome('lock in the session', () =>
+            (shared as Client).lock(`x${at}`, { session }, () => undefined),
+          );
       }
     };
-    await Promise.all(Array.from({ length: inFlight }, lane));
-    // What closing left to the event loop: sockets, and what waits for their end.
-    for (let turns = 0; turns < 200; turns++) await turn();
+    await Promise.all(Array.from({ length: inFlight }, worker));
+    // Let the sockets finish closing.
+    for (let ticks = 0; ticks < 200; ticks++) await tick();
     gc();
-    await turn();
+    await tick();
     gc();
     heapMib.push(process.memoryUsage().heapUsed / 2 ** 20);
   }
@@ -236,7 +236,7 @@ async function main(): Promise<Said> {
   await lease?.close();
   await session?.close();
   await shared?.close();
-  await settled(resourcesBefore, timersBefore);
+  await waitForCleanup(resourcesBefore, timersBefore);
   const onSignal = getEventListeners(signal, 'abort').length;
   return {
     ...{
@@ -248,7 +248,7 @@ async function main(): Promise<Said> {
       outcomes,
       unhandled,
     },
-    ...{ resourcesAfter: kinds(), handlesAfter: handles(), timersAfter: timers.size },
+    ...{ resourcesAfter: countResources(), handlesAfter: handles(), timersAfter: timers.size },
   };
 }
 

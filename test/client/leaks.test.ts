@@ -1,6 +1,6 @@
 /**
- * What comes and goes leaves nothing: clients, leases, watches, views, locks, terms, registrations and keepAlives, closed in all orders, with a
- * member and without one. `CYCLES=10000` for more of them; the bounds stay what they are.
+ * Tests that clients, leases, watches, views, locks, terms, registrations and keep-alives leak nothing, in any closing order, with or
+ * without a member. Set `CYCLES=10000` for a longer run with the same bounds.
  * @module-tag slow
  */
 import { execFile } from 'node:child_process';
@@ -8,44 +8,44 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { freePorts } from '../../cluster/layout.ts';
+import { freePorts } from '../../cluster/launcher/layout.ts';
 import { Client } from '../../src/client/client.ts';
-import type { Said } from './leaks-process.ts';
+import type { LeakReport } from './leaks-process.ts';
 import { startTarget } from './target.ts';
 
 const cycles = Number(process.env['CYCLES'] ?? 300);
 const unreachableCycles = cycles / 2;
-/** Of the heap, between a tenth of the cycles and all: code that is warmer, not what cycles left. */
+/** The heap growth allowed after the first tenth of the cycles, for JIT warm-up. */
 const growthMibMax = 2;
 const limitMs = 120_000 + cycles * 200;
 
-async function run(endpoints: readonly string[], many: number, ...more: string[]): Promise<Said> {
+async function run(endpoints: readonly string[], cycleCount: number, ...more: string[]): Promise<LeakReport> {
   const script = join(import.meta.dirname, 'leaks-process.ts');
-  const flags = ['--expose-gc', '--import', 'tsx', script, JSON.stringify({ endpoints, cycles: many }), ...more];
+  const flags = ['--expose-gc', '--import', 'tsx', script, JSON.stringify({ endpoints, cycles: cycleCount }), ...more];
   const { stdout } = await promisify(execFile)(process.execPath, flags, { timeout: limitMs });
-  return JSON.parse(stdout) as Said;
+  return JSON.parse(stdout) as LeakReport;
 }
 
-function expectNothingLeft(said: Said): void {
-  expect(said.unhandled).toEqual([]);
+function expectNoLeaks(report: LeakReport): void {
+  expect(report.unhandled).toEqual([]);
   // Work that was pending at the start, such as the module loader's, may have finished since.
-  for (const [kind, count] of Object.entries(said.resourcesAfter))
-    expect(count, kind).toBeLessThanOrEqual(said.resourcesBefore[kind] ?? 0);
-  expect(said.handlesAfter).toBeLessThanOrEqual(said.handlesBefore);
-  expect(said.timersAfter).toBeLessThanOrEqual(said.timersBefore);
+  for (const [kind, count] of Object.entries(report.resourcesAfter))
+    expect(count, kind).toBeLessThanOrEqual(report.resourcesBefore[kind] ?? 0);
+  expect(report.handlesAfter).toBeLessThanOrEqual(report.handlesBefore);
+  expect(report.timersAfter).toBeLessThanOrEqual(report.timersBefore);
   expect(
-    Object.values(said.listeners).every((count) => count === 0),
-    JSON.stringify(said.listeners),
+    Object.values(report.listeners).every((count) => count === 0),
+    JSON.stringify(report.listeners),
   ).toBe(true);
-  const { heapMib } = said;
+  const { heapMib } = report;
   expect((heapMib.at(-1) ?? 0) - (heapMib[0] ?? 0), JSON.stringify(heapMib)).toBeLessThan(growthMibMax);
 }
 
-test('with a member: handles, timers, listeners, memory, and what the member holds', { timeout: limitMs }, async () => {
+test('leaks no handles, timers, listeners, memory or server resources', { timeout: limitMs }, async () => {
   const target = await startTarget();
   try {
-    const said = await run(target.endpoints, cycles);
-    expectNothingLeft(said);
+    const report = await run(target.endpoints, cycles);
+    expectNoLeaks(report);
     for (const name of [
       'lease closed',
       'lock released',
@@ -53,7 +53,7 @@ test('with a member: handles, timers, listeners, memory, and what the member hol
       'election won and left',
       'view closed',
     ])
-      expect(said.outcomes[`${name} ok`], JSON.stringify(said.outcomes)).toBeGreaterThan(0);
+      expect(report.outcomes[`${name} ok`], JSON.stringify(report.outcomes)).toBeGreaterThan(0);
     const metrics = async (): Promise<string> => await (await fetch(`http://${target.endpoints[0]}/metrics`)).text();
     const sum = (text: string, name: string): number =>
       [...text.matchAll(new RegExp(`^${name}(?:{[^}]*})? (\\d+)`, 'gm'))].reduce(
@@ -67,7 +67,7 @@ test('with a member: handles, timers, listeners, memory, and what the member hol
     });
     const client = new Client({ endpoints: target.endpoints });
     let left: object = {};
-    // What clients left to itself ends with its TTL.
+    // Abandoned leases expire after their TTL.
     for (let tries = 0; tries < 100; tries++) {
       left = { ...open(await metrics()), leases: (await client.leases()).length };
       if (Object.values(left).every((count) => count === 0)) break;
@@ -80,11 +80,11 @@ test('with a member: handles, timers, listeners, memory, and what the member hol
   }
 });
 
-test('where there is no member', { timeout: limitMs }, async () => {
+test('leaks nothing when no member is reachable', { timeout: limitMs }, async () => {
   const [port] = await freePorts(1);
-  const said = await run([`127.0.0.1:${port}`], unreachableCycles, 'unreachable');
-  expectNothingLeft(said);
+  const report = await run([`127.0.0.1:${port}`], unreachableCycles, 'unreachable');
+  expectNoLeaks(report);
   expect(
-    Object.keys(said.outcomes).filter((outcome) => / (timeout|unavailable)$/.test(outcome)).length,
+    Object.keys(report.outcomes).filter((outcome) => / (timeout|unavailable)$/.test(outcome)).length,
   ).toBeGreaterThan(3);
 });

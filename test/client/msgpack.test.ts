@@ -1,44 +1,48 @@
-/** The codec for msgpack: bytes as its specification has them, so that programs in other languages read them. */
+/** Tests that the msgpack codec follows the specification, so that other languages can read its output. */
 import { expect, test } from 'vitest';
 import { msgpack } from '../../src/client/msgpack.ts';
 
 const codec = msgpack<unknown>();
-const written = (value: unknown): string => Buffer.from(codec.encode(value) as Uint8Array).toString('hex');
-const read = (hex: string): unknown => codec.decode(Buffer.from(hex, 'hex'));
+const encodeHex = (value: unknown): string => Buffer.from(codec.encode(value) as Uint8Array).toString('hex');
+const decodeHex = (hex: string): unknown => codec.decode(Buffer.from(hex, 'hex'));
 
 test.each([
   ['an object is a map', { host: 'db', port: 5432 }, '82a4686f7374a26462a4706f7274cd1538'],
-  ['a long integer is one', { at: 1_700_000_000_000 }, '81a26174d30000018bcfe56800'],
-  ['and a negative one', [-(2 ** 40), -1], '92d3ffffff0000000000ff'],
+  ['a large integer stays an integer', { at: 1_700_000_000_000 }, '81a26174d30000018bcfe56800'],
+  ['a large negative integer', [-(2 ** 40), -1], '92d3ffffff0000000000ff'],
   ['a fraction is a float', 1.5, 'cb3ff8000000000000'],
   ['a bigint beyond the exact numbers', 2n ** 63n, 'cf8000000000000000'],
   ['bytes', new Uint8Array([1, 2]), 'c4020102'],
   ['a date is a timestamp', new Date(1_000), 'd6ff00000001'],
   ['nothing', null, 'c0'],
 ])('%s', (_, value, hex) => {
-  expect(written(value)).toBe(hex);
-  expect(read(hex)).toEqual(value instanceof Uint8Array ? Buffer.from(value) : value);
+  expect(encodeHex(value)).toBe(hex);
+  expect(decodeHex(hex)).toEqual(value instanceof Uint8Array ? Buffer.from(value) : value);
 });
 
-test('what JSON leaves out or calls otherwise is so here too', () => {
+test('treats undefined and toJSON as JSON does', () => {
   class Point {
     readonly x = 1;
     readonly y = undefined;
   }
-  expect(read(written([new Point(), { toJSON: () => 'text' }, [undefined]]))).toEqual([{ x: 1 }, 'text', [null]]);
-  expect(read(written(new Map([['long', 2 ** 40]])))).toEqual({ long: 2 ** 40 });
+  expect(decodeHex(encodeHex([new Point(), { toJSON: () => 'text' }, [undefined]]))).toEqual([
+    { x: 1 },
+    'text',
+    [null],
+  ]);
+  expect(decodeHex(encodeHex(new Map([['long', 2 ** 40]])))).toEqual({ long: 2 ** 40 });
 });
 
-test('integers of other languages are numbers where these are exact', () => {
-  expect([read('d30000000000000005'), read('cf0000000000000005')]).toEqual([5, 5]);
-  expect(read('d37fffffffffffffff')).toBe(2n ** 63n - 1n);
+test('decodes 64-bit integers as numbers when that is exact', () => {
+  expect([decodeHex('d30000000000000005'), decodeHex('cf0000000000000005')]).toEqual([5, 5]);
+  expect(decodeHex('d37fffffffffffffff')).toBe(2n ** 63n - 1n);
 });
 
-test('what is no msgpack is a SyntaxError, as what is no JSON', () => {
-  const whole = written({ list: [1, 'text', 2.5], bytes: new Uint8Array(9) });
+test('throws a SyntaxError on invalid input', () => {
+  const whole = encodeHex({ list: [1, 'text', 2.5], bytes: new Uint8Array(9) });
   for (let length = 0; length < whole.length; length += 2)
-    expect(() => read(whole.slice(0, length)), `${length / 2} bytes of it`).toThrow(SyntaxError);
+    expect(() => decodeHex(whole.slice(0, length)), `${length / 2} bytes of it`).toThrow(SyntaxError);
   const others = ['{"a":1}', 'text'].map((text) => Buffer.from(text).toString('hex'));
   for (const bytes of [...others, `${whole}00`, 'ddffffffff', `${'91'.repeat(100_000)}01`, 'd50102'])
-    expect(() => read(bytes)).toThrow(SyntaxError);
+    expect(() => decodeHex(bytes)).toThrow(SyntaxError);
 });

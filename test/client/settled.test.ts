@@ -2,17 +2,20 @@
 import { expect, test } from 'vitest';
 import { unlessAborted } from '../../src/client/abort.ts';
 import { systemClock } from '../../src/client/clock.ts';
-import { patiently } from '../../src/client/transport/patience.ts';
+import { waitWithLimit } from '../../src/client/transport/wait-limit.ts';
 import { collectGarbage } from '../support/collect-garbage.ts';
 
 type Wait = (shared: Promise<string>, signal: AbortSignal) => Promise<string>;
 
 const waits: readonly (readonly [string, Wait])[] = [
-  ['patiently', (shared, signal) => patiently(systemClock, shared, { timeoutMs: 60_000, signal }, () => 'late')],
+  [
+    'waitWithLimit',
+    (shared, signal) => waitWithLimit(systemClock, shared, { timeoutMs: 60_000, signal }, () => 'late'),
+  ],
   ['unlessAborted', unlessAborted],
 ];
 
-test.each(waits)('%s: who gives up is forgotten, and others get the result, also afterwards', async (_name, wait) => {
+test.each(waits)('%s releases a cancelled waiter, and other waiters still get the result', async (_name, wait) => {
   let settle = (_value: string): void => {};
   const shared = new Promise<string>((resolve) => {
     settle = resolve;

@@ -1,19 +1,16 @@
-/**
- * Where the library's tests are sent: members of ours as processes, or, with `LEASEHOLD_TEST_TARGET=etcd` in the environment, as many
- * of a real etcd. Ours run from `dist/`.
- */
+/** Starts the cluster for the client tests: leasehold processes from `dist/`, or a real etcd if `LEASEHOLD_TEST_TARGET=etcd` is set. */
 
-import { startOurs } from '../real-clients/targets.ts';
+import { startLeasehold } from '../real-clients/targets.ts';
 import { EtcdCluster, type Target } from '../support/etcd-cluster.ts';
 
 export interface ClientTarget extends Target {
   readonly kind: 'leasehold' | 'etcd';
 }
 
-/** Resolves when all members serve; one if not said. */
+/** Resolves when all members are serving. */
 export async function startTarget({ members = 1 }: { readonly members?: number } = {}): Promise<ClientTarget> {
   const kind = process.env['LEASEHOLD_TEST_TARGET'] === 'etcd' ? 'etcd' : 'leasehold';
-  const target = kind === 'etcd' ? await EtcdCluster.start([], members) : await startOurs({ members });
+  const target = kind === 'etcd' ? await EtcdCluster.start([], members) : await startLeasehold({ members });
   return {
     kind,
     endpoints: target.endpoints,

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Client } from '../../src/client/client.ts';
 import { simulated } from './simulated.ts';
-import { answer, StrangeMember } from './transport/strange-member.ts';
+import { respond, StubMember } from './transport/stub-member.ts';
 
 test('the timeout of register covers the grant, the read and the put', () =>
   simulated(async ({ host, client, timed }) => {
@@ -79,8 +79,8 @@ test('an update that is interrupted by close may have been applied', () =>
   }));
 
 test('a rejected token that the client cannot replace ends every wait', async ({ onTestFinished }) => {
-  const member = await StrangeMember.serving((stream) =>
-    answer(stream, new Uint8Array(), 16, 'etcdserver: invalid auth token'),
+  const member = await StubMember.start((stream) =>
+    respond(stream, new Uint8Array(), 16, 'etcdserver: invalid auth token'),
   );
   onTestFinished(() => member.stop());
   await using client = new Client({ endpoints: [member.endpoint], auth: { token: 'expired' }, timeout: '30s' });

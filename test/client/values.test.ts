@@ -1,18 +1,18 @@
-/** What users write and what the wire takes. */
+/** Tests the validation of user input and its conversion to wire values. */
 import { expect, test } from 'vitest';
 import { elapsedMs } from '../../src/client/clock.ts';
 import {
-  count64,
+  checkNonNegativeInt64,
   durationMs,
-  isWithin,
+  hasPrefix,
   json,
   type KeyRange,
-  leaseId,
+  parseLeaseId,
   ttlSeconds,
   wireKey,
   wireRange,
 } from '../../src/client/values.ts';
-import { headerOf } from '../../src/client/wire/codec.ts';
+import { getHeader } from '../../src/client/wire/codec.ts';
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'latin1'));
 const none = bytes('');
@@ -22,18 +22,24 @@ test('durations', () => {
     500, 10_000, 90_000, 7_200_000, 86_400_000, 7,
   ]);
   for (const wrong of ['10', '10 s', '-1s', '', 's', Number.NaN, -1, Number.POSITIVE_INFINITY])
-    expect(() => durationMs(wrong, 'ttl')).toThrow(/^ttl .* is no duration/);
+    expect(() => durationMs(wrong, 'ttl')).toThrow(/^ttl .* is not a duration/);
   expect(['1ms', '1s', '1001ms'].map(ttlSeconds)).toEqual([1n, 1n, 2n]);
   expect(() => ttlSeconds(0)).toThrow(/not positive/);
 });
 
 test('lease ids', () => {
-  expect([leaseId(7n), leaseId('0xff'), leaseId('255'), leaseId('-1')]).toEqual([7n, 255n, 255n, -1n]);
-  for (const wrong of ['ff', '', '1.5', '0x', 2n ** 63n, `0x${'f'.repeat(16)}`]) expect(() => leaseId(wrong)).toThrow();
-  expect(() => leaseId(5 as unknown as bigint)).toThrow(/exceed 2\^53/);
+  expect([parseLeaseId(7n), parseLeaseId('0xff'), parseLeaseId('255'), parseLeaseId('-1')]).toEqual([
+    7n,
+    255n,
+    255n,
+    -1n,
+  ]);
+  for (const wrong of ['ff', '', '1.5', '0x', 2n ** 63n, `0x${'f'.repeat(16)}`])
+    expect(() => parseLeaseId(wrong)).toThrow();
+  expect(() => parseLeaseId(5 as unknown as bigint)).toThrow(/exceed 2\^53/);
 });
 
-test('ranges: one key, prefixes up to the next, from and to, under a namespace too', () => {
+test('converts keys, prefixes and intervals, with or without a namespace', () => {
   const spaced = bytes('n/');
   expect(wireRange('a', none)).toEqual({ key: bytes('a'), rangeEnd: none });
   expect(wireRange({ prefix: 'a' }, none)).toEqual({ key: bytes('a'), rangeEnd: bytes('b') });
@@ -48,8 +54,8 @@ test('ranges: one key, prefixes up to the next, from and to, under a namespace t
   expect(() => wireRange('', none)).toThrow(/empty key/);
 });
 
-test('ranges that the wire would take for others than were meant are refused', () => {
-  // An empty end is the one key on the wire, and a zero byte is all keys from there on: of a delete too.
+test('rejects ranges that would mean something else on the wire', () => {
+  // On the wire, an empty end means one key and a zero byte means no upper bound, even for a delete.
   for (const to of ['', '\0', new Uint8Array(1)]) expect(() => wireRange({ from: 'a', to }, none)).toThrow(/no key is/);
   expect(() => wireRange({ from: 'a', to: '' }, bytes('n/'))).toThrow(/no key is before/);
   const wrong: readonly unknown[] = [
@@ -65,30 +71,32 @@ test('ranges that the wire would take for others than were meant are refused', (
     expect(() => wireRange(range as KeyRange, none)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
 });
 
-test('what belongs to a namespace', () => {
-  expect(['n/', 'n/a', 'n', 'm/a', ''].map((key) => isWithin(bytes(key), bytes('n/')))).toEqual([
+test('hasPrefix', () => {
+  expect(['n/', 'n/a', 'n', 'm/a', ''].map((key) => hasPrefix(bytes(key), bytes('n/')))).toEqual([
     true,
     true,
     false,
     false,
     false,
   ]);
-  expect(isWithin(bytes('a'), none)).toBe(true);
+  expect(hasPrefix(bytes('a'), none)).toBe(true);
 });
 
-test('revisions and limits are bigints that fit; others would go round on the wire', () => {
-  expect(count64(2n ** 63n - 1n, 'from')).toBe(2n ** 63n - 1n);
+test('revisions and limits must be non-negative bigints that fit in an int64', () => {
+  expect(checkNonNegativeInt64(2n ** 63n - 1n, 'from')).toBe(2n ** 63n - 1n);
   for (const wrong of [-1n, 2n ** 63n, 5, 1.5, '5'])
-    expect(() => count64(wrong as bigint, 'from')).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
+    expect(() => checkNonNegativeInt64(wrong as bigint, 'from')).toThrow(
+      expect.objectContaining({ code: 'invalid_argument' }),
+    );
 });
 
-test('an answer without a header has one of zeros; JSON goes there and back', () => {
-  expect(headerOf({}).revision).toBe(0n);
+test('a missing header reads as zeros, and JSON round-trips', () => {
+  expect(getHeader({}).revision).toBe(0n);
   const codec = json<{ a: number }>();
   expect(codec.decode(bytes(codec.encode({ a: 1 }) as string))).toEqual({ a: 1 });
 });
 
-test('time elapsed is the larger of what both clocks say: a wall clock ahead counts, one set back does not', () => {
+test('elapsed time is the larger difference of the two clocks', () => {
   const at = (monotonicMs: number, wallMs: number) => ({
     monotonicMs: () => monotonicMs,
     wallMs: () => wallMs,

@@ -3,11 +3,11 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ProcessCluster } from '../../cluster/cluster.ts';
+import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { Client } from '../../src/client/client.ts';
 import { removePath } from '../../src/platform/files.ts';
-import { tool } from '../cli/run-tool.ts';
-import { insist, settledDigests } from './wire.ts';
+import { runLeasectl } from '../cli/run-leasectl.ts';
+import { insist, settledDigests } from './support/helpers.ts';
 
 // Users' home directories have spaces and non-ASCII letters in their names.
 const dataDirs = mkdtempSync(join(tmpdir(), 'leasehold dätä 数据-'));
@@ -47,7 +47,7 @@ test('a lock survives the death of the leader, and a lease that is not renewed e
 
 test('offline tools refuse the data directory of a running member', async () => {
   const [member] = cluster.members;
-  expect((await tool(['log', member.dataDir])).err).toContain(`in use by process ${member.pid}`);
+  expect((await runLeasectl(['log', member.dataDir])).err).toContain(`in use by process ${member.pid}`);
 });
 
 test.each(['SIGTERM', 'SIGKILL'])('all members restart with their keys and leases after %s', async (signal) => {
@@ -79,5 +79,5 @@ test('a member that is behind the log catches up by snapshot, and restarts from 
   await Promise.all(cluster.members.map((member) => member.stop('SIGTERM')));
   follower.start();
   const localRead = [`--endpoints=${follower.endpoint}`, 'get', 'missed', '--consistency=s', `--rev=${revision}`];
-  await expect.poll(async () => (await tool(localRead)).out).toBe('missed\nvalue\n');
+  await expect.poll(async () => (await runLeasectl(localRead)).out).toBe('missed\nvalue\n');
 });

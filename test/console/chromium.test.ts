@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { ProcessCluster } from '../../cluster/cluster.ts';
-import type { MemberProcess } from '../../cluster/member-process.ts';
+import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
+import type { MemberProcess } from '../../cluster/launcher/member-process.ts';
 import { findChromium } from './browser.ts';
 
 const program = findChromium();
@@ -44,9 +44,9 @@ describe('the console', () => {
     await cluster?.stop();
   });
 
-  const ask = async <T>(path: string, body: object): Promise<T> => {
-    const answer = await fetch(`http://${follower.endpoint}${path}`, { method: 'POST', body: JSON.stringify(body) });
-    return (await answer.json()) as T;
+  const post = async <T>(path: string, body: object): Promise<T> => {
+    const response = await fetch(`http://${follower.endpoint}${path}`, { method: 'POST', body: JSON.stringify(body) });
+    return (await response.json()) as T;
   };
   const expectText = (selector: string, text: string) =>
     expect.poll(async () => (await page.locator(selector).allInnerTexts())[0], { timeout: 20_000 }).toContain(text);
@@ -73,18 +73,18 @@ describe('the console', () => {
   };
 
   test('shows members, leases and ended leases, and escapes their keys', async () => {
-    await expectText('#summary', `3 of 3 members answer, ${leader.name} leads`);
-    const { ID } = await ask<{ ID: string }>('/v3/lease/grant', { TTL: 2 });
-    await ask('/v3/kv/put', { key: btoa(key), value: btoa('x'), lease: ID });
-    await ask('/v3/lease/grant', { TTL: 60, ID: 0xa1 });
-    await ask('/v3/kv/put', { key: btoa('invoice/a1'), lease: 0xa1 });
+    await expectText('#summary', `3 of 3 members responding, ${leader.name} is the leader`);
+    const { ID } = await post<{ ID: string }>('/v3/lease/grant', { TTL: 2 });
+    await post('/v3/kv/put', { key: btoa(key), value: btoa('x'), lease: ID });
+    await post('/v3/lease/grant', { TTL: 60, ID: 0xa1 });
+    await post('/v3/kv/put', { key: btoa('invoice/a1'), lease: 0xa1 });
     const txn = { success: [{ request_put: { key: btoa('cache/42'), lease: 0xa2 } }] };
-    await ask('/v1/kv/txn', { txn, leases: [{ id: 0xa2, ttl_ms: 60_000 }] });
+    await post('/v1/kv/txn', { txn, leases: [{ id: 0xa2, ttl_ms: 60_000 }] });
     await expectText('#leases', key);
     await expectText('#leases', 'cache/42');
-    await ask('/v3/lease/revoke', { ID: 0xa1 });
-    await ask('/v3/kv/deleterange', { key: btoa('cache/42') });
-    await expectText('#events', `Gone: ${key}. Nobody renewed the lease for 2 s`);
+    await post('/v3/lease/revoke', { ID: 0xa1 });
+    await post('/v3/kv/deleterange', { key: btoa('cache/42') });
+    await expectText('#events', `Deleted ${key}. The lease was not renewed for 2 s`);
     await expectText('#events li:has(.expired)', key);
     await expectText('#events li:has(.revoked)', 'invoice/a1');
     await expectText('#events li:has(.deleted)', 'cache/42');
@@ -92,33 +92,33 @@ describe('the console', () => {
 
   test('the search explains a key, a lease and a lock, from all members, also after a compaction', async () => {
     await search(key);
-    await expectText('#why', 'of 2 s expired at');
+    await expectText('#why', '(TTL 2 s) expired at');
     await search('a1');
-    await expectText('#why', 'of 60 s was revoked at');
+    await expectText('#why', '(TTL 60 s) was revoked at');
     await search('nobody');
     await expectText('#why', 'no such lease, and no key of that name');
     await fetch(`http://${leader.endpoint}/v3/lease/grant`, { method: 'POST', body: '{"TTL":600,"ID":163}' });
-    const { header } = await ask<{ header: { revision: string } }>('/v3/kv/put', {
+    const { header } = await post<{ header: { revision: string } }>('/v3/kv/put', {
       key: btoa('invoice/a3'),
       lease: 0xa3,
     });
-    await ask('/v3/kv/compaction', { revision: header.revision });
+    await post('/v3/kv/compaction', { revision: header.revision });
     await search('invoice');
     await expectText('#why', 'holds it since before the last compaction');
     await expectText('#why', `through ${leader.name}`);
   });
 
   test('shows a lease freeze with a countdown', async () => {
-    await ask('/v1/lease/freeze', { for_ms: 1_200_000, why: 'new switch' });
-    await expectText('#frozen', 'none runs out for another 19 min 5');
+    await post('/v1/lease/freeze', { for_ms: 1_200_000, why: 'new switch' });
+    await expectText('#frozen', 'suspended for another 19 min 5');
     await expectText('#events', 'the leases are frozen');
     await search('invoice');
-    await expectText('#why', 'no lease runs out, renewed or not');
+    await expectText('#why', 'lease expiry is suspended');
     await checkLayout('frozen');
-    await ask('/v1/lease/freeze', {});
+    await post('/v1/lease/freeze', {});
     await page.locator('#frozen').waitFor({ state: 'hidden' });
     await search('invoice');
-    await expectText('#why', 'no lease ran out for');
+    await expectText('#why', 'lease expiry was suspended for');
   });
 
   test('names a client with many watchers', async () => {
@@ -130,15 +130,15 @@ describe('the console', () => {
 
   test('shows the new leader and the cause of the change', async () => {
     for (const TTL of [20, 45, 90, 600, 7_200]) {
-      const { ID } = await ask<{ ID: string }>('/v3/lease/grant', { TTL });
-      for (const name of ['a', 'b']) await ask('/v3/kv/put', { key: btoa(`workers/${TTL}/${name}`), lease: ID });
+      const { ID } = await post<{ ID: string }>('/v3/lease/grant', { TTL });
+      for (const name of ['a', 'b']) await post('/v3/kv/put', { key: btoa(`workers/${TTL}/${name}`), lease: ID });
     }
     leader.signal('SIGKILL');
-    await expectText('#summary', '2 of 3 members answer');
-    await expectText('#events', 'the connection to it broke');
+    await expectText('#summary', '2 of 3 members responding');
+    await expectText('#events', 'the connection to it was lost');
     const next = await cluster.leader();
-    await expectText('#summary', `${next.name} leads`);
-    await expectText('#members', 'no answer');
+    await expectText('#summary', `${next.name} is the leader`);
+    await expectText('#members', 'unreachable');
   });
 
   test('shows a problem on the card of the member that has it', async () => {
@@ -153,18 +153,18 @@ describe('the console', () => {
   test('fails over while the member that served it is down', async () => {
     leader.start();
     await cluster.ready(60_000);
-    await expectText('#summary', '3 of 3 members answer');
+    await expectText('#summary', '3 of 3 members responding');
     await follower.stop('SIGKILL');
-    await expectText('#trouble', `${follower.name} does not answer. Until it does, this page asks n`);
-    await expectText('#summary', '2 of 3 members answer');
+    await expectText('#trouble', `${follower.name} is not responding. Showing data from n`);
+    await expectText('#summary', '2 of 3 members responding');
     await expectText('#leases', 'workers/7200/a');
     await search('invoice');
-    await expectText('#why', 'does not answer');
+    await expectText('#why', 'is not responding');
     await checkLayout('own-member-died');
     follower.start();
     await cluster.ready(60_000);
     await page.locator('#trouble').waitFor({ state: 'hidden' });
-    await expectText('#summary', '3 of 3 members answer');
+    await expectText('#summary', '3 of 3 members responding');
   });
 
   test('with authentication, asks for a login and reports missing permissions', async () => {
@@ -173,15 +173,15 @@ describe('the console', () => {
       await page.locator('#sign-in [name=password]').fill(password);
       await page.keyboard.press('Enter');
     };
-    for (const name of ['root', 'app']) await ask('/v3/auth/user/add', { name, password: `${name}-secret` });
-    await ask('/v3/auth/user/grant', { user: 'root', role: 'root' });
-    await ask('/v3/auth/enable', {});
+    for (const name of ['root', 'app']) await post('/v3/auth/user/add', { name, password: `${name}-secret` });
+    await post('/v3/auth/user/grant', { user: 'root', role: 'root' });
+    await post('/v3/auth/enable', {});
     await page.locator('#sign-in').waitFor();
     await signIn('app', 'wrong');
     await expectText('#refusal', 'authentication failed');
     await signIn('app', 'app-secret');
     await expectText('#leases-note', 'You may not read the keys');
-    await expectText('#events-note', 'root alone');
+    await expectText('#events-note', 'only to root');
     expect(await page.locator('#why').textContent()).toBe('');
     await search('invoice');
     await expectText('#why-note', 'permission denied');
@@ -190,7 +190,7 @@ describe('the console', () => {
     await signIn('root', 'root-secret');
     await page.locator('#view').waitFor();
     await search('invoice');
-    await expectText('#why', 'lives');
+    await expectText('#why', 'active');
     await expectText('#leases', 'workers/7200/a');
     expect(await page.evaluate('JSON.stringify([localStorage.length, sessionStorage.length, document.cookie])')).toBe(
       '[0,0,""]',

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { ProcessCluster } from '../../cluster/cluster.ts';
+import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { clientApiFolder, generateClientApi, generatePages } from '../../scripts/docs/reference.ts';
 import { tempDir } from '../support/temp.ts';
 

@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { ProcessCluster } from '../../cluster/cluster.ts';
+import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { root } from '../../scripts/steps.ts';
 import { tempDir } from '../support/temp.ts';
 
@@ -41,7 +41,7 @@ function openShell(cwd: string) {
 }
 
 test('the tutorial works as written', { timeout: 300_000 }, async () => {
-  // This cluster has free ports. It replaces `npm start` and its output, which test/cluster/start.test.ts covers.
+  // This cluster has free ports. It replaces `npm start` and its output, which test/cluster/tools/launcher.test.ts covers.
   const [start, , ...blocks] = page.matchAll(/^```(\w+)\n([\s\S]*?)^```$/gm);
   expect(start[2]).toBe('npm start\n');
   const cluster = await ProcessCluster.start({ proxied: false });

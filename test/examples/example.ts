@@ -1,4 +1,4 @@
-/** An example as its users run it: a process, what it prints, and how it ends. */
+/** Runs an example as a process, and captures its output and exit status. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { tmpdir } from 'node:os';
@@ -12,34 +12,34 @@ const waitMsMax = 30_000;
 export type Library = 'sources' | 'built';
 
 export class Example {
-  /** Everything it has printed, errors too. */
+  /** The lines of both stdout and stderr. */
   readonly lines: string[] = [];
   readonly #name: string;
   readonly #process: ChildProcess;
   readonly #waiting = new Set<() => void>();
-  #rest = '';
+  #partialLine = '';
 
   constructor(name: string, args: readonly string[], library: Library = 'sources') {
     this.#name = name;
-    // Names of modules are looked up in the sources where the project's tsconfig.json is, which only the root's cwd finds.
+    // `leasehold/client` resolves to the sources through tsconfig.json, which tsx finds only when run from the root.
     const cwd = library === 'sources' ? root : tmpdir();
     this.#process = spawn(process.execPath, ['--import', tsx, `${root}examples/${name}.ts`, ...args], {
       cwd,
       stdio: ['ignore', 'pipe', 'pipe'],
     });
-    this.#process.stdout?.on('data', (chunk) => this.#take(String(chunk)));
-    this.#process.stderr?.on('data', (chunk) => this.#take(String(chunk)));
+    this.#process.stdout?.on('data', (chunk) => this.#onOutput(String(chunk)));
+    this.#process.stderr?.on('data', (chunk) => this.#onOutput(String(chunk)));
     this.#process.on('close', () => this.#wake());
   }
 
-  /** The first line from `from` on that matches, when it is printed. */
+  /** Waits for the first matching line at or after index `from`. */
   async line(pattern: RegExp, from = 0): Promise<string> {
     const endMs = performance.now() + waitMsMax;
     for (;;) {
       const found = this.lines.slice(from).find((line) => pattern.test(line));
       if (found !== undefined) return found;
       const leftMs = endMs - performance.now();
-      if (leftMs <= 0 || this.#over)
+      if (leftMs <= 0 || this.#exited)
         throw new Error(`${this.#name} did not print ${pattern}, but:\n${this.lines.join('\n')}`);
       await new Promise<void>((resolve) => {
         const timer = setTimeout(resolve, leftMs);
@@ -55,25 +55,25 @@ export class Example {
     this.#process.kill(signal);
   }
 
-  /** Its exit code, when it ends by itself; the signal's name if one ended it. */
-  async ended(): Promise<number | string> {
-    if (!this.#over) await once(this.#process, 'close', { signal: AbortSignal.timeout(waitMsMax) });
+  /** Waits for the exit, and returns the exit code or the name of the signal. */
+  async waitForExit(): Promise<number | string> {
+    if (!this.#exited) await once(this.#process, 'close', { signal: AbortSignal.timeout(waitMsMax) });
     return this.#process.exitCode ?? this.#process.signalCode ?? 'unknown';
   }
 
   /** Kills it if it still runs. */
   async stop(): Promise<void> {
     this.signal('SIGKILL');
-    await this.ended();
+    await this.waitForExit();
   }
 
-  get #over(): boolean {
+  get #exited(): boolean {
     return this.#process.exitCode !== null || this.#process.signalCode !== null;
   }
 
-  #take(chunk: string): void {
-    const parts = (this.#rest + chunk).split('\n');
-    this.#rest = parts.pop() ?? '';
+  #onOutput(chunk: string): void {
+    const parts = (this.#partialLine + chunk).split('\n');
+    this.#partialLine = parts.pop() ?? '';
     this.lines.push(...parts);
     this.#wake();
   }

@@ -39,15 +39,15 @@ const names = readdirSync(fileURLToPath(new URL('../../examples', import.meta.ur
   .filter((file) => file.endsWith('.ts'))
   .map((file) => file.slice(0, -3));
 
-test('each tells how it is run, on the sources and on the built package', { timeout: 300_000 }, async () => {
+test('each example prints its usage, from the sources and from the built package', { timeout: 300_000 }, async () => {
   expect(names).toEqual(['cron-leader', 'fenced-lock', 'graceful-shutdown', 'service-discovery', 'three-workers']);
-  const told = async (name: string, library: Library): Promise<void> => {
+  const expectUsage = async (name: string, library: Library): Promise<void> => {
     const example = run(name, ['--help'], library);
-    expect(await example.ended(), example.lines.join('\n')).toBe(0);
+    expect(await example.waitForExit(), example.lines.join('\n')).toBe(0);
     expect(example.lines[0]).toMatch(`node --import tsx examples/${name}.ts`);
   };
   // One at a time: ten simultaneous compilations starve each other, and the tests that run beside this one.
-  for (const name of names) for (const library of ['sources', 'built'] as const) await told(name, library);
+  for (const name of names) for (const library of ['sources', 'built'] as const) await expectUsage(name, library);
 });
 
 test('service-discovery: the client finds servers as they come, and loses them as they go or die', async () => {
@@ -63,11 +63,11 @@ test('service-discovery: the client finds servers as they come, and loses them a
   );
   for (const addr of addrs) await caller.line(new RegExp(`^hello you, this is ${addr}$`));
   servers[0]?.signal('SIGTERM');
-  expect(await servers[0]?.ended()).toBe(0);
+  expect(await servers[0]?.waitForExit()).toBe(0);
   expect((await client.list({ prefix: 'greeter/' })).items.map(({ keyText }) => keyText)).toEqual([
     `greeter/${addrs[1]}`,
   ]);
-  // Not one call failed as the first left.
+  // No call failed while the first server shut down.
   const from = caller.lines.length;
   await caller.line(new RegExp(`${addrs[1]}$`), from + 3);
   expect(caller.lines.filter((line) => line.startsWith('UNAVAILABLE') && !line.includes('no instances'))).toEqual([]);
@@ -75,36 +75,36 @@ test('service-discovery: the client finds servers as they come, and loses them a
   servers[1]?.signal('SIGKILL');
   await caller.line(/no instances/, caller.lines.length);
   caller.signal('SIGTERM');
-  expect(await caller.ended()).toBe(0);
+  expect(await caller.waitForExit()).toBe(0);
 });
 
-test('cron-leader: when the one that works is killed, another goes on where it was', async () => {
+test('cron-leader: another instance takes over when the leader is killed', async () => {
   const flags = ['--every', '100', '--ttl', '2s', ...endpoints];
   const first = run('cron-leader', ['--name', 'first', ...flags]);
   await first.line(/^first leads, term \d+$/);
   const second = run('cron-leader', ['--name', 'second', ...flags], 'built');
   await second.line(/^second is a candidate$/);
-  await first.line(/^first runs turn 3$/);
+  await first.line(/^first starts run 3$/);
   expect(second.lines).toEqual(['second is a candidate']);
   first.signal('SIGKILL');
-  await first.ended();
-  await second.line(/^second runs turn/);
-  const turns = [...first.lines, ...second.lines].flatMap((line) => /turn (\d+)$/.exec(line)?.[1] ?? []).map(Number);
-  expect(new Set(turns).size).toBe(turns.length);
-  // A turn that was counted and not printed may be missing where the first was killed; it is not run again.
-  expect((turns.at(-1) ?? 0) - turns.length).toBeLessThanOrEqual(1);
+  await first.waitForExit();
+  await second.line(/^second starts run/);
+  const runs = [...first.lines, ...second.lines].flatMap((line) => /run (\d+)$/.exec(line)?.[1] ?? []).map(Number);
+  expect(new Set(runs).size).toBe(runs.length);
+  // The killed leader may have recorded a run without printing it. That run is not repeated.
+  expect((runs.at(-1) ?? 0) - runs.length).toBeLessThanOrEqual(1);
   second.signal('SIGTERM');
-  expect(await second.ended()).toBe(0);
-  expect(second.lines.at(-1)).toBe('second leads no longer');
+  expect(await second.waitForExit()).toBe(0);
+  expect(second.lines.at(-1)).toBe('second is no longer the leader');
   expect(await client.leases()).toEqual([]);
 });
 
-test('fenced-lock: who was paused knows; who does not look is refused by the token', async () => {
+test('fenced-lock: a paused holder detects the loss, or its token is rejected', async () => {
   const database = run('fenced-lock', ['database']);
   const url = (await database.line(/^the database is at/)).split(' ').at(-1) as string;
   const flags = ['--database', url, '--ttl', '2s', ...endpoints];
   for (const [careless, end] of [
-    [['--careless'], /^paused is refused: token \d+ is older than \d+$/],
+    [['--careless'], /^paused is rejected: token \d+ is older than \d+$/],
     [[], /^paused has lost the lock, and writes nothing$/],
   ] as const) {
     const paused = run('fenced-lock', ['write', '--name', 'paused', '--pause', '6000', ...careless, ...flags]);
@@ -113,38 +113,38 @@ test('fenced-lock: who was paused knows; who does not look is refused by the tok
     await next.line(/^next wrote$/);
     expect(paused.lines).toHaveLength(1);
     await paused.line(end);
-    expect(await paused.ended()).toBe(0);
-    expect(await next.ended()).toBe(0);
+    expect(await paused.waitForExit()).toBe(0);
+    expect(await next.waitForExit()).toBe(0);
     expect(await (await fetch(url)).text()).toBe('next');
   }
   database.signal('SIGTERM');
-  expect(await database.ended()).toBe(0);
+  expect(await database.waitForExit()).toBe(0);
 });
 
-test('graceful-shutdown: the job is finished, and nothing of the worker is left, long before its TTL', async () => {
+test('graceful-shutdown: finishes the job and cleans up long before the TTL', async () => {
   const flags = ['--job', '500', '--ttl', '60s', ...endpoints];
   const leaving = run('graceful-shutdown', ['--name', 'leaving', ...flags]);
   await leaving.line(/^leaving begins job/);
   const staying = run('graceful-shutdown', ['--name', 'staying', ...flags], 'built');
   await staying.line(/^staying begins job/);
-  // At work on a job that has just begun, while the other waits for the lock.
+  // Stop the worker at the start of a job, while the other waits for the lock.
   const begun = await leaving.line(/^leaving begins job/, leaving.lines.length);
   leaving.signal('SIGTERM');
-  expect(await leaving.ended()).toBe(0);
+  expect(await leaving.waitForExit()).toBe(0);
   expect(leaving.lines.slice(-3)).toEqual([
-    'leaving is told to stop',
-    begun.replace('begins', 'has done'),
+    'leaving is shutting down',
+    begun.replace('begins', 'finished'),
     'leaving leaves',
   ]);
   expect((await client.list({ prefix: 'workers/' })).items.map(({ keyText }) => keyText)).toEqual(['workers/staying']);
-  // One that only waits leaves at once, and the rest of its traces with it.
+  // A worker that is only waiting exits immediately and leaves no keys.
   await staying.line(/^staying begins job/, staying.lines.length);
   const waiting = run('graceful-shutdown', ['--name', 'waiting', ...flags]);
-  await waiting.line(/^waiting is at work$/);
+  await waiting.line(/^waiting is ready$/);
   waiting.signal('SIGTERM');
-  expect(await waiting.ended()).toBe(0);
+  expect(await waiting.waitForExit()).toBe(0);
   staying.signal('SIGTERM');
-  expect(await staying.ended()).toBe(0);
+  expect(await staying.waitForExit()).toBe(0);
   expect(await client.count({ all: true })).toBe(0);
   expect(await client.leases()).toEqual([]);
 });
@@ -159,7 +159,7 @@ test('three-workers: three workers run and the others wait', async () => {
 test('three-workers: permits held by another process count toward the limit', async () => {
   for (let i = 0; i < 2; i++) await client.semaphore('encoders', { limit: 3 });
   const example = run('three-workers', ['--workers', '3', '--work', '50', ...endpoints], 'built');
-  expect(await example.ended()).toBe(0);
+  expect(await example.waitForExit()).toBe(0);
   expect(
     example.lines
       .join()

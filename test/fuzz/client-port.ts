@@ -1,10 +1,10 @@
 /** The real protocol servers and services of a client port, on a member and sockets in memory. */
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { protocolServers } from '../../src/gateway/client-port.ts';
-import { Metrics } from '../../src/ops/metrics.ts';
-import { Logins } from '../../src/services/auth/logins.ts';
-import { FakeMember } from '../services/fake-member.ts';
+import { Logins } from '../../src/api/auth/logins.ts';
+import { createProtocolServers } from '../../src/api/gateway/client-port.ts';
+import { Metrics } from '../../src/ops/metrics/metrics.ts';
+import { FakeMember } from '../api/fake-member.ts';
 import { MemorySocket } from './memory-socket.ts';
 import { failOnUncaught } from './uncaught.ts';
 
@@ -13,7 +13,7 @@ const commandsPerMember = 500;
 const metrics = new Metrics();
 const bugs: unknown[] = [];
 let member: FakeMember;
-let servers: ReturnType<typeof protocolServers> | undefined;
+let servers: ReturnType<typeof createProtocolServers> | undefined;
 
 /** The limits are small enough for a short input to reach. */
 function currentServers() {
@@ -22,12 +22,12 @@ function currentServers() {
   member = new FakeMember();
   const logins = new Logins(member, { tokenTtlMs: 1_000, bcryptCost: 4 });
   const limits = { streamsPerConnection: 8, streamBufferBytes: 512, keepAlivesPerStream: 2, jsonBodiesBytes: 4_096 };
-  servers = protocolServers({ member, metrics, logins, onBug: (error) => bugs.push(error), ...limits });
+  servers = createProtocolServers({ member, metrics, logins, onBug: (error) => bugs.push(error), ...limits });
   return servers;
 }
 
-/** Sends each chunk in its own turn, disconnects, and returns the output. Throws whatever would have ended a member. */
-export async function converse(protocol: 'http1' | 'http2', chunks: readonly Buffer[]): Promise<Buffer> {
+/** Sends one chunk per event loop iteration, disconnects, and returns the output. Throws any error that would have crashed a member. */
+export async function runConnection(protocol: 'http1' | 'http2', chunks: readonly Buffer[]): Promise<Buffer> {
   const server = currentServers()[protocol];
   const socket = new MemorySocket();
   socket.on('error', () => socket.destroy());
@@ -35,10 +35,10 @@ export async function converse(protocol: 'http1' | 'http2', chunks: readonly Buf
   await failOnUncaught(async () => {
     server.serve({
       socket,
-      allow() {},
-      whenLate() {},
-      keepsBy: (count) => (bufferedBytes = count),
-      mayKeep: (bytes) => bufferedBytes() + bytes < 500_000,
+      setTimeout() {},
+      onTimeout() {},
+      trackBufferedBytes: (count) => (bufferedBytes = count),
+      tryReserve: (bytes) => bufferedBytes() + bytes < 500_000,
       full: false,
     });
     for (const chunk of chunks) {

@@ -1,12 +1,12 @@
 /**
  * Fuzz target for the JSON gateway. The first record is a method, a path and optional header lines; the others are the chunks of the body.
- * Nothing may end the member, and the JSON scanner must agree with `JSON.parse` however the body is split.
+ * No input may crash a member, and the JSON scanner must agree with `JSON.parse` however the body is split.
  */
 import assert from 'node:assert/strict';
+import { JsonBody } from '../../src/api/gateway/json/body.ts';
+import { declaredMethods, httpPaths, lookupType, methodTypes } from '../../src/api/wire/codec.ts';
 import { SharedLimit } from '../../src/base/shared-limit.ts';
-import { JsonBody } from '../../src/gateway/body.ts';
-import { declaredMethods, httpPaths, methodTypes, reflected } from '../../src/wire/codec.ts';
-import { converse } from './client-port.ts';
+import { runConnection } from './client-port.ts';
 import { joinRecords, splitRecords } from './records.ts';
 
 export async function fuzz(input: Buffer): Promise<void> {
@@ -26,7 +26,7 @@ export async function fuzz(input: Buffer): Promise<void> {
     '',
     '',
   ];
-  await converse('http1', [Buffer.from(lines.join('\r\n'), 'latin1')]);
+  await runConnection('http1', [Buffer.from(lines.join('\r\n'), 'latin1')]);
 }
 
 function checkScanner(chunks: readonly Buffer[]): void {
@@ -48,10 +48,10 @@ function firstValue(chunks: readonly Buffer[]): string | undefined {
 }
 
 /** A request with every field set, so that the fuzzer knows all field names. */
-function sampleOf(type, depth = 0) {
+function sampleRequest(type, depth = 0) {
   const sample = ({ resolvedType, type: scalar }) => {
     if (resolvedType?.values !== undefined) return Object.keys(resolvedType.values)[0];
-    if (resolvedType) return depth < 2 ? sampleOf(resolvedType, depth + 1) : {};
+    if (resolvedType) return depth < 2 ? sampleRequest(resolvedType, depth + 1) : {};
     return { bytes: 'YQ==', string: 'a', bool: false }[scalar] ?? 1;
   };
   return Object.fromEntries(
@@ -62,7 +62,7 @@ function sampleOf(type, depth = 0) {
 export function seeds(): Buffer[] {
   const calls = [...declaredMethods().keys()].flatMap((name) =>
     httpPaths(name).map((path) =>
-      joinRecords(`POST ${path}`, JSON.stringify(sampleOf(reflected(methodTypes(name).request)))),
+      joinRecords(`POST ${path}`, JSON.stringify(sampleRequest(lookupType(methodTypes(name).request)))),
     ),
   );
   const pages =

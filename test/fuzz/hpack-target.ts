@@ -3,21 +3,21 @@
  * result depends neither on the bytes around it nor on the cache of the previous block.
  */
 import assert from 'node:assert/strict';
-import { HpackDecoder } from '../../src/h2/hpack-decoder.ts';
-import { HeadReader, RequestHead } from '../../src/h2/request-head.ts';
-import { ConnectionFault, errorCodes } from '../../src/h2/words.ts';
+import { HpackDecoder } from '../../src/transport/http2/hpack/decoder.ts';
+import { ConnectionError, errorCodes } from '../../src/transport/http2/protocol.ts';
+import { RequestHeaders, RequestHeadersReader } from '../../src/transport/http2/request-headers.ts';
 import { joinRecords, splitRecords } from './records.ts';
 
 const padding = Buffer.alloc(8, 0xff);
 
 export function fuzz(input: Buffer): void {
   const decoder = new HpackDecoder();
-  const cached = new HeadReader();
+  const cached = new RequestHeadersReader();
   for (const block of splitRecords(input)) {
     const expected = outcome(() => {
-      const head = new RequestHead();
-      decoder.read(block, 0, block.length, head);
-      return head;
+      const headers = new RequestHeaders();
+      decoder.read(block, 0, block.length, headers);
+      return headers;
     });
     const padded = Buffer.concat([padding, block, padding]);
     const actual = outcome(() => cached.read(padded, padding.length, padding.length + block.length));
@@ -26,14 +26,21 @@ export function fuzz(input: Buffer): void {
   }
 }
 
-function outcome(decode: () => RequestHead): string | undefined {
+function outcome(decode: () => RequestHeaders): string | undefined {
   try {
-    const head = decode();
-    const text = [head.method, head.path, head.contentType, head.get('token'), head.bytes, head.wellFormed].join();
-    if (head.wellFormed) assert.doesNotMatch(text, /[\0\r\n]/);
+    const headers = decode();
+    const text = [
+      headers.method,
+      headers.path,
+      headers.contentType,
+      headers.get('token'),
+      headers.bytes,
+      headers.wellFormed,
+    ].join();
+    if (headers.wellFormed) assert.doesNotMatch(text, /[\0\r\n]/);
     return text;
   } catch (error) {
-    if (error instanceof ConnectionFault && error.code === errorCodes.compression) return undefined;
+    if (error instanceof ConnectionError && error.code === errorCodes.compression) return undefined;
     throw error;
   }
 }

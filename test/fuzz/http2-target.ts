@@ -1,37 +1,37 @@
 /**
  * Fuzz target for HTTP/2, with gRPC and the JSON gateway behind it. A record is a control byte, frame type, flags, stream id and payload.
- * Nothing may end the member, the output must be well-formed, and a closed connection must release its streams and buffers.
+ * No input may crash a member, the output must be well-formed, and a closed connection must release its streams and buffers.
  */
 import assert from 'node:assert/strict';
 import { gzipSync } from 'node:zlib';
+import { declaredMethods, methodTypes } from '../../src/api/wire/codec.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { HpackDecoder } from '../../src/h2/hpack-decoder.ts';
-import { flags, frameTypes, preface } from '../../src/h2/words.ts';
-import { declaredMethods, methodTypes } from '../../src/wire/codec.ts';
-import { randomRequest } from '../services/random-requests.ts';
-import { converse } from './client-port.ts';
+import { HpackDecoder } from '../../src/transport/http2/hpack/decoder.ts';
+import { flags, frameTypes, preface } from '../../src/transport/http2/protocol.ts';
+import { randomRequest } from '../api/random-requests.ts';
+import { runConnection } from './client-port.ts';
 import { joinRecords, splitRecords } from './records.ts';
 
 /** Bits of the control byte: the record is sent as it is; the socket read ends after it, or in the middle of it. */
 const [raw, endsRead, splitsRead] = [1, 2, 4];
 
 export async function fuzz(input: Buffer): Promise<void> {
-  const reads = [[Buffer.from(preface), frameOf(record(frameTypes.settings, 0, 0, []))]];
+  const reads = [[Buffer.from(preface), encodeFrame(record(frameTypes.settings, 0, 0, []))]];
   for (const each of splitRecords(input)) {
-    const bytes = each[0] & raw ? each.subarray(1) : frameOf(each);
+    const bytes = each[0] & raw ? each.subarray(1) : encodeFrame(each);
     const at = each[0] & splitsRead ? bytes.length >> 1 : bytes.length;
     reads.at(-1).push(bytes.subarray(0, at));
     if (each[0] & (endsRead | splitsRead)) reads.push([bytes.subarray(at)]);
   }
   checkOutput(
-    await converse(
+    await runConnection(
       'http2',
       reads.map((parts) => Buffer.concat(parts)),
     ),
   );
 }
 
-function frameOf(record: Buffer): Buffer {
+function encodeFrame(record: Buffer): Buffer {
   const [, type, frameFlags, stream] = record;
   const payload = record.subarray(4);
   return Buffer.concat([Buffer.of(0, payload.length >> 8, payload.length, type, frameFlags, 0, 0, 0, stream), payload]);

@@ -7,50 +7,50 @@ import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { Prng } from '../../src/base/prng.ts';
-import { finish } from '../../src/base/steps.ts';
-import { hostOf, isPeerUrl } from '../../src/peer/address.ts';
-import { readAskAnswer, writeAskAnswer } from '../../src/peer/ask.ts';
-import { ByteReader } from '../../src/peer/byte-reader.ts';
-import { Channel } from '../../src/peer/channel.ts';
-import { decodePeerMessage, encodePeerMessage, writePeerMessage } from '../../src/peer/codec.ts';
-import { type Frame, FrameWriter, typeOffset } from '../../src/peer/frame.ts';
-import { checkAcceptor, checkDialer } from '../../src/peer/handshake.ts';
-import { ownFacts, readHello, writeHello } from '../../src/peer/hello.ts';
-import { readMarks } from '../../src/peer/marks.ts';
-import { readRefusal, refusal, writeRefusal } from '../../src/peer/refusal.ts';
-import * as snapshot from '../../src/peer/snapshot-codec.ts';
-import { defaultTimings } from '../../src/peer/timings.ts';
-import { validateMessage, validateSnapshotHead } from '../../src/raft/validate.ts';
-import { encodeCommand, packCommands, readingCommands, readingForwarded } from '../../src/state/codec.ts';
-import { Machine } from '../../src/state/machine.ts';
-import { unpacked } from '../../src/state/version-pack.ts';
-import { encodeMembership } from '../../src/store/membership.ts';
-import { anyMessageOf, messageTypes } from '../peer/messages.ts';
-import { randomCommand } from '../state/commands.ts';
-import { imageWith, packBytesOf } from '../state/packs.ts';
+import { runToCompletion } from '../../src/base/steps.ts';
+import { validateMessage, validateSnapshotHeader } from '../../src/raft/validate.ts';
+import { decodeForwarded, decodePayload, encodeCommand, packCommands } from '../../src/state/commands/codec.ts';
+import { unpackRecords } from '../../src/state/schema/version-pack.ts';
+import { StateMachine } from '../../src/state/state-machine.ts';
+import { encodeMembership } from '../../src/storage/format/membership.ts';
+import { isPeerUrl, peerUrlHost } from '../../src/transport/peer/address.ts';
+import { readProbeResponse, writeProbeResponse } from '../../src/transport/peer/bootstrap-probe.ts';
+import { Channel } from '../../src/transport/peer/channel.ts';
+import { localPeerInfo, readHello, writeHello } from '../../src/transport/peer/handshake/hello.ts';
+import { newRejection, readRejection, writeRejection } from '../../src/transport/peer/handshake/rejection.ts';
+import { readSecrets } from '../../src/transport/peer/handshake/secrets.ts';
+import { checkAcceptor, checkDialer } from '../../src/transport/peer/handshake/validate.ts';
+import { defaultTimings } from '../../src/transport/peer/timings.ts';
+import { ByteReader } from '../../src/transport/peer/wire/byte-reader.ts';
+import { type Frame, FrameWriter, typeOffset } from '../../src/transport/peer/wire/frame.ts';
+import { decodePeerMessage, encodePeerMessage, writePeerMessage } from '../../src/transport/peer/wire/message-codec.ts';
+import * as snapshot from '../../src/transport/peer/wire/snapshot-codec.ts';
+import { randomCommand } from '../state/support/commands.ts';
+import { encodePack, recordsWithValues } from '../state/support/packs.ts';
+import { anyMessageOfType, messageTypes } from '../transport/peer/messages.ts';
 import { MemorySocket } from './memory-socket.ts';
 import { joinRecords, splitRecords } from './records.ts';
 import { failOnUncaught } from './uncaught.ts';
 
 const self = 2n;
-const facts = ownFacts(2, 'http://127.0.0.1:2380');
+const facts = localPeerInfo(2, 'http://127.0.0.1:2380');
 const identity = { clusterId: 7n, boot: 2, token: 5n };
 const hello = { protocol: 2, member: 1n, target: self, purpose: 'messages', ...identity, ...facts };
 const checks = {
   ...identity,
   self,
-  facts,
+  info: facts,
   dataFormat: 2,
-  knows: (member) => member <= 3n,
-  seen: () => 2,
-  check: (_member, boot) => ['older', 'older', 'same'][boot] ?? 'new',
-  present: (member) => (member === 3n ? { ...identity, address: '127.0.0.1:1' } : undefined),
+  isMember: (member) => member <= 3n,
+  highestBoot: () => 2,
+  compareBoot: (_member, boot) => ['older', 'older', 'same'][boot] ?? 'new',
+  connectedBoot: (member) => (member === 3n ? { ...identity, address: '127.0.0.1:1' } : undefined),
 };
 
 export function fuzz(input: Buffer): Promise<void> {
   return failOnUncaught(async () => {
     const [mode = 0] = input;
-    const bytes = Buffer.concat(splitRecords(input.subarray(1)).map(frameOf));
+    const bytes = Buffer.concat(splitRecords(input.subarray(1)).map(encodeFrame));
     const socket = new MemorySocket();
     const channel = new Channel(socket);
     channel.onRoundTrip = (ms) => assert(ms >= 0 && ms <= performance.now(), `impossible round-trip time: ${ms} ms`);
@@ -63,7 +63,7 @@ export function fuzz(input: Buffer): Promise<void> {
   });
 }
 
-function frameOf(record: Buffer): Buffer {
+function encodeFrame(record: Buffer): Buffer {
   if (!record[0]) return record.subarray(1);
   const frame = Buffer.concat([Buffer.alloc(typeOffset), record]);
   frame.writeUInt32LE(record.length - 1, 4);
@@ -77,7 +77,7 @@ const decoders: Record<string, (frame: Frame) => unknown> = {
     if ('reason' in received) return;
     checkDialer(received, checks);
     checkAcceptor(received, { ...hello, member: self, target: 1n }, checks);
-    if (isPeerUrl(received.url)) hostOf(received.url);
+    if (isPeerUrl(received.url)) peerUrlHost(received.url);
   },
   message({ body, owned }) {
     const decoded = decodePeerMessage(body, owned);
@@ -85,19 +85,19 @@ const decoders: Record<string, (frame: Frame) => unknown> = {
     const { message } = decoded;
     assert.deepEqual(decodePeerMessage(encodePeerMessage(message), true), decoded);
     validateMessage(message, self);
-    if (message.type === 'forwardCommands') finish(readingForwarded(message.commands));
-    if (message.type === 'append') for (const { payload } of message.entries) finish(readingCommands(payload));
+    if (message.type === 'forwardCommands') runToCompletion(decodeForwarded(message.commands));
+    if (message.type === 'append') for (const { payload } of message.entries) runToCompletion(decodePayload(payload));
   },
   snapshotHead({ body }) {
-    const head = snapshot.readSnapshotHead(body);
-    if (head !== undefined) validateSnapshotHead(head, self);
+    const header = snapshot.readSnapshotHeader(body);
+    if (header !== undefined) validateSnapshotHeader(header, self);
   },
   snapshotChunk: ({ body, owned }) => snapshot.readSnapshotRecords(body, owned),
-  snapshotPack: ({ body, owned }) => unpacked(snapshot.readSnapshotPacks(body, owned) ?? []),
+  snapshotPack: ({ body, owned }) => unpackRecords(snapshot.readSnapshotPacks(body, owned) ?? []),
   snapshotEnd: ({ body }) => snapshot.readSnapshotEnd(body),
-  refusal: ({ body }) => readRefusal(body),
-  askAnswer: ({ body }) => readAskAnswer(body),
-  marks: ({ body }) => readMarks(new ByteReader(body)),
+  refusal: ({ body }) => readRejection(body),
+  askAnswer: ({ body }) => readProbeResponse(body),
+  marks: ({ body }) => readSecrets(new ByteReader(body)),
 };
 
 const envelope = { from: 1n, to: self, term: 1 };
@@ -107,17 +107,17 @@ export function seeds(): Buffer[] {
   const record = (type, write, value) =>
     Buffer.concat(new FrameWriter().frame(type, (writer) => write(writer, value)).pieces).subarray(typeOffset);
   const raw = (type, bytes) => record(type, (writer) => writer.raw(Buffer.from(bytes)));
-  const image = imageWith([3, 20]);
+  const backend = recordsWithValues([3, 20]);
   return [
     ...seedMessages().map((message) => record('message', writePeerMessage, message)),
     record('hello', writeHello, hello),
     record('hello', writeHello, { ...hello, protocol: 1 }),
-    record('refusal', writeRefusal, refusal('notReady', 'starting')),
-    record('askAnswer', writeAskAnswer, { knownBoot: 1, fresh: false }),
-    record('snapshotHead', snapshot.writeSnapshotHead, { ...envelope, meta: { index: 9, term: 1, configuration } }),
-    record('snapshotChunk', snapshot.writeSnapshotRecords, [image.meta]),
+    record('refusal', writeRejection, newRejection('notReady', 'starting')),
+    record('askAnswer', writeProbeResponse, { knownBoot: 1, fresh: false }),
+    record('snapshotHead', snapshot.writeSnapshotHeader, { ...envelope, meta: { index: 9, term: 1, configuration } }),
+    record('snapshotChunk', snapshot.writeSnapshotRecords, [backend.meta]),
     record('snapshotEnd', snapshot.writeSnapshotEnd, { records: 3 }),
-    raw('snapshotPack', packBytesOf(image.versions)),
+    raw('snapshotPack', encodePack(backend.versions)),
     raw('marks', Buffer.alloc(24, 1)),
     joinRecords(raw('ping', Buffer.alloc(8)), raw('pong', Buffer.alloc(8))),
     joinRecords(raw('part', [1, 0, 0, 0, 9]), raw('part', [0, 0, 0, 0, 3])),
@@ -126,7 +126,7 @@ export function seeds(): Buffer[] {
 
 function seedMessages() {
   const prng = new Prng(1, 'peer seeds');
-  const machine = new Machine();
+  const machine = new StateMachine();
   const origin = { member: 1n, boot: 1, seq: 1 };
   const commands = Array.from({ length: 100 }, () =>
     encodeCommand({ origin, command: randomCommand(prng, machine, 1) }),
@@ -140,9 +140,12 @@ function seedMessages() {
     entries: [{ index: 1, term: 1, kind, payload }],
   });
   return [
-    ...messageTypes.map((type) => anyMessageOf(prng, type, 1n, self)),
+    ...messageTypes.map((type) => anyMessageOfType(prng, type, 1n, self)),
     ...commands.map((command) => ({ type: 'forwardCommands', ...envelope, boot: 1, batch: 1, commands: [command] })),
     append('commands', packCommands(commands.slice(0, 2))),
-    append('configuration', encodeMembership({ configuration, members, change: { number: 2, rising: [3n], origin } })),
+    append(
+      'configuration',
+      encodeMembership({ configuration, members, change: { number: 2, autoPromote: [3n], origin } }),
+    ),
   ];
 }

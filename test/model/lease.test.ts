@@ -1,12 +1,13 @@
 /**
- * The lease model in small bounds: the rules hold, and the search finds what a missing guard breaks. `npm run model` has the rest.
+ * Runs the lease model checker within small bounds: the invariants hold, and removing a guard violates one. `npm run model` runs the larger
+ * bounds.
  * @module-tag slow
  */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { tempDir } from '../support/temp.ts';
-import { bounds, compile, compiler, guards, search } from './runs.ts';
+import { bounds, compile, findCompiler, guards, search } from './runs.ts';
 
-const name = compiler();
+const name = findCompiler();
 if (name === undefined) process.stderr.write('the lease model is not run: there is no g++ or clang++ on the PATH\n');
 
 describe.skipIf(name === undefined)('the lease model', () => {

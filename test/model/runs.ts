@@ -1,6 +1,6 @@
 /**
- * The lease model as a program, and what it is run with: the bounds in which the rules hold, and for each guard the smallest bounds
- * that show what its removal breaks. `lease.test.ts` runs the short ones, `npm run model` all.
+ * Compiles and runs the lease model checker. Lists the bounds within which the invariants hold and, for each guard, the smallest bounds
+ * that show a violation without it. `lease.test.ts` runs the short searches, and `npm run model` runs all.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -8,16 +8,16 @@ import { fileURLToPath } from 'node:url';
 
 const source: string = fileURLToPath(new URL('lease.cpp', import.meta.url));
 
-/** One search and how it must end: `holds`, or with the first property that is violated. */
+/** The arguments of one search and its expected outcome: `holds`, or the first invariant violated. */
 export interface Run {
   readonly words: string;
   readonly expected: 'holds' | 'L1' | 'L2' | 'L3' | 'L8' | 'R4';
-  /** Seconds, not minutes: `npm test` does it too. */
+  /** Set if the search takes only seconds and is part of the test suite. */
   readonly short?: true;
 }
 
-/** How a search ended. `output` is all it printed, the steps to a violation among it. */
-export interface Verdict {
+/** The result of a search. `output` includes the trace that leads to a violation. */
+export interface SearchResult {
   readonly outcome: string;
   readonly states: number;
   readonly transitions: number;
@@ -27,7 +27,7 @@ export interface Verdict {
 }
 
 /** The C++ compiler on the PATH, if there is one. */
-export function compiler(): string | undefined {
+export function findCompiler(): string | undefined {
   return ['g++', 'clang++'].find((name) => spawnSync(name, ['--version']).status === 0);
 }
 
@@ -42,7 +42,7 @@ export function compile(name: string, folder: string): string {
 }
 
 /** Runs one search to its end. */
-export function search(program: string, words: string): Promise<Verdict> {
+export function search(program: string, words: string): Promise<SearchResult> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, words.split(' ').filter(Boolean), { stdio: ['ignore', 'pipe', 'pipe'] });
     let output = '';
@@ -59,7 +59,7 @@ export function search(program: string, words: string): Promise<Verdict> {
   });
 }
 
-/** Both new sources of a deadline are on in all of them, unless a word says otherwise. Clocks are exact where `slowest` is 1. */
+/** Checkpoint countdowns and TTL transfers are enabled unless an argument disables them. Clocks are exact with `slowest=1`. */
 export const bounds: readonly Run[] = [
   { words: 'log=3 checkpoints=0 clears=0', expected: 'holds', short: true },
   { words: 'log=3 slowest=2 units=2 fastest=3 checkpoints=0 clears=0', expected: 'holds', short: true },
@@ -101,7 +101,7 @@ export const bounds: readonly Run[] = [
   },
 ];
 
-/** The last three are not needed: the rules hold without them. */
+/** Each run removes one guard. The last three guards are redundant, so the invariants still hold. */
 export const guards: readonly Run[] = [
   {
     words: 'without=learnerRounds members=4 log=2 terms=2 slowest=1 handOvers=0 checkpoints=0 clears=0 only=L1',

@@ -1,47 +1,47 @@
-/** All mutants in the order of the table, and the five that `npm test` plants because they are caught soonest. */
+/** Lists all mutants in report order, and the five fastest, which the test suite runs. */
 
-import { backlogMutants } from './backlog-mutants.ts';
-import { compactionMutants } from './compaction-mutants.ts';
-import { compareMutants } from './compare-mutants.ts';
-import { etcdMutants } from './etcd-mutants.ts';
-import { expiryMutants } from './expiry-mutants.ts';
-import { healthMutants } from './health-mutants.ts';
-import { holderMutants } from './holder-mutants.ts';
-import { leaseStateMutants } from './lease-state-mutants.ts';
-import { lockMutants } from './lock-mutants.ts';
-import { logMutants } from './log-mutants.ts';
-import { memberMutants } from './member-mutants.ts';
-import { modelMutants } from './model-mutants.ts';
+import { authMutants } from './catalog/auth.ts';
+import { backlogMutants } from './catalog/backlog.ts';
+import { clientMutants } from './catalog/client.ts';
+import { compactionMutants } from './catalog/compaction.ts';
+import { corruptionMutants } from './catalog/corruption.ts';
+import { etcdMutants } from './catalog/etcd.ts';
+import { expiryMutants } from './catalog/expiry.ts';
+import { healthMutants } from './catalog/health.ts';
+import { leaseStateMutants } from './catalog/lease-state.ts';
+import { lockMutants } from './catalog/lock.ts';
+import { memberMutants } from './catalog/membership.ts';
+import { modelMutants } from './catalog/model.ts';
+import { raftMutants } from './catalog/raft.ts';
+import { rareMutants } from './catalog/rare.ts';
+import { remainingTtlMutants } from './catalog/remaining-ttl.ts';
+import { renewalMutants } from './catalog/renewal.ts';
+import { stepMutants } from './catalog/steps.ts';
+import { storageMutants } from './catalog/storage.ts';
+import { walMutants } from './catalog/wal.ts';
+import { watchMutants } from './catalog/watch.ts';
 import type { Mutant } from './mutant.ts';
-import { raftMutants } from './raft-mutants.ts';
-import { renewalMutants } from './renewal-mutants.ts';
-import { stepMutants } from './step-mutants.ts';
-import { storageMutants } from './storage-mutants.ts';
-import { strangerMutants } from './stranger-mutants.ts';
-import { timeLeftMutants } from './time-left-mutants.ts';
-import { userMutants } from './user-mutants.ts';
-import { watchMutants } from './watch-mutants.ts';
 
 export const mutants: readonly Mutant[] = [
   ...raftMutants,
   ...memberMutants,
   ...storageMutants,
-  ...logMutants,
+  ...walMutants,
   ...renewalMutants,
   ...backlogMutants,
   ...expiryMutants,
   ...leaseStateMutants,
-  ...timeLeftMutants,
+  ...remainingTtlMutants,
   ...watchMutants,
   ...lockMutants,
   ...compactionMutants,
   ...stepMutants,
   ...etcdMutants,
   ...modelMutants,
-  ...strangerMutants,
-  ...holderMutants,
-  ...compareMutants,
-  ...userMutants,
+  ...rareMutants,
+  ...clientMutants,
+  ...corruptionMutants,
+  ...authMutants,
   ...healthMutants,
 ];
 

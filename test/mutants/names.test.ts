@@ -1,5 +1,5 @@
 /**
- * Planted bugs are code that runs: each name in them exists. One that breaks on a name would prove nothing of the checks.
+ * Checks that mutants refer only to names that exist. A mutant that crashes on an unknown name proves nothing about the invariants.
  * @module-tag slow
  */
 import { readFileSync } from 'node:fs';
@@ -8,10 +8,10 @@ import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
 import { expect, test } from 'vitest';
 import { mutants } from './all.ts';
-import { patched, readSource } from './plant.ts';
+import { applyEdits, readSource } from './plant.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-/** The compiler's codes for names, properties and modules that there are not. */
+/** The compiler's error codes for unknown names, properties and modules. */
 const unknownNames = [2304, 2305, 2307, 2339, 2551, 2552];
 
 /** The compiler over `src`, with some files replaced. */
@@ -41,8 +41,8 @@ class Compiler {
     });
   }
 
-  /** Complaints about unknown names in these files, by path, with this text in them. */
-  complaints(files: ReadonlyMap<string, string>): readonly string[] {
+  /** Returns the unknown-name errors of these files, given as contents by path. */
+  findErrors(files: ReadonlyMap<string, string>): readonly string[] {
     const paths = [...files].map(([file, text]) => [join(root, file), text] as const);
     const touch = (path: string): unknown => this.#versions.set(path, (this.#versions.get(path) ?? 0) + 1);
     for (const [path, text] of paths) {
@@ -60,29 +60,29 @@ class Compiler {
   }
 }
 
-/** The compiler starts anew after each change, so it takes many bugs at once: those that change different files. */
-function inRounds(): { readonly ids: string[]; readonly files: Map<string, string> }[] {
-  const rounds: ReturnType<typeof inRounds> = [];
+/** Groups mutants that change different files, because each compilation is slow. */
+function groupMutants(): { readonly ids: string[]; readonly files: Map<string, string> }[] {
+  const groups: ReturnType<typeof groupMutants> = [];
   for (const mutant of mutants) {
-    const files = patched(mutant, readSource);
+    const files = applyEdits(mutant, readSource);
     if (files instanceof Error) throw files;
-    const round = rounds.find((each) => ![...files.keys()].some((file) => each.files.has(file)));
-    if (round === undefined) rounds.push({ ids: [mutant.id], files: new Map(files) });
+    const group = groups.find((each) => ![...files.keys()].some((file) => each.files.has(file)));
+    if (group === undefined) groups.push({ ids: [mutant.id], files: new Map(files) });
     else {
-      round.ids.push(mutant.id);
-      for (const [file, text] of files) round.files.set(file, text);
+      group.ids.push(mutant.id);
+      for (const [file, text] of files) group.files.set(file, text);
     }
   }
-  return rounds;
+  return groups;
 }
 
-test('no planted bug uses a name that there is not', { timeout: 20 * 60_000 }, () => {
+test('no mutant uses an unknown name', { timeout: 20 * 60_000 }, () => {
   const compiler = new Compiler();
-  const broken = inRounds().flatMap(({ ids, files }) =>
-    compiler.complaints(files).map((complaint) => `one of ${ids.join(' ')}: ${complaint}`),
+  const broken = groupMutants().flatMap(({ ids, files }) =>
+    compiler.findErrors(files).map((error) => `one of ${ids.join(' ')}: ${error}`),
   );
   expect(broken).toEqual([]);
-  expect(compiler.complaints(new Map([['src/base/prng.ts', 'export const x = nothing;']]))).toEqual([
+  expect(compiler.findErrors(new Map([['src/base/prng.ts', 'export const x = nothing;']]))).toEqual([
     "Cannot find name 'nothing'.",
   ]);
 });

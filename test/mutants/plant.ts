@@ -1,7 +1,4 @@
-/**
- * Puts a mutant into a copy of the tree: sources, tests and what they import, in a directory of its own outside the repository.
- * Owns the rule that a patch fits or is an error: each `find` stands exactly once in its file.
- */
+/** Applies a mutant to a temporary copy of the repository. It is an error if a `find` string does not occur exactly once in its file. */
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,11 +8,11 @@ import type { Mutant } from './mutant.ts';
 /** The repository's root. */
 export const root: string = fileURLToPath(new URL('../..', import.meta.url));
 
-/** What a hunt needs to run. */
-const copied = ['src', 'cluster', 'test', 'proto', 'package.json', 'tsconfig.json'];
+/** The paths that a search needs. */
+const copiedPaths = ['src', 'cluster', 'test', 'proto', 'package.json', 'tsconfig.json'];
 
-/** Why the mutant cannot be planted, or the changed files by path. */
-export function patched(mutant: Mutant, read: (file: string) => string): ReadonlyMap<string, string> | Error {
+/** Returns the changed files by path, or an error if the mutant does not apply. */
+export function applyEdits(mutant: Mutant, read: (file: string) => string): ReadonlyMap<string, string> | Error {
   const files = new Map<string, string>();
   for (const { file, find, replace } of mutant.edits) {
     let text: string;
@@ -25,7 +22,7 @@ export function patched(mutant: Mutant, read: (file: string) => string): Readonl
       return new Error(`${mutant.id}: ${file} is gone`);
     }
     const found = text.split(find).length - 1;
-    if (found !== 1) return new Error(`${mutant.id}: stands ${found} times in ${file}, not once: ${firstLine(find)}`);
+    if (found !== 1) return new Error(`${mutant.id}: occurs ${found} times in ${file}, not once: ${firstLine(find)}`);
     const after = text.replace(find, () => replace);
     if (after === text) return new Error(`${mutant.id}: changes nothing in ${file}`);
     files.set(file, after);
@@ -38,19 +35,19 @@ export function readSource(file: string): string {
   return readFileSync(join(root, file), 'utf8');
 }
 
-/** A copy of the tree in which mutants grow one after the other. */
-export class Bed {
+/** A copy of the repository that holds one mutant at a time. */
+export class TreeCopy {
   readonly path: string;
 
   constructor() {
     this.path = mkdtempSync(join(tmpdir(), 'leasehold-mutant-'));
-    for (const name of copied) cpSync(join(root, name), join(this.path, name), { recursive: true });
+    for (const name of copiedPaths) cpSync(join(root, name), join(this.path, name), { recursive: true });
     symlinkSync(join(root, 'node_modules'), join(this.path, 'node_modules'));
   }
 
-  /** Plants a mutant; call what it returns to take it out again. */
+  /** Applies a mutant, and returns a function that reverts it. */
   plant(mutant: Mutant): (() => void) | Error {
-    const files = patched(mutant, (file) => this.#read(file));
+    const files = applyEdits(mutant, (file) => this.#read(file));
     if (files instanceof Error) return files;
     const before = [...files.keys()].map((file) => [file, this.#read(file)] as const);
     for (const [file, text] of files) writeFileSync(join(this.path, file), text);
@@ -63,7 +60,7 @@ export class Bed {
     rmSync(this.path, { recursive: true, force: true });
   }
 
-  /** From the copy: the tree itself may change while mutants are hunted. */
+  /** Reads from the copy, because the repository may change during a run. */
   #read(file: string): string {
     return readFileSync(join(this.path, file), 'utf8');
   }

@@ -1,39 +1,45 @@
-/** Scripted scenarios by name, each made for one kind of bug; they pass on the clean tree, and a mutant makes them fail. */
-import { laterImageStays, sealComesFirst } from '../disk/format-scripts.ts';
-import { saysNewer, saysRemoved } from '../peer/stranger-scripts.ts';
-import { shorterAppend } from '../raft/shorter-append.ts';
-import { countAgain, getsAnotherPassword, losesItsRange } from '../services/user-scripts.ts';
-import { leaderDies, linkFlaps } from '../sim/failover-scripts.ts';
-import { leaderStaysIfAllAreSlow, slowLeaderHandsOver, slownessFollowsTheLeader } from '../sim/health-scripts.ts';
-import { modelCases, runModelCase } from '../sim/lease-model-cases.ts';
-import { emptyLearner, emptyVoter, hastyRemoval, wordOfOne } from '../sim/member-scripts.ts';
+/** Scripted scenarios by name. Each targets one kind of bug: it passes on the unmodified code and fails with the mutant. */
+
+import { authReenabled, passwordChanged, permissionRevoked } from '../api/auth/revocation-scenarios.ts';
+import { shorterAppend } from '../raft/support/shorter-append.ts';
+import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
+import { leaderDies, linkFlaps } from '../sim/scenarios/failover.ts';
+import { leaderStaysIfAllAreSlow, slowLeaderTransfers, slownessFollowsTheLeader } from '../sim/scenarios/health.ts';
 import {
-  comesBackWhileItWaits,
-  flipInALeaderThatMustLend,
-  leapUnderWatches,
-  streamFailsForGood,
-  sweepOfALostTerm,
-} from '../sim/rare-scripts.ts';
-import { followerAppliesFirst, renewedBehindCheckpoint, renewedDuringLongCommand } from '../sim/renewal-scripts.ts';
-import {
-  askedInTwoBoots,
   checkpointInFlight,
   cutAtEveryStage,
   cutOffFollowerReturns,
-  handedOverAndCut,
-  leadersComeAndGo,
+  frequentLeaderChanges,
   longerOldLog,
   overtakenBySnapshot,
   peersCut,
   renewedInTheLastSecond,
+  requestsFromTwoBoots,
   stalledLeader,
-} from '../sim/scripts.ts';
-import { attachedBySomebodyElse, runRuled } from '../state/auth/ruled.ts';
-import { leasedTxns } from '../state/leased-txns.ts';
-import { listWhileTheyChange } from '../state/listed-leases.ts';
-import { frozenAcrossLeaders } from '../testing/frozen.ts';
+  transferWhilePartitioned,
+} from '../sim/scenarios/leadership.ts';
+import {
+  emptyLearner,
+  emptyVoter,
+  joinThroughStaleMember,
+  removalRightAfterElection,
+} from '../sim/scenarios/membership.ts';
+import {
+  abandonedSnapshot,
+  corruptSnapshotSender,
+  rejoinWhileWaiting,
+  snapshotUnderWatches,
+  sweepFromLostTerm,
+} from '../sim/scenarios/rare.ts';
+import { followerAppliesFirst, renewedBehindCheckpoint, renewedDuringLongCommand } from '../sim/scenarios/renewal.ts';
+import { checkLeaseCacheInvalidation, runAuthModel } from '../state/auth/fixture.ts';
+import { checkTxnLeases } from '../state/support/leased-txns.ts';
+import { checkLeaseListing } from '../state/support/listed-leases.ts';
+import { formatIsRaisedFirst, newerBackendIsPreserved } from '../storage/format-scenarios.ts';
+import { checkFreezeAcrossLeaders } from '../testing/freeze-scenario.ts';
+import { forgedBoot, forgedRemoval } from '../transport/peer/impostor-scripts.ts';
 
-/** Runs the scenario with the jitter of `seed`, to the end of what it gives back. Throws what breaks. */
+/** Runs the scenario with the jitter of `seed`, and throws on a violation. It may return a promise. */
 export type Scenario = (seed: number) => unknown;
 
 export const scenarios: Readonly<Record<string, Scenario>> = {
@@ -41,42 +47,42 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'cut-at-every-stage': cutAtEveryStage,
   'cut-off-follower-returns': cutOffFollowerReturns,
   'stalled-leader': stalledLeader,
-  'leaders-come-and-go': leadersComeAndGo,
+  'leaders-come-and-go': frequentLeaderChanges,
   'renewed-in-the-last-second': renewedInTheLastSecond,
   'renewed-during-long-command': renewedDuringLongCommand,
   'renewed-behind-checkpoint': renewedBehindCheckpoint,
   'follower-applies-first': followerAppliesFirst,
   'checkpoint-in-flight': checkpointInFlight,
-  'handed-over-and-cut': handedOverAndCut,
+  'handed-over-and-cut': transferWhilePartitioned,
   'longer-old-log': longerOldLog,
   'overtaken-by-a-snapshot': overtakenBySnapshot,
   'leader-dies': leaderDies,
-  'slow-leader': slowLeaderHandsOver,
+  'slow-leader': slowLeaderTransfers,
   'all-slow': leaderStaysIfAllAreSlow,
   'slowness-follows-the-leader': slownessFollowsTheLeader,
   'link-flaps': linkFlaps,
-  'asked-in-two-boots': askedInTwoBoots,
-  'stream-fails-for-good': streamFailsForGood,
-  'flip-in-a-leader-that-must-lend': flipInALeaderThatMustLend,
-  'sweep-of-a-lost-term': sweepOfALostTerm,
-  'leap-under-watches': leapUnderWatches,
-  'comes-back-while-it-waits': comesBackWhileItWaits,
+  'asked-in-two-boots': requestsFromTwoBoots,
+  'stream-fails-for-good': abandonedSnapshot,
+  'flip-in-a-leader-that-must-lend': corruptSnapshotSender,
+  'sweep-of-a-lost-term': sweepFromLostTerm,
+  'leap-under-watches': snapshotUnderWatches,
+  'comes-back-while-it-waits': rejoinWhileWaiting,
   'empty-learner': emptyLearner,
   'empty-voter': emptyVoter,
-  'word-of-one': wordOfOne,
-  'hasty-removal': hastyRemoval,
+  'word-of-one': joinThroughStaleMember,
+  'hasty-removal': removalRightAfterElection,
   'shorter-append': shorterAppend,
-  'later-image-stays': laterImageStays,
-  'seal-comes-first': sealComesFirst,
-  'frozen-across-leaders': frozenAcrossLeaders,
-  'list-while-they-change': listWhileTheyChange,
-  'leased-txns': leasedTxns,
-  ruled: runRuled,
-  'attached-by-somebody-else': attachedBySomebodyElse,
-  'loses-its-range': losesItsRange,
-  'gets-another-password': getsAnotherPassword,
-  'count-again': countAgain,
-  'says-removed': saysRemoved,
-  'says-newer': saysNewer,
+  'later-image-stays': newerBackendIsPreserved,
+  'seal-comes-first': formatIsRaisedFirst,
+  'frozen-across-leaders': checkFreezeAcrossLeaders,
+  'list-while-they-change': checkLeaseListing,
+  'leased-txns': checkTxnLeases,
+  ruled: runAuthModel,
+  'attached-by-somebody-else': checkLeaseCacheInvalidation,
+  'loses-its-range': permissionRevoked,
+  'gets-another-password': passwordChanged,
+  'count-again': authReenabled,
+  'says-removed': forgedRemoval,
+  'says-newer': forgedBoot,
   ...Object.fromEntries(modelCases.map((one) => [`model-${one.number}`, () => runModelCase(one)])),
 };

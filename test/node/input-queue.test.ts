@@ -2,19 +2,19 @@ import { expect, test } from 'vitest';
 import { inputsPerTurnMax } from '../../src/base/limits.ts';
 import type { Input } from '../../src/node/input.ts';
 import { InputQueue } from '../../src/node/input-queue.ts';
-import { ClientLeaseQuery, LeaseQueryBatch } from '../../src/node/lease-query.ts';
-import { put } from '../state/commands.ts';
-import { LoneNode } from './lone-node.ts';
+import { ClientLeaseQuery, LeaseQueryBatch } from '../../src/node/requests/lease-query.ts';
+import { put } from '../state/support/commands.ts';
+import { NodeHarness } from './harness.ts';
 
 const tick: Input = { type: 'tick' };
 
 function leaseQueries(count: number): LeaseQueryBatch {
-  const made = new LeaseQueryBatch(1_000);
-  for (let id = 0; id < count; id++) made.add(new ClientLeaseQuery('keepAlive', BigInt(id), { answered: () => {} }));
-  return made;
+  const batch = new LeaseQueryBatch(1_000);
+  for (let id = 0; id < count; id++) batch.add(new ClientLeaseQuery('keepAlive', BigInt(id), { onResponse: () => {} }));
+  return batch;
 }
 
-test('a turn takes what there is, up to its limit, in order', () => {
+test('a turn takes inputs in order, up to its limit', () => {
   const queue = new InputQueue();
   expect(queue.take()).toEqual([]);
   for (let i = 0; i < inputsPerTurnMax; i++) queue.push(tick);
@@ -25,33 +25,43 @@ test('a turn takes what there is, up to its limit, in order', () => {
   expect(queue.length).toBe(0);
 });
 
-test('questions that came together count each; one lot larger than the limit is a turn’s share', () => {
+test('each query in a batch counts towards the limit, and an oversized batch fills a turn', () => {
   const queue = new InputQueue(10);
-  const lots = [leaseQueries(9), leaseQueries(4), leaseQueries(30), leaseQueries(1)];
-  for (const lot of lots) queue.push(lot);
-  expect(queue.take()).toEqual(lots.slice(0, 2));
-  expect(queue.take()).toEqual([lots[2]]);
+  const batches = [leaseQueries(9), leaseQueries(4), leaseQueries(30), leaseQueries(1)];
+  for (const batch of batches) queue.push(batch);
+  expect(queue.take()).toEqual(batches.slice(0, 2));
+  expect(queue.take()).toEqual([batches[2]]);
   queue.push(tick);
-  expect(queue.take()).toEqual([lots[3], tick]);
+  expect(queue.take()).toEqual([batches[3], tick]);
 });
 
-test('calls wait from their arrival to their answer, and ticks are none', () => {
-  const lone = new LoneNode().lead().ack();
-  const { node } = lone;
+test('a request is pending from its arrival to its response, and a tick is not a request', () => {
+  const harness = new NodeHarness().lead().ack();
+  const { node } = harness;
   node.enqueue({ type: 'tick' });
-  expect(node.callsWait).toBe(false);
+  expect(node.hasPendingRequests).toBe(false);
   node.enqueue({ type: 'barrier', timeoutMs: 5_000, reply: () => {} });
-  expect([node.callsWait, lone.turn().node.callsWait, lone.echo().node.callsWait]).toEqual([true, true, false]);
-  expect([lone.propose(put('a', 'b')).node.callsWait, lone.ack().node.callsWait]).toEqual([true, false]);
-  expect([lone.ask('keepAlive', 7n).node.callsWait, lone.echo().node.callsWait]).toEqual([true, false]);
+  expect([
+    node.hasPendingRequests,
+    harness.turn().node.hasPendingRequests,
+    harness.ackRound().node.hasPendingRequests,
+  ]).toEqual([true, true, false]);
+  expect([harness.propose(put('a', 'b')).node.hasPendingRequests, harness.ack().node.hasPendingRequests]).toEqual([
+    true,
+    false,
+  ]);
+  expect([harness.query('keepAlive', 7n).node.hasPendingRequests, harness.ackRound().node.hasPendingRequests]).toEqual([
+    true,
+    false,
+  ]);
 });
 
-test('calls that waited for a long command are taken in smaller lots, later ones as usual', () => {
+test('only requests that a long command blocked are taken in smaller batches', () => {
   const queue = new InputQueue(300);
   const read: Input = { type: 'barrier', timeoutMs: 5_000, reply: () => {} };
   for (let n = 0; n < 20; n++) queue.push(read);
   queue.takeStateless();
-  queue.heldUp();
+  queue.markBlocked();
   for (let n = 0; n < 60; n++) queue.push(read);
   expect([0, 1, 2, 3].map(() => queue.take().length)).toEqual([10, 10, 50, 10]);
 });

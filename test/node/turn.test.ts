@@ -1,187 +1,191 @@
-/** What the turn wires together, told by one node whose peers the test plays: each line here is a promise no part keeps alone. */
+/** Tests the guarantees that depend on several components of the node, using one node with scripted peers. */
 import { expect, test } from 'vitest';
 import {
-  dutyEntryBytesMax,
+  leaderEntryBytesMax,
   leaseMovesPerTurnMax,
-  lendUncomparedMs,
   snapshotStepsPerTurnMax,
+  unverifiedSnapshotDelayMs,
   waitingBytesMax,
 } from '../../src/base/limits.ts';
-import { Installer } from '../../src/node/installer.ts';
 import type { Ports } from '../../src/node/ports.ts';
-import type { Command } from '../../src/state/command.ts';
-import { Machine } from '../../src/state/machine.ts';
-import type { Entry } from '../../src/store/entry.ts';
-import type { ImageBatch } from '../../src/store/image.ts';
-import { Watcher } from '../../src/watch/watcher.ts';
-import { restored, voters } from '../raft/lone-member.ts';
-import { ImageDouble } from '../state/image-double.ts';
-import { commandEntry, LoneNode } from './lone-node.ts';
+import { SnapshotInstaller } from '../../src/node/snapshot-installer.ts';
+import type { Command } from '../../src/state/commands/command.ts';
+import { StateMachine } from '../../src/state/state-machine.ts';
+import { Watcher } from '../../src/state/watch/watcher.ts';
+import type { BackendBatch } from '../../src/storage/format/backend.ts';
+import type { Entry } from '../../src/storage/format/entry.ts';
+import { initialState, voters } from '../raft/support/harness.ts';
+import { FakeBackend } from '../state/support/fake-backend.ts';
+import { commandEntry, NodeHarness } from './harness.ts';
 
 const grant: Command = { type: 'grant', id: 7n, ttlMs: 60_000 };
 const revoke: Command = { type: 'revoke', id: 7n };
 const empty = (index: number, term: number): Entry => ({ index, term, kind: 'empty', payload: new Uint8Array(0) });
 
-/** On duty in term 2, lease 7 granted. */
-function onDuty(): LoneNode {
-  const lone = new LoneNode().lead().ack();
-  lone.propose(grant).ack();
-  expect(lone.said()).toEqual(['outcome']);
-  return lone;
+/** Returns the primary of term 2, with lease 7 granted. */
+function promotedLeader(): NodeHarness {
+  const harness = new NodeHarness().lead().ack();
+  harness.propose(grant).ack();
+  expect(harness.takeResponses()).toEqual(['outcome']);
+  return harness;
 }
 
-test('L3, R12: asked before the own-term entry is applied, a renewal waits for it and for a round begun after', () => {
-  const lone = new LoneNode().lead().ask('keepAlive', 7n).echo();
-  expect(lone.node.status().onDuty).toBe(false);
-  expect(lone.said()).toEqual([]);
-  lone.ack();
-  expect(lone.node.status().onDuty).toBe(true);
-  expect(lone.said()).toEqual([]);
-  lone.echo();
-  expect(lone.said()).toEqual(['gone']);
+test('L3, R12: a renewal that arrives before promotion waits for it and for a later round', () => {
+  const harness = new NodeHarness().lead().query('keepAlive', 7n).ackRound();
+  expect(harness.node.status().isPrimary).toBe(false);
+  expect(harness.takeResponses()).toEqual([]);
+  harness.ack();
+  expect(harness.node.status().isPrimary).toBe(true);
+  expect(harness.takeResponses()).toEqual([]);
+  harness.ackRound();
+  expect(harness.takeResponses()).toEqual(['gone']);
 });
 
-test('L3: entries of an older term that are committed with our own first one put nobody on duties', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2), commandEntry(3, 2, grant, 3n, 1)], 2);
-  lone.lead().ack(3);
-  expect(lone.node.machine.lessor.count).toBe(0);
-  lone.ack();
-  expect(lone.node.machine.lessor.count).toBe(1);
-  expect(lone.node.status().onDuty).toBe(true);
-  lone.ask('timeToLive', 7n).echo();
-  expect(lone.said()).toEqual(['alive']);
+test('L3: promotion follows the first entry of the own term and includes leases from older entries', () => {
+  const harness = new NodeHarness().follow(2, [empty(2, 2), commandEntry(3, 2, grant, 3n, 1)], 2);
+  harness.lead().ack(3);
+  expect(harness.node.machine.lessor.count).toBe(0);
+  harness.ack();
+  expect(harness.node.machine.lessor.count).toBe(1);
+  expect(harness.node.status().isPrimary).toBe(true);
+  harness.query('timeToLive', 7n).ackRound();
+  expect(harness.takeResponses()).toEqual(['alive']);
 });
 
-test('L2: a revoke in our log, our own client’s or a follower’s, makes a renewal wait for what comes of it', () => {
+test('L2: a renewal waits for a pending local or forwarded revoke', () => {
   for (const forwarded of [false, true]) {
-    const lone = onDuty();
+    const harness = promotedLeader();
     if (forwarded) {
       const { payload } = commandEntry(1, 1, revoke, 3n, 1);
       const envelope = { from: 3n, to: 1n, term: 2, boot: 1, batch: 1 };
-      lone.hear({ type: 'forwardCommands', ...envelope, commands: [payload.subarray(5)] });
-    } else lone.propose(revoke);
-    lone.ask('keepAlive', 7n).echo();
-    expect(lone.said()).toEqual([]);
-    lone.ack();
-    expect(lone.said()).toEqual(forwarded ? ['gone'] : ['outcome', 'gone']);
+      harness.receive({ type: 'forwardCommands', ...envelope, commands: [payload.subarray(5)] });
+    } else harness.propose(revoke);
+    harness.query('keepAlive', 7n).ackRound();
+    expect(harness.takeResponses()).toEqual([]);
+    harness.ack();
+    expect(harness.takeResponses()).toEqual(forwarded ? ['gone'] : ['outcome', 'gone']);
   }
 });
 
-test('a follower’s questions are taken only by the leader of the term they name', () => {
-  const lone = onDuty();
-  const questions = [{ seq: 4, kind: 'keepAlive', id: 7n }] as const;
-  lone.hear({ type: 'forwardQueries', from: 3n, to: 1n, term: 1, boot: 9, questions });
-  expect(lone.last('forwardReplies')).toMatchObject({ to: 3n, boot: 9, answers: [{ seq: 4, type: 'unavailable' }] });
-  lone.hear({ type: 'forwardQueries', from: 3n, to: 1n, term: 2, boot: 9, questions }).echo();
-  expect(lone.last('forwardReplies')).toMatchObject({ to: 3n, boot: 9, answers: [{ seq: 4, type: 'alive' }] });
+test('forwarded queries are accepted only by the leader of their term', () => {
+  const harness = promotedLeader();
+  const queries = [{ seq: 4, kind: 'keepAlive', id: 7n }] as const;
+  harness.receive({ type: 'forwardQueries', from: 3n, to: 1n, term: 1, boot: 9, queries });
+  expect(harness.last('forwardReplies')).toMatchObject({
+    to: 3n,
+    boot: 9,
+    responses: [{ seq: 4, type: 'unavailable' }],
+  });
+  harness.receive({ type: 'forwardQueries', from: 3n, to: 1n, term: 2, boot: 9, queries }).ackRound();
+  expect(harness.last('forwardReplies')).toMatchObject({ to: 3n, boot: 9, responses: [{ seq: 4, type: 'alive' }] });
 });
 
-test('what waited when leadership was lost: followers are told "unavailable", our own questions go to the new leader', () => {
-  const lone = onDuty().ask('keepAlive', 7n);
-  lone.hear({
+test('when leadership is lost, forwarded queries are rejected and local ones go to the new leader', () => {
+  const harness = promotedLeader().query('keepAlive', 7n);
+  harness.receive({
     type: 'forwardQueries',
     from: 3n,
     to: 1n,
     term: 2,
     boot: 9,
-    questions: [{ seq: 4, kind: 'keepAlive', id: 7n }],
+    queries: [{ seq: 4, kind: 'keepAlive', id: 7n }],
   });
-  lone.follow(3, [empty(4, 3)], 3);
-  expect(lone.last('forwardReplies')).toMatchObject({ to: 3n, answers: [{ seq: 4, type: 'unavailable' }] });
-  expect(lone.said()).toEqual([]);
-  expect(lone.last('forwardQueries')).toMatchObject({ to: 2n, term: 3, questions: [{ kind: 'keepAlive', id: 7n }] });
-  expect(lone.node.status().onDuty).toBe(false);
+  harness.follow(3, [empty(4, 3)], 3);
+  expect(harness.last('forwardReplies')).toMatchObject({ to: 3n, responses: [{ seq: 4, type: 'unavailable' }] });
+  expect(harness.takeResponses()).toEqual([]);
+  expect(harness.last('forwardQueries')).toMatchObject({ to: 2n, term: 3, queries: [{ kind: 'keepAlive', id: 7n }] });
+  expect(harness.node.status().isPrimary).toBe(false);
 });
 
-test('a forwarded question that may be lost is asked again', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2).ask('timeToLive', 7n);
-  const asked = (): number => lone.sent.filter((message) => message.type === 'forwardQueries').length;
-  expect(asked()).toBe(1);
-  for (let i = 0; i < 3; i++) lone.tick().follow(2, [], 2);
-  expect(asked()).toBe(2);
-  // And at once where another leads now.
-  lone.follow(3, [], 2, 3n);
-  expect(asked()).toBe(3);
-  expect(lone.last('forwardQueries')).toMatchObject({ to: 3n, term: 3 });
+test('a forwarded query without a response is resent', () => {
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2).query('timeToLive', 7n);
+  const forwardCount = (): number => harness.sent.filter((message) => message.type === 'forwardQueries').length;
+  expect(forwardCount()).toBe(1);
+  for (let i = 0; i < 3; i++) harness.tick().follow(2, [], 2);
+  expect(forwardCount()).toBe(2);
+  // It is resent immediately when the leader changes.
+  harness.follow(3, [], 2, 3n);
+  expect(forwardCount()).toBe(3);
+  expect(harness.last('forwardQueries')).toMatchObject({ to: 3n, term: 3 });
 });
 
-test('K3: a command aimed at a leader goes out again once an entry of a newer term proves that it did not happen', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2).propose(grant);
-  expect(lone.last('forwardCommands')).toMatchObject({ to: 2n, term: 2, batch: 1 });
-  lone.follow(3, [], 2, 3n);
-  // Another leader is no proof: entry 3 of term 2 may hold it and be in the new leader's log.
-  expect(lone.last('forwardCommands')).toMatchObject({ term: 2 });
-  lone.follow(3, [empty(3, 3)], 3, 3n);
-  expect(lone.last('forwardCommands')).toMatchObject({ to: 3n, term: 3, batch: 2 });
-  lone.follow(3, [commandEntry(4, 3, grant, 1n, 1)], 4, 3n);
-  expect(lone.said()).toEqual(['outcome']);
+test('K3: a forwarded command is resent only after an entry of a newer term is applied', () => {
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2).propose(grant);
+  expect(harness.last('forwardCommands')).toMatchObject({ to: 2n, term: 2, batch: 1 });
+  harness.follow(3, [], 2, 3n);
+  // A leader change is not enough, because the new leader's log may contain the command.
+  expect(harness.last('forwardCommands')).toMatchObject({ term: 2 });
+  harness.follow(3, [empty(3, 3)], 3, 3n);
+  expect(harness.last('forwardCommands')).toMatchObject({ to: 3n, term: 3, batch: 2 });
+  harness.follow(3, [commandEntry(4, 3, grant, 1n, 1)], 4, 3n);
+  expect(harness.takeResponses()).toEqual(['outcome']);
 });
 
 test('R12: a follower’s read waits until it has applied what was committed when the round began', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2).barrier();
-  const context = lone.last('roundRequest')?.context ?? 0;
-  lone.hear({ type: 'roundReply', from: 2n, to: 1n, term: 2, boot: 1, context, index: 3 });
-  expect(lone.said()).toEqual([]);
-  lone.follow(2, [commandEntry(3, 2, grant, 3n, 1)], 3);
-  expect(lone.said()).toEqual(['reached']);
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2).barrier();
+  const context = harness.last('roundRequest')?.context ?? 0;
+  harness.receive({ type: 'roundReply', from: 2n, to: 1n, term: 2, boot: 1, context, index: 3 });
+  expect(harness.takeResponses()).toEqual([]);
+  harness.follow(2, [commandEntry(3, 2, grant, 3n, 1)], 3);
+  expect(harness.takeResponses()).toEqual(['reached']);
 });
 
-test('D1: an append with an entry that could not be applied is passed over, as if lost', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
+test('D1: an append with an invalid command is dropped', () => {
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2);
   const bad: Entry = { index: 3, term: 2, kind: 'commands', payload: Uint8Array.of(1, 0, 0, 0, 1, 0xc1) };
-  lone.follow(2, [bad], 3);
-  expect(lone.node.raft.lastIndex).toBe(2);
-  lone.follow(2, [commandEntry(3, 2, grant, 3n, 1)], 3);
-  expect(lone.node.machine.lessor.count).toBe(1);
+  harness.follow(2, [bad], 3);
+  expect(harness.node.raft.lastIndex).toBe(2);
+  harness.follow(2, [commandEntry(3, 2, grant, 3n, 1)], 3);
+  expect(harness.node.machine.lessor.count).toBe(1);
 });
 
-test('S1: nothing is applied before it is on our own disk, whoever else has it', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
-  lone.syncing = false;
-  lone.follow(2, [commandEntry(3, 2, grant, 3n, 1)], 3);
-  expect(lone.node.machine.appliedIndex).toBe(2);
-  lone.sync().turn();
-  expect(lone.node.machine.appliedIndex).toBe(3);
+test('S1: a committed entry is not applied until it is durable locally', () => {
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2);
+  harness.autoSync = false;
+  harness.follow(2, [commandEntry(3, 2, grant, 3n, 1)], 3);
+  expect(harness.node.machine.appliedIndex).toBe(2);
+  harness.sync().turn();
+  expect(harness.node.machine.appliedIndex).toBe(3);
 });
 
 test('L4: a lease that falls due between two ticks wakes its primary at its deadline', () => {
-  const lone = new LoneNode().lead().ack();
-  lone.nowMs += 7;
-  lone.propose({ ...grant, ttlMs: 500 }).ack();
-  const dueMs = lone.nowMs + 501;
-  while (lone.nowMs + 20 < dueMs) lone.tick().ack();
-  lone.alarms.length = 0;
-  lone.turn();
-  expect(lone.alarms).toEqual([dueMs - lone.nowMs]);
-  expect(dueMs - lone.nowMs).toBeLessThan(20);
-  lone.sent.length = 0;
-  lone.nowMs = dueMs - 1;
-  expect(lone.turn().last('append')).toBeUndefined();
-  lone.nowMs = dueMs;
-  expect(lone.turn().last('append')?.entries).toHaveLength(1);
-  expect(lone.ack().node.machine.lessor.count).toBe(0);
+  const harness = new NodeHarness().lead().ack();
+  harness.nowMs += 7;
+  harness.propose({ ...grant, ttlMs: 500 }).ack();
+  const dueMs = harness.nowMs + 501;
+  while (harness.nowMs + 20 < dueMs) harness.tick().ack();
+  harness.wakeDelays.length = 0;
+  harness.turn();
+  expect(harness.wakeDelays).toEqual([dueMs - harness.nowMs]);
+  expect(dueMs - harness.nowMs).toBeLessThan(20);
+  harness.sent.length = 0;
+  harness.nowMs = dueMs - 1;
+  expect(harness.turn().last('append')).toBeUndefined();
+  harness.nowMs = dueMs;
+  expect(harness.turn().last('append')?.entries).toHaveLength(1);
+  expect(harness.ack().node.machine.lessor.count).toBe(0);
 });
 
-test('L14: of many leases due at once a turn ends some thousands, in entries of a thousand, and the rest follow at once', () => {
-  const lone = new LoneNode().lead().ack();
+test('L14: a mass expiry is split into entries of a thousand leases and applied over consecutive turns', () => {
+  const harness = new NodeHarness().lead().ack();
   const count = 6_500;
   for (let id = 1n; id <= count; id++) {
     const command: Command = { type: 'grant', id, ttlMs: 500 };
-    lone.node.enqueue({ type: 'propose', command, timeoutMs: 5_000, reply: () => undefined });
+    harness.node.enqueue({ type: 'propose', command, timeoutMs: 5_000, reply: () => undefined });
   }
-  lone.turn().ack();
-  expect(lone.node.machine.lessor.count).toBe(count);
-  // What is left of them is recorded from halfway on, and must be applied before they may end.
-  for (let i = 0; i < 30 && lone.tick().node.status().duties.expiresInFlight === 0; i++) lone.ack();
-  const expires = lone.last('append')?.entries ?? [];
-  expect(expires.map(({ payload }) => payload.length < 2 * dutyEntryBytesMax)).toEqual(Array(7).fill(true));
-  const { term, lastIndex: match } = lone.node.raft;
+  harness.turn().ack();
+  expect(harness.node.machine.lessor.count).toBe(count);
+  // The leases are checkpointed at half their TTL, and cannot expire until that is applied.
+  for (let i = 0; i < 30 && harness.tick().node.status().primary.expiresInFlight === 0; i++) harness.ack();
+  const expires = harness.last('append')?.entries ?? [];
+  expect(expires.map(({ payload }) => payload.length < 2 * leaderEntryBytesMax)).toEqual(Array(7).fill(true));
+  const { term, lastIndex: match } = harness.node.raft;
   const reply = { type: 'appendReply', from: 2n, to: 1n, term, accepted: true, match, round: 0 } as const;
-  lone.node.enqueue({ type: 'message', message: { ...reply, hintIndex: 0, hintTerm: 0, needsSnapshot: false } });
+  harness.node.enqueue({ type: 'message', message: { ...reply, hintIndex: 0, hintTerm: 0, needsSnapshot: false } });
   const left = [count];
   while (left.at(-1) !== 0 && left.length < 20) {
-    lone.node.turn(lone.nowMs);
-    left.push(lone.node.machine.lessor.count);
+    harness.node.turn(harness.nowMs);
+    left.push(harness.node.machine.lessor.count);
   }
   const gone = left.slice(1).map((now, i) => (left[i] as number) - now);
   expect(Math.max(...gone)).toBeLessThanOrEqual(5_000);
@@ -192,94 +196,98 @@ test('L14: of many leases due at once a turn ends some thousands, in entries of 
 test('L4: with more slots to move in the wheel than one turn does, turns follow each other without a tick', {
   tags: ['slow'],
 }, () => {
-  const lone = new LoneNode().lead().ack();
+  const harness = new NodeHarness().lead().ack();
   const count = 2 * leaseMovesPerTurnMax + 1;
   for (let id = 1n; id <= count; id++) {
     const command: Command = { type: 'grant', id, ttlMs: 500 };
-    lone.node.enqueue({ type: 'propose', command, timeoutMs: 5_000, reply: () => undefined });
+    harness.node.enqueue({ type: 'propose', command, timeoutMs: 5_000, reply: () => undefined });
   }
-  lone.turn().ack();
-  while (lone.node.machine.lessor.count < count) lone.turn().ack();
-  // What is left of them is recorded from halfway on, and must be applied before they may end.
-  for (let i = 0; i < 30 && lone.tick().node.status().duties.expiresInFlight === 0; i++) lone.ack();
-  expect(lone.node.status().duties.backlog).toBe(count);
+  harness.turn().ack();
+  while (harness.node.machine.lessor.count < count) harness.turn().ack();
+  // The leases are checkpointed at half their TTL, and cannot expire until that is applied.
+  for (let i = 0; i < 30 && harness.tick().node.status().primary.expiresInFlight === 0; i++) harness.ack();
+  expect(harness.node.status().primary.backlog).toBe(count);
 });
 
-test('R11: an installed snapshot leaves what was aimed unknown, what is held alive, and lets watchers read on in it', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2).propose(grant);
+test('R11: after a snapshot, sent commands are unknown, watchers continue and new commands succeed', () => {
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2).propose(grant);
   let wakes = 0;
   const key = Buffer.from('k');
   const spec = { key, rangeEnd: new Uint8Array(0), startRevision: 0, noPut: false, noDelete: false, prevKv: false };
-  const watcher = lone.node.hub.watch(spec, () => wakes++);
+  const watcher = harness.node.watchHub.watch(spec, () => wakes++);
   if (!(watcher instanceof Watcher)) throw new Error('refused');
 
-  const ahead = new Machine();
-  for (const entry of restored(3).entries) ahead.apply(entry);
+  const ahead = new StateMachine();
+  for (const entry of initialState(3).entries) ahead.apply(entry);
   const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
   const put: Command = { type: 'put', key, value: key, lease: 0n, ...flags };
   for (const entry of [empty(2, 2), commandEntry(3, 2, grant, 3n, 1), commandEntry(4, 2, put, 3n, 2)])
     ahead.apply(entry);
-  const image = new ImageDouble();
-  image.write(ahead.takeImageBatch() as ImageBatch);
+  const backend = new FakeBackend();
+  backend.write(ahead.takeBackendBatch() as BackendBatch);
   const meta = { index: 4, term: 2, configuration: voters(3) };
-  lone.node.enqueue({ type: 'snapshotStaged', head: { from: 2n, to: 1n, term: 2, meta }, records: image.records() });
-  lone.turn();
+  harness.node.enqueue({
+    type: 'snapshotStaged',
+    header: { from: 2n, to: 1n, term: 2, meta },
+    records: backend.records(),
+  });
+  harness.turn();
 
-  expect(lone.node.machine.digest()).toBe(ahead.digest());
-  expect(lone.said()).toEqual(['unknown']);
+  expect(harness.node.machine.digest()).toBe(ahead.digest());
+  expect(harness.takeResponses()).toEqual(['unknown']);
   expect(wakes).toBe(1);
-  expect(lone.node.hub.pull(watcher, 1e6)).toMatchObject({ revision: 2, events: [{ type: 'put' }] });
-  lone.propose(revoke).follow(2, [commandEntry(5, 2, revoke, 1n, 2)], 5);
-  expect(lone.said()).toEqual(['outcome']);
-  expect(lone.node.machine.lessor.count).toBe(0);
+  expect(harness.node.watchHub.pull(watcher, 1e6)).toMatchObject({ revision: 2, events: [{ type: 'put' }] });
+  harness.propose(revoke).follow(2, [commandEntry(5, 2, revoke, 1n, 2)], 5);
+  expect(harness.takeResponses()).toEqual(['outcome']);
+  expect(harness.node.machine.lessor.count).toBe(0);
 });
 
-test('R11: an image that has arrived becomes a state a slice a turn, and what comes meanwhile is answered', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
-  const { ahead, head, records } = imageAhead(4 * snapshotStepsPerTurnMax, 1);
-  lone.node.enqueue({ type: 'snapshotStaged', head, records });
+test('R11: a snapshot is loaded over several turns, in which heartbeats are still acknowledged', () => {
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2);
+  const { ahead, header, records } = snapshotAhead(4 * snapshotStepsPerTurnMax, 1);
+  harness.node.enqueue({ type: 'snapshotStaged', header, records });
   let turns = 0;
-  for (; lone.node.machine.keyCount === 0 && turns < 100; turns++) {
-    lone.sent.length = 0;
+  for (; harness.node.machine.keyCount === 0 && turns < 100; turns++) {
+    harness.sent.length = 0;
     const message = { type: 'heartbeat', from: 2n, to: 1n, term: 2, commit: 2, round: turns + 1 } as const;
-    lone.node.enqueue({ type: 'message', message });
-    lone.node.turn(lone.nowMs);
-    expect(lone.sent).toContainEqual(expect.objectContaining({ type: 'heartbeatReply', round: turns + 1 }));
+    harness.node.enqueue({ type: 'message', message });
+    harness.node.turn(harness.nowMs);
+    expect(harness.sent).toContainEqual(expect.objectContaining({ type: 'heartbeatReply', round: turns + 1 }));
   }
   expect(turns).toBeGreaterThan(4);
-  expect(lone.node.machine.digest()).toBe(ahead.digest());
+  expect(harness.node.machine.digest()).toBe(ahead.digest());
 });
 
-test('a long turn loads less of an image, but never just one record', () => {
-  const takenBy = (isLong: boolean): number => {
-    const { head, records } = imageAhead(2 * snapshotStepsPerTurnMax, 1);
+test('a long turn loads only the minimum number of snapshot records', () => {
+  const recordsLoaded = (isLong: boolean): number => {
+    const { header, records } = snapshotAhead(2 * snapshotStepsPerTurnMax, 1);
     const left = records.values();
-    const installer = new Installer(new LoneNode().node.raft, { turnIsLong: () => isLong } as Ports, 1);
-    installer.staged(head, left);
+    const installer = new SnapshotInstaller(new NodeHarness().node.raft, { turnIsLong: () => isLong } as Ports, 1);
+    installer.beginLoad(header, left);
     installer.proceed(false);
     return records.length - [...left].length;
   };
-  expect([takenBy(false), takenBy(true)]).toEqual([snapshotStepsPerTurnMax, 64]);
+  expect([recordsLoaded(false), recordsLoaded(true)]).toEqual([snapshotStepsPerTurnMax, 64]);
 });
 
-/** The image of a member that is ahead by so many puts, and its head. */
-function imageAhead(keys: number, valueBytes: number) {
-  const ahead = new Machine();
-  for (const entry of [...restored(3).entries, empty(2, 2)]) ahead.apply(entry);
+/** Builds the snapshot of a member that is ahead by `keys` puts. */
+function snapshotAhead(keys: number, valueBytes: number) {
+  const ahead = new StateMachine();
+  for (const entry of [...initialState(3).entries, empty(2, 2)]) ahead.apply(entry);
   const put = { type: 'put', value: Buffer.alloc(valueBytes), lease: 0n, prevKv: false } as const;
   for (let i = 0; i < keys; i++) {
     const command: Command = { ...put, key: Buffer.from(`k${i}`), ignoreValue: false, ignoreLease: false };
     ahead.apply(commandEntry(3 + i, 2, command, 3n, i));
   }
-  const image = new ImageDouble();
-  image.write(ahead.takeImageBatch() as ImageBatch);
-  const head = { from: 2n, to: 1n, term: 2, meta: { index: 2 + keys, term: 2, configuration: voters(3) } };
-  return { ahead, head, records: [...image.records()] };
+  const backend = new FakeBackend();
+  backend.write(ahead.takeBackendBatch() as BackendBatch);
+  const header = { from: 2n, to: 1n, term: 2, meta: { index: 2 + keys, term: 2, configuration: voters(3) } };
+  return { ahead, header, records: [...backend.records()] };
 }
 
-test('R11: large records of an image count by their size in a turn’s slice', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
-  const { head, records } = imageAhead(20, 100_000);
+test('R11: large snapshot records count by their size towards the limit of a turn', () => {
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2);
+  const { header, records } = snapshotAhead(20, 100_000);
   let taken = 0;
   const counted = function* () {
     for (const record of records) {
@@ -287,123 +295,123 @@ test('R11: large records of an image count by their size in a turn’s slice', (
       yield record;
     }
   };
-  lone.node.enqueue({ type: 'snapshotStaged', head, records: counted() });
-  lone.node.turn(lone.nowMs);
+  harness.node.enqueue({ type: 'snapshotStaged', header, records: counted() });
+  harness.node.turn(harness.nowMs);
   expect(taken).toBeLessThan(6);
 });
 
-test('R11: a node rests while the disk reads the next records of an image, and goes on when it has', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
-  const { ahead, head, records } = imageAhead(10, 1);
+test('R11: the node is idle while it waits for snapshot records from disk', () => {
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2);
+  const { ahead, header, records } = snapshotAhead(10, 1);
   let isRead = false;
-  let looks = 0;
+  let polls = 0;
   const slowly = function* () {
     yield* records.slice(0, 5);
-    for (; !isRead && looks < 100; looks++) yield undefined;
+    for (; !isRead && polls < 100; polls++) yield undefined;
     yield* records.slice(5);
   };
-  lone.node.enqueue({ type: 'snapshotStaged', head, records: slowly() });
-  lone.turn();
-  expect([looks, lone.node.machine.keyCount]).toEqual([0, 0]);
+  harness.node.enqueue({ type: 'snapshotStaged', header, records: slowly() });
+  harness.turn();
+  expect([polls, harness.node.machine.keyCount]).toEqual([0, 0]);
   isRead = true;
-  lone.node.enqueue({ type: 'snapshotRead' });
-  lone.turn();
-  expect(lone.node.machine.digest()).toBe(ahead.digest());
+  harness.node.enqueue({ type: 'snapshotRead' });
+  harness.turn();
+  expect(harness.node.machine.digest()).toBe(ahead.digest());
 });
 
-test('S2: an image of which the disk returns only a part is discarded, with the reason, and the state stays', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
-  const { head, records } = imageAhead(10, 1);
-  lone.node.enqueue({ type: 'snapshotStaged', head, records: records.slice(0, 5) });
-  lone.turn();
-  expect(lone.discarded).toEqual([expect.stringContaining('digest of the records')]);
-  expect(lone.node.machine.appliedIndex).toBe(2);
+test('S2: an incomplete snapshot is discarded with a reason, and the state is kept', () => {
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2);
+  const { header, records } = snapshotAhead(10, 1);
+  harness.node.enqueue({ type: 'snapshotStaged', header, records: records.slice(0, 5) });
+  harness.turn();
+  expect(harness.discarded).toEqual([expect.stringContaining('digest of the records')]);
+  expect(harness.node.machine.appliedIndex).toBe(2);
 });
 
-test('R11: of two images that arrive the later one is installed, though the first was whole', () => {
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
-  const machine = new Machine();
-  for (const entry of restored(3).entries) machine.apply(entry);
+test('R11: a later snapshot supersedes one that is not yet installed', () => {
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2);
+  const machine = new StateMachine();
+  for (const entry of initialState(3).entries) machine.apply(entry);
   machine.apply(empty(2, 2));
-  const image = new ImageDouble();
+  const backend = new FakeBackend();
   for (const index of [3, 4]) {
     machine.apply(commandEntry(index, 2, { ...grant, id: BigInt(index) }, 3n, index));
-    image.write(machine.takeImageBatch() as ImageBatch);
-    const head = { from: 2n, to: 1n, term: 2, meta: { index, term: 2, configuration: voters(3) } };
-    lone.node.enqueue({ type: 'snapshotStaged', head, records: [...image.records()] });
+    backend.write(machine.takeBackendBatch() as BackendBatch);
+    const header = { from: 2n, to: 1n, term: 2, meta: { index, term: 2, configuration: voters(3) } };
+    harness.node.enqueue({ type: 'snapshotStaged', header, records: [...backend.records()] });
   }
-  lone.turn();
-  expect(lone.node.machine.appliedIndex).toBe(4);
-  expect(lone.node.machine.digest()).toBe(machine.digest());
+  harness.turn();
+  expect(harness.node.machine.appliedIndex).toBe(4);
+  expect(harness.node.machine.digest()).toBe(machine.digest());
 });
 
-test('S5: commands that wait count the values they write once more, which they do not bring', () => {
+test('S5: the limit on waiting bytes counts the values that ignoreValue writes again', () => {
   const key = Buffer.from('k');
   const flags = { lease: 0n, prevKv: false, ignoreLease: false };
   const value = Buffer.alloc(1024 * 1024);
-  const lone = onDuty()
+  const harness = promotedLeader()
     .propose({ type: 'put', key, value, ignoreValue: false, ...flags })
     .ack();
-  expect(lone.said()).toEqual(['outcome']);
+  expect(harness.takeResponses()).toEqual(['outcome']);
   const again: Command = { type: 'put', key, value: Buffer.alloc(0), ignoreValue: true, ...flags };
   const fit = waitingBytesMax / value.length;
-  for (let i = 0; i < fit; i++) lone.propose(again);
-  expect(lone.said()).toEqual([]);
-  expect(lone.propose(again).said()).toEqual(['overloaded']);
-  expect(lone.ack().said()).toEqual(Array(fit).fill('outcome'));
-  expect(lone.propose(again).said()).toEqual([]);
+  for (let i = 0; i < fit; i++) harness.propose(again);
+  expect(harness.takeResponses()).toEqual([]);
+  expect(harness.propose(again).takeResponses()).toEqual(['overloaded']);
+  expect(harness.ack().takeResponses()).toEqual(Array(fit).fill('outcome'));
+  expect(harness.propose(again).takeResponses()).toEqual([]);
 });
 
-test('W9: a compaction in the same turn ends the watchers it concerns, and no others', () => {
+test('W9: a compaction in the same turn cancels only the watchers that would miss events', () => {
   const flags = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   const put = (text: string): Command => ({ type: 'put', key: Buffer.from(text), value: Buffer.alloc(0), ...flags });
-  const lone = new LoneNode().follow(2, [empty(2, 2)], 2);
+  const harness = new NodeHarness().follow(2, [empty(2, 2)], 2);
   const woken: string[] = [];
   const watch = (text: string): Watcher => {
     const filters = { noPut: false, noDelete: false, prevKv: false };
     const spec = { key: Buffer.from(text), rangeEnd: new Uint8Array(0), startRevision: 0, ...filters };
-    const made = lone.node.hub.watch(spec, () => woken.push(text));
-    if (!(made instanceof Watcher)) throw new Error('refused');
-    return made;
+    const watcher = harness.node.watchHub.watch(spec, () => woken.push(text));
+    if (!(watcher instanceof Watcher)) throw new Error('refused');
+    return watcher;
   };
-  const [innocent, concerned, late] = [watch('other'), watch('a'), watch('b')];
+  const [unaffected, affected, late] = [watch('other'), watch('a'), watch('b')];
   const commands = [put('a'), put('c'), put('b'), { type: 'compact', revision: 4 } as const];
-  lone.follow(
+  harness.follow(
     2,
     commands.map((command, at) => commandEntry(3 + at, 2, command, 3n, at + 1)),
     6,
   );
-  expect(lone.node.machine.compactRevision).toBe(4);
+  expect(harness.node.machine.compactRevision).toBe(4);
   expect(woken).toEqual(['a', 'b']);
-  const { hub } = lone.node;
-  expect(hub.synced(innocent)).toBe(true);
-  expect(hub.pull(concerned, 1e6)).toEqual({ type: 'compacted', compacted: 4 });
-  expect(hub.pull(late, 1e6)).toMatchObject({ revision: 4, events: [{ type: 'put' }] });
-  lone.follow(2, [commandEntry(7, 2, put('other'), 3n, 9)], 7);
-  expect(hub.pull(innocent, 1e6)).toMatchObject({ revision: 5, events: [{ type: 'put' }] });
+  const { watchHub } = harness.node;
+  expect(watchHub.isSynced(unaffected)).toBe(true);
+  expect(watchHub.pull(affected, 1e6)).toEqual({ type: 'compacted', compacted: 4 });
+  expect(watchHub.pull(late, 1e6)).toMatchObject({ revision: 4, events: [{ type: 'put' }] });
+  harness.follow(2, [commandEntry(7, 2, put('other'), 3n, 9)], 7);
+  expect(watchHub.pull(unaffected, 1e6)).toMatchObject({ revision: 5, events: [{ type: 'put' }] });
 });
 
-test.each([true, false])('V6: the log behind an image goes once its stream has ended, well or not: %s', (ok) => {
-  const lone = new LoneNode({ logTrailingEntriesMax: 2 }).lead().ack();
-  const acks = (): LoneNode => lone.ack().ack(lone.node.raft.lastIndex, 3n);
-  // Long enough for the image to be due.
-  const writesImage = (): number => {
+test.each([true, false])('V6: the log after a snapshot is released when sending ends (success: %s)', (ok) => {
+  const harness = new NodeHarness({ logTrailingEntriesMax: 2 }).lead().ack();
+  const acks = (): NodeHarness => harness.ack().ack(harness.node.raft.lastIndex, 3n);
+  // Runs long enough for a backend write to be due.
+  const flushBackend = (): number => {
     for (let i = 0; i < 60; i++) acks().propose(grant).tick();
-    acks().imageWritten();
-    return lone.node.status().imageIndex;
+    acks().finishBackendWrite();
+    return harness.node.status().backendIndex;
   };
-  const first = writesImage();
-  expect(lone.node.raft.base.index).toBe(first);
-  // Nobody compares states with it: after a while its image goes out all the same.
-  for (let ms = 0; ms < lendUncomparedMs; ms += 20) acks().tick();
-  lone.ack(lone.node.raft.lastIndex, 3n, true);
-  expect(lone.streams).toEqual([3n]);
-  const second = writesImage();
+  const first = flushBackend();
+  expect(harness.node.raft.base.index).toBe(first);
+  // Without digest reports, snapshots are allowed after a timeout.
+  for (let ms = 0; ms < unverifiedSnapshotDelayMs; ms += 20) acks().tick();
+  harness.ack(harness.node.raft.lastIndex, 3n, true);
+  expect(harness.snapshotTargets).toEqual([3n]);
+  const second = flushBackend();
   expect(second).toBeGreaterThan(first);
-  expect(lone.node.raft.base.index).toBe(first);
-  lone.node.enqueue({ type: 'snapshotSent', to: 3n, index: first, ok });
-  const third = writesImage();
+  expect(harness.node.raft.base.index).toBe(first);
+  harness.node.enqueue({ type: 'snapshotSent', to: 3n, index: first, ok });
+  const third = flushBackend();
   expect(third).toBeGreaterThan(second);
-  expect(lone.node.raft.base.index).toBe(third);
-  expect(lone.streams).toEqual([3n]);
+  expect(harness.node.raft.base.index).toBe(third);
+  expect(harness.snapshotTargets).toEqual([3n]);
 });

@@ -1,29 +1,29 @@
-/** Which part of the memory the state may have. */
+/** The fraction of memory that the state may use. */
 import { totalmem } from 'node:os';
 import { expect, test } from 'vitest';
-import { countedQuota, heapFigures, holdsMore, memoryReserve } from '../../src/ops/memory.ts';
+import { effectiveQuota, fitsInMemory, heapStats, memoryReserve } from '../../src/ops/memory.ts';
 import { availableMemory, memoryLimit } from '../../src/platform/memory.ts';
 
 const mebibyte = 2 ** 20;
 
-test('the quota that counts is the lesser of the flag and most of the memory; none stays none', () => {
-  expect(countedQuota(2048 * mebibyte, 1000 * mebibyte)).toBe(600 * mebibyte);
-  expect(countedQuota(100 * mebibyte, 1000 * mebibyte)).toBe(100 * mebibyte);
-  expect(countedQuota(Number.POSITIVE_INFINITY, 1000 * mebibyte)).toBe(Number.POSITIVE_INFINITY);
+test('the effective quota is limited by memory, unless the quota is disabled', () => {
+  expect(effectiveQuota(2048 * mebibyte, 1000 * mebibyte)).toBe(600 * mebibyte);
+  expect(effectiveQuota(100 * mebibyte, 1000 * mebibyte)).toBe(100 * mebibyte);
+  expect(effectiveQuota(Number.POSITIVE_INFINITY, 1000 * mebibyte)).toBe(Number.POSITIVE_INFINITY);
 });
 
 test('a full quota and the reserve fit into the memory', () => {
   for (const limit of [256, 1024, 8192, 65_536].map((size) => size * mebibyte)) {
-    const quota = countedQuota(1e15, limit);
-    expect(holdsMore(quota, limit, limit)).toBe(true);
-    expect(holdsMore(limit - memoryReserve(limit), limit, limit)).toBe(true);
-    expect(holdsMore(limit - memoryReserve(limit) + 1, limit, limit)).toBe(false);
+    const quota = effectiveQuota(1e15, limit);
+    expect(fitsInMemory(quota, limit, limit)).toBe(true);
+    expect(fitsInMemory(limit - memoryReserve(limit), limit, limit)).toBe(true);
+    expect(fitsInMemory(limit - memoryReserve(limit) + 1, limit, limit)).toBe(false);
   }
 });
 
-test('this machine has a limit, and some of it left', () => {
+test('the memory limit and the available memory are plausible', () => {
   expect(memoryLimit()).toBeLessThanOrEqual(totalmem());
   expect(availableMemory()).toBeGreaterThan(mebibyte);
   expect(availableMemory()).toBeLessThanOrEqual(memoryLimit());
-  expect(heapFigures().usedBytes).toBeLessThan(heapFigures().limitBytes);
+  expect(heapStats().usedBytes).toBeLessThan(heapStats().limitBytes);
 });

@@ -2,7 +2,7 @@ import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { scratchDirectory } from '../disk/scratch.ts';
+import { scratchDirectory } from '../storage/scratch.ts';
 import { simulatePlatform } from './simulate.ts';
 
 const errorWith = (code: string) => Object.assign(new Error(code), { code });
@@ -14,7 +14,7 @@ function filesOn(platform: NodeJS.Platform) {
 
 test.each(['darwin', 'win32'])('on %s, a log write ends with fsync, and fails if that fails (S1)', async (platform) => {
   simulatePlatform(platform);
-  const { SegmentFiles } = await import('../../src/disk/segment-files.ts');
+  const { SegmentFiles } = await import('../../src/storage/wal/segment-files.ts');
   const calls = [];
   const files = new SegmentFiles('log', {
     write: (fd, ...args) => calls.push(`write ${fd}`) && args.at(-1)(null, 1),
@@ -31,8 +31,8 @@ test.each(['darwin', 'win32'])('on %s, a write to a version file counts only aft
   const sync = vi.spyOn(Object.getPrototypeOf(probe), 'sync').mockRejectedValue(errorWith('EIO'));
   onTestFinished(() => sync.mockRestore());
   simulatePlatform(platform);
-  const { Appender } = await import('../../src/disk/version-files/appender.ts');
-  const appender = new Appender({ directory, syncNames: async () => {} }, () => 1, Buffer.from('key'));
+  const { Appender } = await import('../../src/storage/backend/version-files/appender.ts');
+  const appender = new Appender({ directory, syncDirectory: async () => {} }, () => 1, Buffer.from('key'));
   await expect(appender.write({ recordBytes: 4, take: () => Buffer.alloc(4) })).rejects.toThrow('EIO');
   await appender.close();
   expect(appender.file.length).toBe(0);

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { scratchDirectory } from '../disk/scratch.ts';
+import { scratchDirectory } from '../storage/scratch.ts';
 import { simulatePlatform } from './simulate.ts';
 
 const totalBytes = 16 * 2 ** 30;
@@ -12,11 +12,11 @@ vi.mock('node:os', async (original) => ({
   freemem: () => freeBytes,
 }));
 
-test.each(['darwin', 'win32'])('on %s, little free memory does not refuse growth', async (platform) => {
+test.each(['darwin', 'win32'])('on %s, little free memory does not reject growth', async (platform) => {
   simulatePlatform(platform);
-  const { holdsMore } = await import('../../src/ops/memory.ts');
-  expect(holdsMore(2 * 2 ** 30)).toBe(true);
-  expect(holdsMore(totalBytes)).toBe(false);
+  const { fitsInMemory } = await import('../../src/ops/memory.ts');
+  expect(fitsInMemory(2 * 2 ** 30)).toBe(true);
+  expect(fitsInMemory(totalBytes)).toBe(false);
 });
 
 const v2 = '0::/slice/unit\n';

@@ -7,23 +7,23 @@ import {
   walWriteBytesMax,
 } from '../../src/base/limits.ts';
 import type { Append } from '../../src/raft/message.ts';
-import { entry, LoneMember, restored } from './lone-member.ts';
+import { entry, initialState, RaftHarness } from './support/harness.ts';
 
-function leader(count = 3): LoneMember {
-  const member = new LoneMember(restored(count));
+function leader(count = 3): RaftHarness {
+  const member = new RaftHarness(initialState(count));
   const peers = Array.from({ length: count - 1 }, (_, i) => BigInt(i + 2));
   member.lead(peers);
   for (const peer of peers) member.ack(peer, 2);
   return member;
 }
-const propose = (member: LoneMember, bytes: number | string = 1) =>
+const propose = (member: RaftHarness, bytes: number | string = 1) =>
   member.raft.propose('commands', typeof bytes === 'string' ? Buffer.from(bytes) : Buffer.alloc(bytes));
-const appendsTo = (member: LoneMember, to: bigint): Append[] =>
+const appendsTo = (member: RaftHarness, to: bigint): Append[] =>
   member.sent.filter((message): message is Append => message.type === 'append' && message.to === to);
 
 describe('leader', () => {
   test('R8: nothing of an older term is committed before the empty entry of the own term (M05)', () => {
-    const member = new LoneMember(restored(3, [entry(2, 1), entry(3, 1)]));
+    const member = new RaftHarness(initialState(3, [entry(2, 1), entry(3, 1)]));
     member.lead([2n, 3n]);
     member.ack(2n, 3);
     member.ack(3n, 3);
@@ -37,9 +37,9 @@ describe('leader', () => {
     ]);
   });
 
-  test('R7: it counts itself only from its own sync on, but sends before it (M09)', () => {
+  test('R7: the leader sends before its own sync, but counts itself only after it (M09)', () => {
     const member = leader();
-    member.syncing = false;
+    member.autoSync = false;
     propose(member);
     expect(member.turn().map(({ type }) => type)).toEqual(['append', 'append']);
     member.ack(2n, 3);
@@ -58,9 +58,9 @@ describe('leader', () => {
     expect(member.writes.length - writes).toBe(1);
   });
 
-  test('appends and writes are cut at their bytes', () => {
+  test('appends and writes are split at their byte limits', () => {
     const member = leader();
-    member.syncing = false;
+    member.autoSync = false;
     const count = walWriteBytesMax / appendBytesMax + 2;
     for (let i = 0; i < count; i++) propose(member, appendBytesMax);
     member.turn();
@@ -71,28 +71,28 @@ describe('leader', () => {
     expect(member.writes.at(-1)?.entries).toHaveLength(2);
   });
 
-  test('a large entry that was lost is sent again once, however often the probe before it is', () => {
+  test('a lost large entry is resent once, however often the probe is repeated', () => {
     const member = leader();
     propose(member, 2 * appendBytesMax + 1);
     member.turn();
-    member.raft.linkLost(2n);
+    member.raft.reportUnreachable(2n);
     const before = appendsTo(member, 2n).length;
     member.turn();
     for (let i = 0; i < 4; i++) {
       member.tick(2);
-      member.beat(2n);
+      member.ackHeartbeat(2n);
     }
     const probes = appendsTo(member, 2n).slice(before);
     expect(probes.length).toBeGreaterThan(2);
     expect(probes.every(({ entries }) => entries.length === 0)).toBe(true);
     member.ack(2n, 2);
     member.tick(2);
-    member.beat(2n);
+    member.ackHeartbeat(2n);
     const sent = appendsTo(member, 2n).slice(before + probes.length);
     expect(sent.map(({ entries }) => entries.length)).toEqual([1, 0]);
   });
 
-  test('the window closes at its limit and opens with an answer', () => {
+  test('the window closes at its limit and reopens with an acknowledgement', () => {
     const member = leader();
     const before = appendsTo(member, 2n).length;
     for (let i = 0; i < appendsInFlightMax + 5; i++) {
@@ -104,25 +104,25 @@ describe('leader', () => {
     expect(sent).toHaveLength(1);
   });
 
-  test('a full window whose answers were lost goes on after a heartbeat', () => {
+  test('a full window whose acknowledgements were lost recovers after a heartbeat', () => {
     const member = leader();
     for (let i = 0; i < appendsInFlightMax + 5; i++) {
       propose(member);
       member.turn();
     }
     const last = appendsInFlightMax + 2;
-    expect(member.beat(2n)).toEqual([]);
+    expect(member.ackHeartbeat(2n)).toEqual([]);
     member.tick();
-    expect(member.beat(2n)).toMatchObject([{ type: 'append', prevIndex: last, entries: [] }]);
+    expect(member.ackHeartbeat(2n)).toMatchObject([{ type: 'append', prevIndex: last, entries: [] }]);
     member.ack(2n, last);
     expect(appendsTo(member, 2n).at(-1)?.entries.at(-1)?.index).toBe(last + 5);
   });
 
-  test('a rejection leads back to where the logs meet, by term', () => {
-    const member = new LoneMember(restored(3, [entry(2, 1), entry(3, 4), entry(4, 4), entry(5, 6)]));
+  test('a rejection backs up by term to where the logs match', () => {
+    const member = new RaftHarness(initialState(3, [entry(2, 1), entry(3, 4), entry(4, 4), entry(5, 6)]));
     const term = member.lead([2n, 3n]);
-    const refuse = (match: number, hintIndex: number, hintTerm: number) =>
-      member.hear({
+    const reject = (match: number, hintIndex: number, hintTerm: number) =>
+      member.receive({
         type: 'appendReply',
         from: 2n,
         to: 1n,
@@ -134,79 +134,79 @@ describe('leader', () => {
         needsSnapshot: false,
         round: 0,
       });
-    expect(refuse(5, 5, 3)).toMatchObject([{ type: 'append', prevIndex: 2, prevTerm: 1 }]);
-    expect(refuse(5, 1, 1)).toEqual([]);
-    expect(refuse(2, 1, 1)).toMatchObject([{ type: 'append', prevIndex: 1, prevTerm: 1 }]);
+    expect(reject(5, 5, 3)).toMatchObject([{ type: 'append', prevIndex: 2, prevTerm: 1 }]);
+    expect(reject(5, 1, 1)).toEqual([]);
+    expect(reject(2, 1, 1)).toMatchObject([{ type: 'append', prevIndex: 1, prevTerm: 1 }]);
   });
 
-  test('an answer beyond our log is refused', () => {
+  test('an acknowledgement beyond the log is dropped', () => {
     const member = leader();
     member.ack(2n, 99);
-    expect(member.raft.describe()).toMatchObject({ refusedMessages: 1, commit: 2 });
+    expect(member.raft.status()).toMatchObject({ invalidMessages: 1, commit: 2 });
   });
 
-  test('a follower behind the base gets a snapshot, named once until its stream ends', () => {
+  test('a snapshot is requested once per attempt for a follower behind the base', () => {
     const member = leader();
     for (let i = 0; i < 5; i++) propose(member);
     member.turn();
     member.ack(2n, 7);
     member.raft.compact(6);
     expect(member.raft.base).toEqual({ index: 6, term: 2 });
-    member.raft.linkLost(3n);
+    member.raft.reportUnreachable(3n);
     member.turn();
     expect(member.last?.snapshotsWanted).toEqual([3n]);
     member.tick(3);
     expect(member.last?.snapshotsWanted).toEqual([]);
     expect(member.lastTo(3n, 'heartbeat')?.commit).toBe(2);
-    member.raft.snapshotSent(3n, 6, false);
-    member.beat(2n);
+    member.raft.reportSnapshot(3n, 6, false);
+    member.ackHeartbeat(2n);
     member.tick(2);
     expect(member.last?.snapshotsWanted).toEqual([3n]);
-    member.raft.snapshotSent(3n, 6, true);
+    member.raft.reportSnapshot(3n, 6, true);
     member.turn();
     expect(member.ack(3n, 6)).toMatchObject([{ type: 'append', prevIndex: 6, entries: [{ index: 7 }] }]);
   });
 
-  test('check-quorum: an election timeout without a quorum, and it leads no more', () => {
+  test('CheckQuorum: the leader steps down after an election timeout without a quorum', () => {
     const member = leader(5);
     for (let i = 0; i < 40; i++) {
-      member.beat(2n);
-      member.beat(3n);
+      member.ackHeartbeat(2n);
+      member.ackHeartbeat(3n);
       member.tick();
     }
     expect(member.raft.role).toBe('leader');
     for (let i = 0; i < 10; i++) {
       expect(member.raft.role).toBe('leader');
-      member.beat(2n);
+      member.ackHeartbeat(2n);
       member.tick();
     }
     expect([member.raft.role, member.raft.leader, member.raft.term]).toEqual(['follower', 0n, 2]);
     expect(propose(member)).toEqual({ type: 'notLeader', leader: 0n });
   });
 
-  test('busy: too much uncommitted', () => {
+  test('proposals are rejected while too many bytes are uncommitted', () => {
     const member = leader();
-    member.syncing = false;
-    let taken = 0;
-    while (propose(member, appendBytesMax).type === 'accepted') taken++;
-    expect(taken).toBe(uncommittedBytesMax / appendBytesMax);
+    member.autoSync = false;
+    let accepted = 0;
+    while (propose(member, appendBytesMax).type === 'accepted') accepted++;
+    expect(accepted).toBe(uncommittedBytesMax / appendBytesMax);
     expect(propose(member)).toEqual({ type: 'busy' });
     member.turn();
     member.ack(2n, 3);
     member.ack(3n, 3);
     expect(propose(member, appendBytesMax).type).toBe('accepted');
-    expect(member.raft.describe().uncommittedBytes).toBe(uncommittedBytesMax);
+    expect(member.raft.status().uncommittedBytes).toBe(uncommittedBytesMax);
   });
 
-  test('busy: a disk stuck for an election timeout; then it hands over', () => {
+  test('a leader whose disk is stuck for an election timeout rejects proposals and transfers leadership', () => {
     const member = leader();
-    member.syncing = false;
+    member.autoSync = false;
     propose(member);
     member.turn();
     member.ack(3n, 3);
     for (let i = 0; i < 10; i++) {
-      member.beat(2n);
-      member.beat(3n);
+      member.ackHeartbeat(2n);
+      member.ackHeartbeat(3n);
       member.tick();
     }
     expect(propose(member).type).toBe('accepted');
@@ -217,24 +217,24 @@ describe('leader', () => {
     expect(member.lastTo(3n, 'timeoutNow')?.term).toBe(2);
   });
 
-  test('a large entry may be on its way to the disk for longer', () => {
+  test('the write of a large entry is allowed more time', () => {
     const member = leader();
-    member.syncing = false;
+    member.autoSync = false;
     propose(member, 2 * walSegmentBytes);
     member.turn();
     const busyAfter = Array.from({ length: 50 }, () => {
-      member.beat(2n);
-      member.beat(3n);
+      member.ackHeartbeat(2n);
+      member.ackHeartbeat(3n);
       member.tick();
       return propose(member).type;
     }).indexOf('busy');
     expect(busyAfter).toBe(40);
   });
 
-  test('a learner is fed but counts for nothing', () => {
+  test('a learner receives entries but does not count towards the quorum', () => {
     const configuration = { voters: [1n, 2n, 3n], learners: [4n] };
     const base = { index: 1, term: 1 };
-    const member = new LoneMember(restored(3, [], { configuration, base, entries: [] }));
+    const member = new RaftHarness(initialState(3, [], { configuration, base, entries: [] }));
     member.lead([2n, 3n]);
     expect(member.lastTo(4n, 'append')?.entries).toHaveLength(1);
     member.ack(4n, 2);

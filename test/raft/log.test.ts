@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { RaftLog } from '../../src/raft/log.ts';
-import { entry } from './lone-member.ts';
+import { entry } from './support/harness.ts';
 
 function logOf(...terms: number[]): RaftLog {
   const log = new RaftLog({ index: 0, term: 0 }, []);
@@ -10,33 +10,33 @@ function logOf(...terms: number[]): RaftLog {
 }
 
 describe('RaftLog', () => {
-  test('what is cut off while a write is under way is not persisted by it', () => {
+  test('a write in flight does not mark truncated entries as persisted', () => {
     const log = logOf(1, 1, 1);
     expect(log.takeUnwritten(1e6)).toHaveLength(3);
-    log.cutFrom(2);
+    log.truncateFrom(2);
     log.append([entry(2, 2)]);
-    log.writeDone();
+    log.finishWrite();
     expect(log.persisted).toBe(1);
     expect(log.takeUnwritten(1e6)).toEqual([entry(2, 2)]);
-    log.writeDone();
+    log.finishWrite();
     expect(log.persisted).toBe(2);
   });
 
-  test('an entry cut off and put back during a write is written again before it counts', () => {
+  test('an entry that is truncated and appended again during a write must be rewritten', () => {
     const log = logOf(1, 1);
     log.takeUnwritten(1e6);
-    log.cutFrom(2);
+    log.truncateFrom(2);
     log.append([entry(2, 1)]);
-    log.writeDone();
+    log.finishWrite();
     expect(log.persisted).toBe(1);
     expect(log.takeUnwritten(1e6)).toHaveLength(1);
   });
 
-  test('a persisted suffix that is cut off is persisted no more', () => {
+  test('truncation lowers the written and persisted indexes', () => {
     const log = logOf(1, 1, 1);
     log.takeUnwritten(1e6);
-    log.writeDone();
-    log.cutFrom(2);
+    log.finishWrite();
+    log.truncateFrom(2);
     expect([log.written, log.persisted, log.lastIndex]).toEqual([1, 1, 1]);
   });
 
@@ -48,7 +48,7 @@ describe('RaftLog', () => {
     expect(log.isUpToDate(9, 1)).toBe(false);
   });
 
-  test('lastAtMost is the last index, at most `index`, whose term is at most `term`', () => {
+  test('findConflictByTerm returns the last index up to `index` whose term is at most `term`', () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 1, max: 6 }), { maxLength: 20 }),
@@ -59,13 +59,13 @@ describe('RaftLog', () => {
           const log = logOf(...terms);
           let expected = Math.min(index, terms.length);
           while (expected > 0 && (terms[expected - 1] as number) > term) expected--;
-          expect(log.lastAtMost(index, term)).toBe(expected);
+          expect(log.findConflictByTerm(index, term)).toBe(expected);
         },
       ),
     );
   });
 
-  test('slices keep to their bytes, but give at least one entry', () => {
+  test('a slice respects its byte limit but contains at least one entry', () => {
     const log = new RaftLog({ index: 0, term: 0 }, []);
     log.append([1, 2, 3].map((index) => entry(index, 1, 'x'.repeat(10))));
     expect(log.slice(1, 3, 5)).toHaveLength(1);
@@ -74,26 +74,26 @@ describe('RaftLog', () => {
     expect(log.slice(4, 3, 1000)).toHaveLength(0);
   });
 
-  test('compaction keeps the term at the base and refuses what is not on disk', () => {
+  test('compaction keeps the term of the base and requires durable entries', () => {
     const log = logOf(1, 1, 2);
     expect(() => log.compact({ index: 2, term: 1 })).toThrow('not on disk');
     log.takeUnwritten(1e6);
-    log.writeDone();
+    log.finishWrite();
     log.compact({ index: 2, term: 1 });
     expect([log.base, log.term(1), log.term(2), log.term(3)]).toEqual([{ index: 2, term: 1 }, undefined, 1, 2]);
-    expect(log.lastAtMost(1, 9)).toBe(1);
+    expect(log.findConflictByTerm(1, 9)).toBe(1);
   });
 
-  test('an install keeps a suffix only behind the same entry', () => {
+  test('restore keeps the suffix only if the entry at the new base matches', () => {
     const same = logOf(1, 1, 2);
-    same.install({ index: 2, term: 1 });
+    same.restore({ index: 2, term: 1 });
     expect([same.lastIndex, same.persisted]).toEqual([3, 3]);
     const other = logOf(1, 1, 2);
-    other.install({ index: 2, term: 2 });
+    other.restore({ index: 2, term: 2 });
     expect([other.lastIndex, other.lastTerm, other.persisted]).toEqual([2, 2, 2]);
   });
 
-  test('bytes behind an index', () => {
+  test('indexBeforeBytes respects both the byte and the entry limit', () => {
     const log = new RaftLog({ index: 0, term: 0 }, []);
     log.append([1, 2, 3].map((index) => entry(index, 1, 'x'.repeat(10))));
     expect([

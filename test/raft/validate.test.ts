@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { peerJoinedBytesMax } from '../../src/base/limits.ts';
-import type { Append, Message, SnapshotHead } from '../../src/raft/message.ts';
-import { validateMessage, validateSnapshotHead } from '../../src/raft/validate.ts';
-import type { Entry } from '../../src/store/entry.ts';
-import { entry, LoneMember, membership, restored, voters } from './lone-member.ts';
+import { peerReassembledBytesMax } from '../../src/base/limits.ts';
+import type { Append, Message, SnapshotHeader } from '../../src/raft/message.ts';
+import { validateMessage, validateSnapshotHeader } from '../../src/raft/validate.ts';
+import type { Entry } from '../../src/storage/format/entry.ts';
+import { entry, initialState, membership, RaftHarness, voters } from './support/harness.ts';
 
-const append = (over: Partial<Append> = {}): Append => ({
+const append = (overrides: Partial<Append> = {}): Append => ({
   type: 'append',
   from: 2n,
   to: 1n,
@@ -16,14 +16,14 @@ const append = (over: Partial<Append> = {}): Append => ({
   entries: [entry(4, 3), entry(5, 5)],
   commit: 4,
   round: 1,
-  ...over,
+  ...overrides,
 });
 const check = (message: Message) => validateMessage(message, 1n);
 
 describe('validate', () => {
-  test('sound messages pass', () => {
+  test('valid messages are accepted', () => {
     const envelope = { from: 2n, to: 1n, term: 5 };
-    const sound: Message[] = [
+    const valid: Message[] = [
       append(),
       append({
         prevIndex: 0,
@@ -37,14 +37,14 @@ describe('validate', () => {
       { ...envelope, type: 'heartbeat', commit: 0, round: 0 },
       { ...envelope, type: 'roundReply', boot: 1, context: 2 ** 51, index: 3 },
     ];
-    for (const message of sound) expect(check(message)).toBeUndefined();
+    for (const message of valid) expect(check(message)).toBeUndefined();
   });
 
   test('a sender outside our configuration passes, as it may know a newer one', () => {
     expect(check(append({ from: 9n }))).toBeUndefined();
   });
 
-  test('impossible appends are refused', () => {
+  test('invalid appends are rejected', () => {
     const bad: Partial<Append>[] = [
       { from: 1n },
       { from: 0n },
@@ -65,30 +65,34 @@ describe('validate', () => {
       { entries: [entry(4, 6)] },
       { entries: [{ ...entry(4, 3), kind: 'empty' }] },
       { entries: [{ ...entry(4, 3), kind: 'configuration' }] },
-      { entries: [{ ...entry(4, 3), payload: Buffer.alloc(peerJoinedBytesMax + 1) }] },
+      { entries: [{ ...entry(4, 3), payload: Buffer.alloc(peerReassembledBytesMax + 1) }] },
     ];
-    bad.forEach((over, i) => {
-      expect(check(append(over)), `${i}: ${Object.keys(over)}`).toBeTypeOf('string');
+    bad.forEach((overrides, i) => {
+      expect(check(append(overrides)), `${i}: ${Object.keys(overrides)}`).toBeTypeOf('string');
     });
   });
 
-  test('impossible snapshots are refused', () => {
-    const head: SnapshotHead = { from: 2n, to: 1n, term: 5, meta: { index: 4, term: 3, configuration: voters(3) } };
-    const refused = (over: Partial<SnapshotHead>) => validateSnapshotHead({ ...head, ...over }, 1n);
-    expect(refused({})).toBeUndefined();
-    expect(refused({ from: 1n })).toBeTypeOf('string');
-    expect(refused({ meta: { ...head.meta, index: 0 } })).toBeTypeOf('string');
-    expect(refused({ meta: { ...head.meta, term: 6 } })).toBeTypeOf('string');
-    expect(refused({ meta: { ...head.meta, configuration: { voters: [2n, 1n], learners: [] } } })).toBeTypeOf('string');
-    expect(refused({ meta: { ...head.meta, configuration: { voters: [1n], learners: [1n] } } })).toBeTypeOf('string');
+  test('invalid snapshot headers are rejected', () => {
+    const header: SnapshotHeader = { from: 2n, to: 1n, term: 5, meta: { index: 4, term: 3, configuration: voters(3) } };
+    const validate = (overrides: Partial<SnapshotHeader>) => validateSnapshotHeader({ ...header, ...overrides }, 1n);
+    expect(validate({})).toBeUndefined();
+    expect(validate({ from: 1n })).toBeTypeOf('string');
+    expect(validate({ meta: { ...header.meta, index: 0 } })).toBeTypeOf('string');
+    expect(validate({ meta: { ...header.meta, term: 6 } })).toBeTypeOf('string');
+    expect(validate({ meta: { ...header.meta, configuration: { voters: [2n, 1n], learners: [] } } })).toBeTypeOf(
+      'string',
+    );
+    expect(validate({ meta: { ...header.meta, configuration: { voters: [1n], learners: [1n] } } })).toBeTypeOf(
+      'string',
+    );
   });
 
-  test('whatever a peer sends, a member neither throws nor gives up what is committed', () => {
+  test('no peer input makes a member throw or lose committed entries', () => {
     const small = fc.oneof(
       fc.integer({ min: 0, max: 12 }),
       fc.constantFrom(-1, 0.5, Number.NaN, 2 ** 52, 2 ** 53, Number.POSITIVE_INFINITY),
     );
-    const made: fc.Arbitrary<Entry> = fc.record({
+    const anyEntry: fc.Arbitrary<Entry> = fc.record({
       index: small,
       term: small,
       kind: fc.constantFrom('empty', 'commands', 'configuration'),
@@ -130,7 +134,7 @@ describe('validate', () => {
       transfer: fc.boolean(),
       prevIndex: small,
       prevTerm: small,
-      entries: fc.oneof(fc.array(made, { maxLength: 3 }), run),
+      entries: fc.oneof(fc.array(anyEntry, { maxLength: 3 }), run),
       commit: small,
       round: small,
       accepted: fc.boolean(),
@@ -159,8 +163,8 @@ describe('validate', () => {
     );
     fc.assert(
       fc.property(fc.array(input, { maxLength: 60 }), (inputs) => {
-        const member = new LoneMember(
-          restored(3, [entry(2, 1), entry(3, 2)], { hardState: { term: 2, vote: 0n, commit: 2 } }),
+        const member = new RaftHarness(
+          initialState(3, [entry(2, 1), entry(3, 2)], { hardState: { term: 2, vote: 0n, commit: 2 } }),
         );
         const committed = new Map<number, number | undefined>();
         for (const one of inputs) {
@@ -168,7 +172,7 @@ describe('validate', () => {
           else if (one === 'timeout') member.tick(25);
           else if (one === 'propose') member.raft.propose('commands', Buffer.from('p'));
           else if ('type' in one) member.raft.step(one as unknown as Message);
-          else if (member.raft.beginInstall(one) !== undefined) member.raft.installed();
+          else if (member.raft.beginInstall(one) !== undefined) member.raft.finishInstall();
           member.turn();
           for (const [index, term] of committed) {
             if (index > member.raft.base.index) expect(member.raft.termAt(index)).toBe(term);

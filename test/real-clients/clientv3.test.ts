@@ -1,7 +1,6 @@
 /**
- * A Go program on etcd's own client library (clientv3 3.4 as Debian packages it, unmodified) against three members of ours and three
- * real etcds: sessions, mutexes, elections, watches that resume over the death of a member, 2,000 KeepAliveOnce, transactions.
- * What it prints must be the same. Skipped, with the reason, where Go or the packages are missing.
+ * Runs a Go program on Debian's unmodified clientv3 3.4 against three-member clusters of leasehold and etcd, and compares its output. It
+ * covers sessions, mutexes, elections, watch failover, keep-alives and transactions. Skipped if Go or the packages are missing.
  * @module-tag slow
  */
 import { spawn } from 'node:child_process';
@@ -10,16 +9,16 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { Target } from '../support/etcd-cluster.ts';
 import { tempDir } from '../support/temp.ts';
 import { buildWithDebian } from './debian-go.ts';
-import { debian, missing, startBoth } from './targets.ts';
+import { checkPackages, debian, startBoth } from './targets.ts';
 
 const { 'etcd-server': etcd, 'golang-go': go, 'golang-etcd-server-dev': sources } = debian;
-const lacking = missing({ 'etcd-server': etcd, 'golang-go': go, 'golang-etcd-server-dev': sources });
+const skipReason = checkPackages({ 'etcd-server': etcd, 'golang-go': go, 'golang-etcd-server-dev': sources });
 
 let folder = '';
 let targets: Awaited<ReturnType<typeof startBoth>> | undefined;
 
 beforeAll(async () => {
-  if (lacking !== undefined) return;
+  if (skipReason !== undefined) return;
   folder = tempDir('clientv3-');
   buildWithDebian(new URL('go', import.meta.url), 'acceptance', join(folder, 'acceptance'));
   targets = await startBoth();
@@ -31,28 +30,28 @@ afterAll(async () => {
 });
 
 beforeEach(({ skip }) => {
-  if (lacking !== undefined) skip(lacking);
+  if (skipReason !== undefined) skip(skipReason);
 });
 
-/** What the scenarios print, sorted by scenario; `answers` are done when a scenario asks for them by these words. */
+/** Returns the output, grouped by scenario. The program can request one of the `actions` by printing its name. */
 function transcript(
   target: Target,
   scenarios: readonly string[],
-  answers: Readonly<Record<string, () => Promise<void>>> = {},
+  actions: Readonly<Record<string, () => Promise<void>>> = {},
 ): Promise<string[]> {
   return new Promise((resolve, reject) => {
     const program = spawn(join(folder, 'acceptance'), [target.endpoints.join(','), 'go', ...scenarios]);
     let out = '';
     let err = '';
-    let asked = 0;
+    let handled = 0;
     program.stdout.on('data', (chunk: Buffer) => {
       out += chunk.toString();
-      const questions = [...out.matchAll(/^\S+\? (.*)\n/gm)].map(([, what = '']) => what);
-      for (const what of questions.slice(asked)) {
-        asked++;
-        const answer = answers[what];
-        if (answer === undefined) reject(new Error(`the program asks to ${what}`));
-        else answer().then(() => program.stdin.write('done\n'), reject);
+      const requests = [...out.matchAll(/^\S+\? (.*)\n/gm)].map(([, request = '']) => request);
+      for (const request of requests.slice(handled)) {
+        handled++;
+        const action = actions[request];
+        if (action === undefined) reject(new Error(`the program asks to ${request}`));
+        else action().then(() => program.stdin.write('done\n'), reject);
       }
     });
     program.stderr.on('data', (chunk: Buffer) => {
@@ -75,7 +74,7 @@ const both = async (run: (target: Target) => Promise<string[]>): Promise<readonl
 };
 
 test.each(['txn', 'kubernetes', 'watch'])(
-  '%s: the same lines, revisions and all',
+  '%s: the output is identical, including revisions',
   async (scenario) => {
     const [ours, theirs] = await both((target) => transcript(target, [scenario]));
     expect(ours).toEqual(theirs);
@@ -84,10 +83,10 @@ test.each(['txn', 'kubernetes', 'watch'])(
   150_000,
 );
 
-test('a txn that is refused by a read inside it leaves no trace on any member', async () => {
-  const refused = 'etcdserver: mvcc: required revision is a future revision';
+test('a txn that fails on a nested read has no effect on any member', async () => {
+  const error = 'etcdserver: mvcc: required revision is a future revision';
   expect(await transcript((targets as NonNullable<typeof targets>).ours, ['refusedInside'])).toEqual(
-    [0, 1, 2].flatMap((i) => [`refusedInside: member ${i}: ${refused}`, `refusedInside: member ${i}: a=1 v1`]),
+    [0, 1, 2].flatMap((i) => [`refusedInside: member ${i}: ${error}`, `refusedInside: member ${i}: a=1 v1`]),
   );
 });
 
@@ -105,7 +104,7 @@ test('sessions, mutexes, elections, leases, keep-alive channels, software transa
   expect(ours).toContain('stm: in the end: account0=100 account1=100 account2=100 account3=100');
 }, 150_000);
 
-test('a watch goes on where it was when its member is killed', async () => {
+test('a watch resumes when its member is killed', async () => {
   const [ours, theirs] = await both((target) =>
     transcript(target, ['resume'], {
       'kill the first member': () => target.kill(0),
@@ -116,7 +115,7 @@ test('a watch goes on where it was when its member is killed', async () => {
   expect(ours).toEqual(['resume: 400 values seen, all in order']);
 }, 150_000);
 
-test('without a leader a guarded keep-alive ends, and the other goes on when there is one again', async () => {
+test('without a leader, a require-leader keep-alive ends, and an ordinary one resumes later', async () => {
   const [ours, theirs] = await both((target) =>
     transcript(target, ['requireLeader'], {
       'take the others away': async () => {
@@ -124,7 +123,7 @@ test('without a leader a guarded keep-alive ends, and the other goes on when the
         await target.kill(2);
       },
       'bring the others back': async () => {
-        // One alone does not serve: the second is the quorum.
+        // Restart both together, because a member is not ready without a quorum.
         await Promise.all([target.restart(1), target.restart(2)]);
       },
     }),

@@ -3,9 +3,13 @@ import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { goEnvironment } from '../../scripts/go-environment.ts';
 
-/** `own`: the folder that has the program in `src/<name>`. */
-export function buildWithDebian(own: URL, name: string, binary: string): void {
-  const env = { ...goEnvironment(process.env), GO111MODULE: 'off', GOPATH: `${fileURLToPath(own)}:/usr/share/gocode` };
+/** `goPath` is the folder that contains the program in `src/<name>`. */
+export function buildWithDebian(goPath: URL, name: string, binary: string): void {
+  const env = {
+    ...goEnvironment(process.env),
+    GO111MODULE: 'off',
+    GOPATH: `${fileURLToPath(goPath)}:/usr/share/gocode`,
+  };
   const { status, stderr } = spawnSync('go', ['build', '-o', binary, name], { env, encoding: 'utf8' });
   if (status !== 0) throw new Error(`the Go program does not compile:\n${stderr}`);
 }

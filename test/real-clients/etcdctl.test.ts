@@ -1,9 +1,8 @@
 /**
- * The stock etcdctl 3.4 against three members of ours, each command through another member, and against three real etcds: same
- * output, same exit code, but for ids, ports and times. Skipped, with the reason, where Debian's packages are missing.
+ * Runs the stock etcdctl 3.4 against three-member clusters of leasehold and etcd. Output and exit codes must match, except for IDs, ports
+ * and times. Skipped if Debian's packages are missing.
  *
- * Not compared: `check perf` and `check datascale` (a minute of load, and a verdict on the machine), and `snapshot restore`, which calls no
- * member.
+ * Not compared: `check perf` and `check datascale`, which take a minute and depend on the host, and `snapshot restore`, which is offline.
  * @module-tag slow
  */
 import { createHash } from 'node:crypto';
@@ -13,16 +12,16 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { Target } from '../support/etcd-cluster.ts';
-import { etcdctl, Mask, type Run, Running } from './etcdctl-run.ts';
-import { debian, missing, startBoth } from './targets.ts';
+import { etcdctl, Mask, type Run, RunningCommand } from './run-etcdctl.ts';
+import { checkPackages, debian, startBoth } from './targets.ts';
 
 const { 'etcd-server': server, 'etcd-client': client } = debian;
-const lacking = missing({ 'etcd-server': server, 'etcd-client': client });
+const skipReason = checkPackages({ 'etcd-server': server, 'etcd-client': client });
 
 let targets: Awaited<ReturnType<typeof startBoth>> | undefined;
 
 beforeAll(async () => {
-  if (lacking === undefined) targets = await startBoth();
+  if (skipReason === undefined) targets = await startBoth();
 });
 
 afterAll(async () => {
@@ -31,31 +30,31 @@ afterAll(async () => {
 });
 
 beforeEach(({ skip }) => {
-  if (lacking !== undefined) skip(lacking);
+  if (skipReason !== undefined) skip(skipReason);
 });
 
 const ours = (): Target => (targets as NonNullable<typeof targets>).ours;
 const etcd = (): Target => (targets as NonNullable<typeof targets>).etcd;
 
-/** A cluster, its mask, and how its commands go round. */
+/** One of the two clusters under comparison. */
 class Side {
   readonly #target: Target;
   readonly mask: Mask;
-  #turn = 0;
-  /** etcd's lists of leases come from the member that is asked, and may lag: there all goes through one member. */
-  readonly #round: boolean;
+  #next = 0;
+  /** Whether commands rotate through the members. This is off for etcd, whose lease list is local to a member and may lag. */
+  readonly #roundRobin: boolean;
   /** The lease of the last `lease grant`. */
   lease = '';
 
-  constructor(target: Target, round: boolean) {
+  constructor(target: Target, roundRobin: boolean) {
     this.#target = target;
-    this.#round = round;
+    this.#roundRobin = roundRobin;
     this.mask = new Mask(Object.fromEntries(target.endpoints.map((endpoint, i) => [endpoint, `<member ${i}>`])));
   }
 
   get endpoint(): string {
-    const turn = this.#round ? this.#turn++ : 0;
-    return this.#target.endpoints[turn % 3] as string;
+    const index = this.#roundRobin ? this.#next++ : 0;
+    return this.#target.endpoints[index % 3] as string;
   }
 
   get all(): string {
@@ -73,21 +72,21 @@ class Side {
     return run;
   }
 
-  /** One script, in masked words. timetolive may be off by a second. */
+  /** Runs a script and returns its masked output. Remaining TTLs are masked too, because they may differ by a second. */
   async transcript(script: readonly (string | readonly [string | readonly string[], string])[]): Promise<string[]> {
     const lines: string[] = [];
     for (const step of script) {
       const [line, input] = typeof step === 'string' ? [step, ''] : step;
       const { out, code } = await this.run(line, input);
-      const masked = this.mask.of(out).replace(/remaining\(<time>\)|"ttl":\d+/g, 'remaining');
+      const masked = this.mask.apply(out).replace(/remaining\(<time>\)|"ttl":\d+/g, 'remaining');
       lines.push(`$ ${typeof line === 'string' ? line : line.join(' ')} ${input}\n${masked}exit ${code}`);
     }
     return lines;
   }
 }
 
-async function same(see: (side: Side) => Promise<unknown>): Promise<unknown> {
-  const [one, other] = await Promise.all([see(new Side(ours(), true)), see(new Side(etcd(), false))]);
+async function expectSame(observe: (side: Side) => Promise<unknown>): Promise<unknown> {
+  const [one, other] = await Promise.all([observe(new Side(ours(), true)), observe(new Side(etcd(), false))]);
   expect(one).toEqual(other);
   return one;
 }
@@ -163,7 +162,7 @@ const keyScript = [
   'del k/ --prefix --from-key',
 ];
 
-const txn = (what: string, flags = ''): readonly [readonly string[], string] => [`txn${flags}`.split(' '), what];
+const txn = (input: string, flags = ''): readonly [readonly string[], string] => [`txn${flags}`.split(' '), input];
 
 const txnScript = [
   'put t/a 1',
@@ -182,33 +181,33 @@ const txnScript = [
 ];
 
 test('leases: the same output and exit codes', async () => {
-  await same((side) => side.transcript(leaseScript));
+  await expectSame((side) => side.transcript(leaseScript));
 });
 
 test('keys: every option of put, get and del, in every format', async () => {
-  await same((side) => side.transcript(keyScript));
+  await expectSame((side) => side.transcript(keyScript));
 });
 
 test('transactions, from standard input', async () => {
-  await same((side) => side.transcript(txnScript));
+  await expectSame((side) => side.transcript(txnScript));
 });
 
-test('a lease is kept alive until the command is ended, and ends soon after', async () => {
-  const seen = await same(async (side) => {
+test('a lease is kept alive until the command is interrupted, and expires soon after', async () => {
+  const seen = await expectSame(async (side) => {
     await side.run('lease grant 2');
     await side.run('put kept x --lease=$L');
-    const keeping = new Running(side.endpoint, ['lease', 'keep-alive', side.lease]);
-    await keeping.says(/(keepalived with TTL\(2\)\n(.|\n)*){4}/);
+    const keeping = new RunningCommand(side.endpoint, ['lease', 'keep-alive', side.lease]);
+    await keeping.waitForOutput(/(keepalived with TTL\(2\)\n(.|\n)*){4}/);
     const kept = await side.run('get kept');
     await keeping.interrupt();
     for (let tries = 0; (await side.run('get kept')).out !== '' && tries < 100; tries++) await pause(50);
-    return [kept, side.mask.of(keeping.out.split('\n')[0] ?? ''), await side.run('get kept')];
+    return [kept, side.mask.apply(keeping.out.split('\n')[0] ?? ''), await side.run('get kept')];
   });
   expect(JSON.stringify(seen)).toContain('kept\\nx');
 });
 
-test('watches: from a revision, a prefix, what was before, commands for each event, by hand', async () => {
-  await same(async (side) => {
+test('watches: start revision, prefix, previous values, commands and interactive mode', async () => {
+  await expectSame(async (side) => {
     const first = await side.run('put w/a 1 -w json');
     const revision = Number(/"revision":(\d+)/.exec(first.out)?.[1]);
     await side.run('lease grant 60');
@@ -235,33 +234,33 @@ test('watches: from a revision, a prefix, what was before, commands for each eve
     };
     const seen: Record<string, string> = {};
     for (const [name, args] of Object.entries(watches)) {
-      const watch = new Running(endpoint, args);
-      // The last event, and where a command is run for each, the last run.
-      await watch.says(name === 'run' ? /ETCD_WATCH_KEY="w\/end"\nETCD_WATCH_VALUE="x"\n/ : /w\/end|dy9lbmQ=/);
-      await watch.says(/x\n|eA==|"x"/);
-      seen[name] = side.mask.of((await watch.interrupt()).out);
+      const watch = new RunningCommand(endpoint, args);
+      // Wait for the last event, or for the command that it triggers.
+      await watch.waitForOutput(name === 'run' ? /ETCD_WATCH_KEY="w\/end"\nETCD_WATCH_VALUE="x"\n/ : /w\/end|dy9lbmQ=/);
+      await watch.waitForOutput(/x\n|eA==|"x"/);
+      seen[name] = side.mask.apply((await watch.interrupt()).out);
     }
-    const byHand = new Running(endpoint, ['watch', '-i']);
-    byHand.write(`watch w/a --rev=${revision}\n`);
-    await byHand.says('PUT\nw/a\n1\n');
-    byHand.write('progress\n');
-    await byHand.says(/progress notify: \d+/);
-    byHand.write('nonsense\n');
-    byHand.child.stdin.end();
-    seen['by hand'] = side.mask.of((await byHand.ended).out).replace(/notify: \d+/, 'notify');
+    const interactive = new RunningCommand(endpoint, ['watch', '-i']);
+    interactive.write(`watch w/a --rev=${revision}\n`);
+    await interactive.waitForOutput('PUT\nw/a\n1\n');
+    interactive.write('progress\n');
+    await interactive.waitForOutput(/progress notify: \d+/);
+    interactive.write('nonsense\n');
+    interactive.child.stdin.end();
+    seen['by hand'] = side.mask.apply((await interactive.ended).out).replace(/notify: \d+/, 'notify');
     return seen;
   });
 });
 
-test('compaction: what is left, what is refused, a watch from before', async () => {
-  await same(async (side) => {
+test('compaction: reads and watches before and after the compacted revision', async () => {
+  await expectSame(async (side) => {
     const revisionOf = ({ out }: Run): number => Number(/"revision":(\d+)/.exec(out)?.[1]);
     const first = revisionOf(await side.run('put c/a 1 -w json'));
     await side.run('put c/a 2');
     await side.run('del c/a');
     await side.run('put c/a 3');
     const { out } = await side.run(`compaction ${first + 2}`);
-    const said = [
+    const results = [
       out.replace(String(first + 2), '<revision>'),
       await side.run(`get c/a --rev=${first + 1}`),
       await side.run(`get c/a --rev=${first + 2}`),
@@ -271,14 +270,14 @@ test('compaction: what is left, what is refused, a watch from before', async () 
       await side.run('compaction x'),
       (await side.run(`compaction ${first + 3} --physical`)).code,
     ];
-    const watch = new Running(side.endpoint, ['watch', 'c/a', `--rev=${first}`]);
+    const watch = new RunningCommand(side.endpoint, ['watch', 'c/a', `--rev=${first}`]);
     const ended = await watch.ended;
-    return [said, ended.out.replace(/\d+/g, '#'), ended.code];
+    return [results, ended.out.replace(/\d+/g, '#'), ended.code];
   });
 });
 
-test('alarms: listed, what they refuse, disarmed', async () => {
-  await same(async (side) => {
+test('alarms: listing, rejected requests and disarming', async () => {
+  await expectSame(async (side) => {
     const raised = await fetch(`http://${side.endpoint}/v3/maintenance/alarm`, {
       method: 'POST',
       body: '{"action":"ACTIVATE","memberID":"5","alarm":"NOSPACE"}',
@@ -291,15 +290,15 @@ test('alarms: listed, what they refuse, disarmed', async () => {
     ];
     seen.push(await side.run('del alarmed'), await side.run('get alarmed'), await side.run('endpoint health'));
     seen.push(await side.run('alarm disarm'), await side.run('alarm list'), await side.run('put alarmed x'));
-    return seen.map((each) => (typeof each === 'number' ? each : [side.mask.of(each.out), each.code]));
+    return seen.map((each) => (typeof each === 'number' ? each : [side.mask.apply(each.out), each.code]));
   });
 });
 
-test('locks: held by one, waited for, given up with the command', async () => {
-  await same(async (side) => {
-    const holding = new Running(side.endpoint, ['lock', 'door', '--ttl=5']);
-    await holding.says(/^door\/[0-9a-f]+\n/);
-    const waiting = new Running(side.endpoint, [
+test('locks: holding, waiting and releasing', async () => {
+  await expectSame(async (side) => {
+    const holding = new RunningCommand(side.endpoint, ['lock', 'door', '--ttl=5']);
+    await holding.waitForOutput(/^door\/[0-9a-f]+\n/);
+    const waiting = new RunningCommand(side.endpoint, [
       'lock',
       'door',
       'sh',
@@ -320,17 +319,17 @@ test('locks: held by one, waited for, given up with the command', async () => {
 });
 
 test('elections: a leader, a candidate, an observer', async () => {
-  await same(async (side) => {
-    const observer = new Running(side.endpoint, ['elect', 'chair', '-l']);
-    const one = new Running(side.endpoint, ['elect', 'chair', 'one']);
-    await one.says(/^chair\/[0-9a-f]+\none\n/);
-    await observer.says('one\n');
-    const two = new Running(side.endpoint, ['elect', 'chair', 'two']);
+  await expectSame(async (side) => {
+    const observer = new RunningCommand(side.endpoint, ['elect', 'chair', '-l']);
+    const one = new RunningCommand(side.endpoint, ['elect', 'chair', 'one']);
+    await one.waitForOutput(/^chair\/[0-9a-f]+\none\n/);
+    await observer.waitForOutput('one\n');
+    const two = new RunningCommand(side.endpoint, ['elect', 'chair', 'two']);
     await pause(300);
     const before = two.out;
     await one.interrupt();
-    await two.says(/^chair\/[0-9a-f]+\ntwo\n/);
-    await observer.says('two\n');
+    await two.waitForOutput(/^chair\/[0-9a-f]+\ntwo\n/);
+    await observer.waitForOutput('two\n');
     await two.interrupt();
     const watched = await observer.interrupt();
     return [before, watched.out.replace(/chair\/[0-9a-f]+/g, '<key>'), await side.run('get chair --prefix')];
@@ -338,7 +337,7 @@ test('elections: a leader, a candidate, an observer', async () => {
 });
 
 test('members and endpoints: lists, health, status, hashes', async () => {
-  await same(async (side) => {
+  await expectSame(async (side) => {
     const list = (await side.run('member list', '', side.all)).out
       .trim()
       .split('\n')
@@ -355,7 +354,7 @@ test('members and endpoints: lists, health, status, hashes', async () => {
     );
     const health = async (args: string): Promise<string> => {
       const { out, code } = await side.run(args, '', side.all);
-      return `${side.mask.of(out).trim().split('\n').sort().join('\n')} exit ${code}`;
+      return `${side.mask.apply(out).trim().split('\n').sort().join('\n')} exit ${code}`;
     };
     const hashes = (await side.run('endpoint hashkv', '', side.all)).out.trim().split('\n');
     const status = await side.run('endpoint status', '', side.all);
@@ -370,7 +369,7 @@ test('members and endpoints: lists, health, status, hashes', async () => {
   });
 });
 
-test('commands about single endpoints take URLs: etcdctl dials each under its own', async () => {
+test('per-endpoint commands accept URLs', async () => {
   const endpoints = ours().endpoints.map((endpoint) => `http://${endpoint}`);
   const all = endpoints.join(',');
   const one = endpoints[0] as string;
@@ -390,19 +389,19 @@ test('commands about single endpoints take URLs: etcdctl dials each under its ow
   expect(names((await etcdctl(one, ['endpoint', 'status'])).out)).toEqual([one]);
 });
 
-test('defrag and snapshot save: of each member, of all; etcdctl reads a snapshot of ours', async () => {
+test('defrag and snapshot save work, and etcdctl reads a leasehold snapshot', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'snapshots-'));
   try {
-    await same(async (side) => {
+    await expectSame(async (side) => {
       const file = join(folder, side.endpoint.replace(/\D/g, ''));
       await side.run('put kept x');
       const defrags = await side.run('defrag', '', side.all);
       const saved = await side.run(`snapshot save ${file}`);
-      // Whole sectors, and the SHA-256 of what stands before it.
+      // The file consists of whole sectors, followed by their SHA-256.
       const bytes = readFileSync(file);
       const sum = createHash('sha256').update(bytes.subarray(0, -32)).digest();
       return [
-        side.mask.of(defrags.out).split('\n').sort(),
+        side.mask.apply(defrags.out).split('\n').sort(),
         defrags.code,
         [saved.out.replaceAll(file, '<file>'), saved.code],
         [bytes.length % 512, sum.equals(bytes.subarray(-32))],
@@ -418,54 +417,54 @@ test('defrag and snapshot save: of each member, of all; etcdctl reads a snapshot
   }
 });
 
-test('move-leader: to a follower, to nobody, through a follower', async () => {
-  await same(async (side) => {
+test('move-leader: to a follower, to an unknown member, and through a follower', async () => {
+  await expectSame(async (side) => {
     const status = (await side.run('endpoint status -w json', '', side.all)).out;
     const members = JSON.parse(status.replace(/("(?:member_id|leader)":)(\d+)/g, '$1"$2"')) as {
       readonly Endpoint: string;
       readonly Status: { readonly header: { readonly member_id: string }; readonly leader: string };
     }[];
-    const leads = members.find(({ Status }) => Status.header.member_id === Status.leader);
-    const follows = members.find(({ Status }) => Status.header.member_id !== Status.leader);
-    if (leads === undefined || follows === undefined) throw new Error(status);
+    const leaderStatus = members.find(({ Status }) => Status.header.member_id === Status.leader);
+    const followerStatus = members.find(({ Status }) => Status.header.member_id !== Status.leader);
+    if (leaderStatus === undefined || followerStatus === undefined) throw new Error(status);
     const hex = (id: string): string => BigInt(id).toString(16);
-    const target = hex(follows.Status.header.member_id);
+    const target = hex(followerStatus.Status.header.member_id);
     const seen = [
-      await side.run('move-leader 1234', '', leads.Endpoint),
-      await side.run(`move-leader ${target}`, '', follows.Endpoint),
-      await side.run('move-leader', '', leads.Endpoint),
+      await side.run('move-leader 1234', '', leaderStatus.Endpoint),
+      await side.run(`move-leader ${target}`, '', followerStatus.Endpoint),
+      await side.run('move-leader', '', leaderStatus.Endpoint),
       await side.run(`move-leader ${target}`, '', side.all),
     ];
     return seen.map(({ out, code }) => [
       side.mask
-        .of(out.replaceAll(target, '<target>').replaceAll(hex(leads.Status.leader), '<leader>'))
+        .apply(out.replaceAll(target, '<target>').replaceAll(hex(leaderStatus.Status.leader), '<leader>'))
         .replace(/<member \d>/, '<member>'),
       code,
     ]);
   });
 });
 
-test('make-mirror: ours to etcd and back', async () => {
+test('make-mirror: from leasehold to etcd and back', async () => {
   const [from, to] = [ours().endpoints[0] as string, etcd().endpoints[0] as string];
   for (const [source, target, prefix] of [
     [from, to, 'mirror/one/'],
     [to, from, 'mirror/other/'],
   ] as const) {
     for (const name of ['a', 'b', 'c']) await etcdctl(source, ['put', prefix + name, name]);
-    const mirror = new Running(source, ['make-mirror', `--prefix=${prefix}`, target]);
+    const mirror = new RunningCommand(source, ['make-mirror', `--prefix=${prefix}`, target]);
     const mirrored = async (): Promise<string> => (await etcdctl(target, ['get', '--prefix', prefix])).out;
     for (let tries = 0; !(await mirrored()).includes(`${prefix}c`) && tries < 100; tries++) await pause(50);
     await etcdctl(source, ['put', `${prefix}d`, 'later']);
     await etcdctl(source, ['del', `${prefix}a`]);
-    const wanted = `${prefix}b\nb\n${prefix}c\nc\n${prefix}d\nlater\n`;
-    for (let tries = 0; (await mirrored()) !== wanted && tries < 100; tries++) await pause(50);
-    expect(await mirrored()).toBe(wanted);
+    const expected = `${prefix}b\nb\n${prefix}c\nc\n${prefix}d\nlater\n`;
+    for (let tries = 0; (await mirrored()) !== expected && tries < 100; tries++) await pause(50);
+    expect(await mirrored()).toBe(expected);
     await mirror.interrupt();
   }
 });
 
 test.concurrent.each([0, 1, 2])(
-  'a lease of 2 s ends through member %i, and its key with it, within 2.5 s',
+  'a 2 s lease granted through member %i expires with its key within 2.5 s',
   async (i) => {
     const endpoint = ours().endpoints[i] as string;
     const lease = /^lease ([0-9a-f]{14,16})/.exec((await etcdctl(endpoint, ['lease', 'grant', '2'])).out)?.[1] ?? '';

@@ -1,22 +1,22 @@
 /**
- * A Python program on python3-etcd3 0.12 (as Debian packages it, unmodified) against three members of ours, a scenario through
- * each, and three real etcds. What it prints must be the same. Skipped, with the reason, where the packages are missing.
+ * Runs a program on Debian's unmodified python3-etcd3 0.12 against three-member clusters of leasehold and etcd, and compares its output.
+ * Skipped if the packages are missing.
  * @module-tag slow
  */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { Target } from '../support/etcd-cluster.ts';
-import { debian, missing, startBoth } from './targets.ts';
+import { checkPackages, debian, startBoth } from './targets.ts';
 
 const { 'etcd-server': etcd, 'python3-etcd3': python } = debian;
-const lacking = missing({ 'etcd-server': etcd, 'python3-etcd3': python });
+const skipReason = checkPackages({ 'etcd-server': etcd, 'python3-etcd3': python });
 const program = fileURLToPath(new URL('python/acceptance.py', import.meta.url));
 
 let targets: Awaited<ReturnType<typeof startBoth>> | undefined;
 
 beforeAll(async () => {
-  if (lacking === undefined) targets = await startBoth();
+  if (skipReason === undefined) targets = await startBoth();
 });
 
 afterAll(async () => {
@@ -25,10 +25,10 @@ afterAll(async () => {
 });
 
 beforeEach(({ skip }) => {
-  if (lacking !== undefined) skip(lacking);
+  if (skipReason !== undefined) skip(skipReason);
 });
 
-/** What a scenario prints, through one member. */
+/** Runs a scenario against one member and returns its output. */
 function transcript(target: Target, member: number, scenario: string): Promise<string[]> {
   return new Promise((resolve, reject) => {
     const endpoint = target.endpoints[member] as string;

@@ -1,17 +1,17 @@
-/** Where real clients are sent: three members of ours, and three of a real etcd beside them where there is one. */
+/** Starts the leasehold and etcd clusters that third-party clients are tested against. */
 import { spawnSync } from 'node:child_process';
-import { type ClusterSettings, ProcessCluster } from '../../cluster/cluster.ts';
+import { type ClusterSettings, ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { EtcdCluster, type Target } from '../support/etcd-cluster.ts';
 
-/** What a suite needs and this machine lacks: the reason to skip it, or undefined. */
-export function missing(packages: Readonly<Record<string, readonly string[]>>): string | undefined {
-  const lacking = Object.entries(packages)
+/** Returns a reason to skip the suite if any of the packages is not installed. */
+export function checkPackages(packages: Readonly<Record<string, readonly string[]>>): string | undefined {
+  const absent = Object.entries(packages)
     .filter(([, [command = '', ...args]]) => spawnSync(command, args, { stdio: 'ignore' }).status !== 0)
     .map(([name]) => name);
-  return lacking.length === 0 ? undefined : `not installed: ${lacking.join(', ')} (Debian packages)`;
+  return absent.length === 0 ? undefined : `not installed: ${absent.join(', ')} (Debian packages)`;
 }
 
-/** Debian's packages, each with a command that tells whether it is there. */
+/** Debian packages, each with a command that succeeds if it is installed. */
 export const debian = {
   'etcd-server': ['etcd', '--version'],
   'etcd-client': ['etcdctl', 'version'],
@@ -20,8 +20,8 @@ export const debian = {
   'python3-etcd3': ['/usr/bin/python3', '-c', 'import etcd3'],
 } as const;
 
-/** Three members of ours. */
-export async function startOurs(
+/** Starts a leasehold cluster, by default of three members. */
+export async function startLeasehold(
   settings: ClusterSettings = {},
 ): Promise<Target & { readonly cluster: ProcessCluster }> {
   const cluster = await ProcessCluster.start({ proxied: false, ...settings });
@@ -46,11 +46,11 @@ export async function startOurs(
   };
 }
 
-/** Both, started together. */
+/** Starts a leasehold cluster and an etcd cluster concurrently. */
 export async function startBoth(
   flags: readonly string[] = [],
 ): Promise<{ readonly ours: Target & { readonly cluster: ProcessCluster }; readonly etcd: Target }> {
-  const [ours, etcd] = await Promise.allSettled([startOurs({ flags }), EtcdCluster.start(flags)]);
+  const [ours, etcd] = await Promise.allSettled([startLeasehold({ flags }), EtcdCluster.start(flags)]);
   if (ours.status === 'fulfilled' && etcd.status === 'fulfilled') return { ours: ours.value, etcd: etcd.value };
   if (ours.status === 'fulfilled') await ours.value.stop();
   if (etcd.status === 'fulfilled') await etcd.value.stop();

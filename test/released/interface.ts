@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import protobuf from 'protobufjs';
-import { ProcessCluster } from '../../cluster/cluster.ts';
+import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 
 const pages = ['health', 'livez', 'readyz', 'version', 'metrics', 'state', 'console', 'debug/vars'];
 

@@ -5,9 +5,9 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { onLeasehold } from '../../scripts/bench/clusters.ts';
+import { withLeasehold } from '../../scripts/bench/clusters.ts';
 import { comparisonTable } from '../../scripts/bench/compare/figures.ts';
-import { scene } from '../../scripts/bench/late/scene.ts';
+import { runScenario } from '../../scripts/bench/late/scenario.ts';
 import { expireTogether } from '../../scripts/bench/mass-expiry.ts';
 import { parseOptions } from '../../scripts/bench/options.ts';
 import { root } from '../../scripts/steps.ts';
@@ -36,15 +36,19 @@ test.concurrent.each(['moved', 'killed', 'stopped'])(
   'abandoned leases expire, and none early, while the leader is %s',
   { timeout: 120_000 },
   async (trouble) => {
-    const groups = await scene({ target: 'leasehold', trouble, ttlSeconds: 2, kept: 20 });
+    const groups = await runScenario({ target: 'leasehold', fault: trouble, ttlSeconds: 2, renewedLeases: 20 });
     expect(groups).toHaveLength(trouble === 'killed' ? 2 : 1);
-    for (const { lateSeconds, early, stillThere } of groups)
-      expect({ count: lateSeconds.length, early, stillThere }).toEqual({ count: 10, early: 0, stillThere: 0 });
+    for (const { lateSeconds, early, unexpired } of groups)
+      expect({ count: lateSeconds.length, early, stillThere: unexpired }).toEqual({
+        count: 10,
+        early: 0,
+        stillThere: 0,
+      });
   },
 );
 
 test('L4: leases that are due together expire promptly, and none early', async () => {
-  const { early, lateMsMax } = await onLeasehold(1, (cluster) => expireTogether(cluster, 200, 8));
+  const { early, lateMsMax } = await withLeasehold(1, (cluster) => expireTogether(cluster, 200, 8));
   expect(early).toBe(0);
   expect(lateMsMax).toBeLessThan(2_000);
 });

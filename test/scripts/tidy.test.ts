@@ -1,4 +1,4 @@
-/** Each rule of `scripts/tidy` refuses the small bad thing it is for, and lets the good one beside it pass. */
+/** Each rule of `scripts/tidy` rejects a minimal violation and accepts similar valid code. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -11,8 +11,8 @@ afterEach(() => {
   for (const dir of dirs.splice(0)) rmSync(dir, { recursive: true, force: true });
 });
 
-/** Writes a tree and returns what tidy says of it, as `file:line reason`. An empty page of invariants is added. */
-function complaints(files: Readonly<Record<string, string>>): readonly string[] {
+/** Writes a tree, including an empty invariants page, and returns its violations as `file:line reason`. */
+function violations(files: Readonly<Record<string, string>>): readonly string[] {
   const root = mkdtempSync(join(tmpdir(), 'tidy-'));
   dirs.push(root);
   for (const [path, text] of Object.entries({ 'docs/internals/invariants.md': '# none\n', ...files })) {
@@ -23,9 +23,9 @@ function complaints(files: Readonly<Record<string, string>>): readonly string[] 
 }
 
 /** The same for one file of the core. */
-const inCore = (code: string): readonly string[] => complaints({ 'src/raft/log.ts': header + code });
+const inCore = (code: string): readonly string[] => violations({ 'src/raft/log.ts': header + code });
 
-describe('the purity line', () => {
+describe('purity of the core', () => {
   it.each([
     ["import { readFileSync } from 'node:fs';", 'a Node module (node:fs)'],
     ["import { pack } from 'msgpackr';", 'a package (msgpackr)'],
@@ -51,7 +51,7 @@ describe('the purity line', () => {
     ['export const table = { a: 1 };', 'module-level mutable state'],
     ['export const table: Record<string, number> = {};', 'module-level mutable state'],
     ['export class A { static count = 0; }', 'a static field'],
-  ])('refuses %s', (code, reason) => {
+  ])('rejects %s', (code, reason) => {
     const found = inCore(code);
     expect(
       found.some((line) => line.includes(reason) && line.startsWith('src/raft/log.ts:')),
@@ -68,22 +68,22 @@ describe('the purity line', () => {
     'export const pid = (x: { process: number }) => x.process;',
     'export class A { static readonly size = 1; #count = 0; next() { return ++this.#count; } }',
     "export const text = 'setTimeout Promise Date';",
-  ])('lets pass: %s', (code) => {
+  ])('accepts %s', (code) => {
     expect(inCore(code)).toEqual([]);
   });
 
   it('names the line', () => {
     expect(inCore('\nexport const now = () => Date.now();')).toEqual([
-      'src/raft/log.ts:3 Date (no clock), inside the purity line',
+      'src/raft/log.ts:3 Date (no clock): not allowed in the pure core',
     ]);
   });
 
-  it('holds for the core only, and allows crc32 and msgpackr in one file each', () => {
+  it('applies only to the core, and allows crc32 and msgpackr in one file each', () => {
     expect(
-      complaints({
-        'src/disk/fs-wal.ts': `${header}import { open } from 'node:fs/promises';\nexport const f = async () => open('x');\n`,
-        'src/state/msgpack.ts': `${header}import { Packr } from 'msgpackr/pack';\nexport const packr = new Packr();\n`,
-        'src/base/crc.ts': `${header}import { crc32 } from 'node:zlib';\nexport const crc = crc32;\n`,
+      violations({
+        'src/storage/wal/fs-wal.ts': `${header}import { open } from 'node:fs/promises';\nexport const f = async () => open('x');\n`,
+        'src/state/commands/msgpack.ts': `${header}import { Packr } from 'msgpackr/pack';\nexport const packr = new Packr();\n`,
+        'src/base/binary/crc.ts': `${header}import { crc32 } from 'node:zlib';\nexport const crc = crc32;\n`,
       }),
     ).toEqual([]);
   });
@@ -91,30 +91,30 @@ describe('the purity line', () => {
 
 describe('layers', () => {
   const value = `${header}export const x = 1;\nexport type X = number;\n`;
-  it('refuses an upward import and one between rooms that do not know each other', () => {
-    const found = complaints({
-      'src/state/lease.ts': value,
+  it('rejects imports from a higher or unrelated layer', () => {
+    const found = violations({
+      'src/lessor/apply.ts': value,
       'src/node/node.ts': value,
       'src/raft/a.ts': `${header}import { x } from '../state/lease.ts';\nexport const a = x;\n`,
       'src/store/b.ts': `${header}import { x } from '../node/node.ts';\nexport const b = x;\n`,
     });
     expect(found).toEqual([
-      'src/raft/a.ts:2 raft must not import from state (src/state/lease.ts)',
+      'src/raft/a.ts:2 raft must not import from state (src/lessor/apply.ts)',
       'src/store/b.ts:2 store must not import from node (src/node/node.ts)',
     ]);
   });
 
-  it('lets watch have types of state, not its code', () => {
-    const found = complaints({
-      'src/state/lease.ts': value,
+  it('allows watch to import only types from state', () => {
+    const found = violations({
+      'src/lessor/apply.ts': value,
       'src/watch/a.ts': `${header}import type { X } from '../state/lease.ts';\nexport type A = X;\n`,
       'src/watch/b.ts': `${header}import { x } from '../state/lease.ts';\nexport const b = x;\n`,
     });
-    expect(found).toEqual(['src/watch/b.ts:2 watch may import only types from state (src/state/lease.ts)']);
+    expect(found).toEqual(['src/watch/b.ts:2 watch may import only types from state (src/lessor/apply.ts)']);
   });
 
-  it('lets tests without a server have the server, and the client have neither', () => {
-    const found = complaints({
+  it('allows the test cluster to import the server, but not the client to import the test cluster', () => {
+    const found = violations({
       'src/client/a.ts': value,
       'src/client/b.ts': `${header}import { x } from '../testing/c.ts';\nexport const b = x;\n`,
       'src/testing/c.ts': `${header}import { x } from '../node/n.ts';\nexport const c = x;\n`,
@@ -124,23 +124,23 @@ describe('layers', () => {
     expect(found).toEqual(['src/client/b.ts:2 client must not import from testing (src/testing/c.ts)']);
   });
 
-  it('lets cluster/ have rooms below the server, and nothing of tests', () => {
-    const found = complaints({
+  it('allows cluster/ to import lower layers, but not the server or tests', () => {
+    const found = violations({
       'src/disk/a.ts': value,
       'src/server/b.ts': value,
       'test/c.ts': value,
-      'cluster/layout.ts': `${header}import { x } from '../src/disk/a.ts';\nexport const c = x;\n`,
+      'cluster/launcher/layout.ts': `${header}import { x } from '../src/disk/a.ts';\nexport const c = x;\n`,
       'cluster/chaos/run.ts': `${header}import { x } from '../../src/server/b.ts';\nexport const c = x;\n`,
-      'cluster/start.ts': `${header}import { x } from '../test/c.ts';\nexport const c = x;\n`,
+      'cluster/launcher/start.ts': `${header}import { x } from '../test/c.ts';\nexport const c = x;\n`,
     });
     expect(found).toEqual([
       'cluster/chaos/run.ts:2 cluster must not import from src/server/b.ts',
-      'cluster/start.ts:2 cluster must not import from test/c.ts',
+      'cluster/launcher/start.ts:2 cluster must not import from test/c.ts',
     ]);
   });
 
-  it('examples import what their readers can have', () => {
-    const found = complaints({
+  it('allows examples to import only public modules', () => {
+    const found = violations({
       'examples/good.ts': `${header}import { Client } from 'leasehold/client';\nexport const c = Client;\n`,
       'examples/near.ts': `${header}import { x } from '../src/client/client.ts';\nexport const c = x;\n`,
       'examples/far.ts': `${header}import { x } from 'lodash';\nexport const c = x;\n`,
@@ -152,8 +152,8 @@ describe('layers', () => {
     ]);
   });
 
-  it('refuses unknown rooms, missing extensions and bare Node modules', () => {
-    const found = complaints({
+  it('rejects unknown folders, missing extensions and Node modules without the node: prefix', () => {
+    const found = violations({
       'src/attic/x.ts': value,
       'src/base/a.ts': value,
       'src/base/b.ts': `${header}import { x } from './a';\nexport const b = x;\n`,
@@ -166,8 +166,8 @@ describe('layers', () => {
     ]);
   });
 
-  it('finds circles, through types as well', () => {
-    const found = complaints({
+  it('finds import cycles, including type imports', () => {
+    const found = violations({
       'src/base/a.ts': `${header}import { b } from './b.ts';\nexport const a = b;\n`,
       'src/base/b.ts': `${header}import type { C } from './c.ts';\nexport const b = 1 as C;\n`,
       'src/base/c.ts': `${header}import { a } from './a.ts';\nexport type C = typeof a;\n`,
@@ -178,9 +178,9 @@ describe('layers', () => {
   });
 });
 
-describe('house rules', () => {
-  it('refuses long lines, unfinished work and private accessors', () => {
-    const found = complaints({
+describe('conventions', () => {
+  it('rejects long lines, unfinished work and private accessors', () => {
+    const found = violations({
       'src/base/wide.ts': `${header}// ${'x'.repeat(138)}\nexport {};\n`,
       'src/base/later.ts': `${header}// ${'TO'}${'DO'}: think\nexport {};\n`,
       'src/base/slow.ts': `${header}export class A { get #x() { return 1; } }\n`,
@@ -192,8 +192,8 @@ describe('house rules', () => {
     ]);
   });
 
-  it('refuses missing headers, barrels and star exports', () => {
-    const found = complaints({
+  it('rejects missing headers, barrels and star exports', () => {
+    const found = violations({
       'src/base/a.ts': 'export const a = 1;\n',
       'src/base/b.ts': `${header}export { a } from './a.ts';\n`,
       'src/base/c.ts': `${header}export * from './a.ts';\nexport const c = 1;\n`,
@@ -201,18 +201,18 @@ describe('house rules', () => {
       'src/bin/run.ts': `#!/usr/bin/env node\n${header}export const r = 1;\n`,
     });
     expect(found).toEqual([
-      'src/base/a.ts:1 no header comment saying what the file owns',
-      'src/base/b.ts:1 barrel file: import from where it is',
-      'src/base/c.ts:2 export *: import from where it is',
-      'src/base/index.ts:1 index.ts: name the file after what it owns',
+      'src/base/a.ts:1 missing header comment',
+      'src/base/b.ts:1 barrel file: import from the defining module',
+      'src/base/c.ts:2 export *: import from the defining module',
+      'src/base/index.ts:1 index.ts: name the file after its contents',
     ]);
   });
 });
 
 describe('invariants', () => {
   const page = (rows: string): string => `# Invariants\n\n| id | sentence | tests |\n|---|---|---|\n${rows}`;
-  it('wants every id that src names on the page', () => {
-    const found = complaints({
+  it('requires a row for every id used in src', () => {
+    const found = violations({
       'docs/internals/invariants.md': page('| R1 | one leader | `test/raft/log.test.ts` |\n'),
       'src/raft/log.ts':
         "/** Keeps R1 and R2; V8 is an engine. */\nassert(true, 'R9: next > match');\nassert(true, 'R1: yes');\n",
@@ -224,8 +224,8 @@ describe('invariants', () => {
     ]);
   });
 
-  it('wants every row to name a test that exists', () => {
-    const found = complaints({
+  it('requires every row to name an existing test', () => {
+    const found = violations({
       'docs/internals/invariants.md': page(
         '| R1 | a | |\n| R2 | b | `test/gone.test.ts` |\n| R2 | c | `src/raft/log.ts` |\n',
       ),
@@ -236,19 +236,19 @@ describe('invariants', () => {
       'docs/internals/invariants.md:5 R1: no header or assert in src/ names it',
       'docs/internals/invariants.md:6 R2: test test/gone.test.ts does not exist',
       'docs/internals/invariants.md:7 R2: listed twice',
-      'docs/internals/invariants.md:7 R2: src/raft/log.ts is no test',
+      'docs/internals/invariants.md:7 R2: src/raft/log.ts is not a test',
     ]);
   });
 
-  it('wants the page', () => {
+  it('requires the invariants page', () => {
     const root = mkdtempSync(join(tmpdir(), 'tidy-'));
     dirs.push(root);
     expect(tidy(root)).toEqual([{ file: 'docs/internals/invariants.md', line: 1, reason: 'is missing' }]);
   });
 });
 
-test('a page that is named is in the project, or somebody else’s by name', () => {
-  const found = complaints({
+test('a cited document must exist, unless it belongs to another project', () => {
+  const found = violations({
     'src/base/a.ts': `/** As docs/HERE.md says, and the plan.md. */\n// In gRPC's compression.md, too.\nexport const a = 1;\n`,
     'docs/HERE.md': 'See [there](THERE.md).\n',
   });

@@ -1,32 +1,32 @@
 /**
- * Nothing may look green that was not run.
+ * Tests that did not run must never count as passed.
  * @module-tag slow
  */
 import { describe, expect, it } from 'vitest';
-import { filesOf, laneOf } from '../../scripts/lanes.ts';
+import { filesInLane, laneOf } from '../../scripts/lanes.ts';
 import { runStep, stepLine } from '../../scripts/steps.ts';
 import { hasTestsOf } from '../../scripts/test-tags.ts';
-import { settle, sum, summaryLine } from '../../scripts/vitest-run.ts';
+import { finalCounts, sum, summaryLine } from '../../scripts/vitest-run.ts';
 
 it('a run without counts is one failure', () => {
-  expect(settle(undefined, true)).toEqual({ passed: 0, failed: 1, skipped: 0 });
+  expect(finalCounts(undefined, true)).toEqual({ passed: 0, failed: 1, skipped: 0 });
 });
 
 it('a bad exit without a failed test is one failure', () => {
-  expect(settle({ passed: 5, failed: 0, skipped: 0 }, false)).toEqual({ passed: 5, failed: 1, skipped: 0 });
-  expect(settle({ passed: 5, failed: 2, skipped: 0 }, false)).toEqual({ passed: 5, failed: 2, skipped: 0 });
+  expect(finalCounts({ passed: 5, failed: 0, skipped: 0 }, false)).toEqual({ passed: 5, failed: 1, skipped: 0 });
+  expect(finalCounts({ passed: 5, failed: 2, skipped: 0 }, false)).toEqual({ passed: 5, failed: 2, skipped: 0 });
 });
 
-it('a run of nothing is one failure', () => {
-  expect(settle({ passed: 0, failed: 0, skipped: 3 }, true)).toEqual({ passed: 0, failed: 1, skipped: 3 });
+it('a run in which no test passed is one failure', () => {
+  expect(finalCounts({ passed: 0, failed: 0, skipped: 3 }, true)).toEqual({ passed: 0, failed: 1, skipped: 3 });
 });
 
-it('a good run stays as it is', () => {
-  expect(settle({ passed: 7, failed: 0, skipped: 1 }, true)).toEqual({ passed: 7, failed: 0, skipped: 1 });
+it('the counts of a successful run are unchanged', () => {
+  expect(finalCounts({ passed: 7, failed: 0, skipped: 1 }, true)).toEqual({ passed: 7, failed: 0, skipped: 1 });
 });
 
-it('a run that broke is not hidden by the one beside it', () => {
-  const runs = [settle({ passed: 7, failed: 0, skipped: 1 }, true), settle(undefined, false)];
+it('a broken run is not hidden by a successful one', () => {
+  const runs = [finalCounts({ passed: 7, failed: 0, skipped: 1 }, true), finalCounts(undefined, false)];
   expect(sum(runs)).toEqual({ passed: 7, failed: 1, skipped: 1 });
 });
 
@@ -46,19 +46,19 @@ it.each([
 });
 
 describe('lanes', () => {
-  it('keeps a file apart that mocks or measures its process, or starts clusters', () => {
+  it('isolates files that mock or measure their process, or start clusters', () => {
     expect(laneOf('test/disk/a.test.ts', 'await vi.waitFor(done);')).toBe('shared');
     for (const text of ["vi.spyOn(space, 'measure')", 'process.memoryUsage()', "import './suspended.ts';"])
-      expect(laneOf('test/disk/a.test.ts', text)).toBe('apart');
-    expect(laneOf('test/cluster/a.test.ts', '')).toBe('apart');
-    expect(laneOf('test/sim/a.test.ts', "process.env['SEED']")).toBe('computing');
+      expect(laneOf('test/disk/a.test.ts', text)).toBe('isolated');
+    expect(laneOf('test/cluster/a.test.ts', '')).toBe('isolated');
+    expect(laneOf('test/sim/a.test.ts', "process.env['SEED']")).toBe('deterministic');
   });
 
-  it('has every file that vitest knows in one lane, also as a filter', async () => {
+  it('assigns every test file to exactly one lane and filter', async () => {
     const args = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly'];
     const known = (await runStep({ name: 'list', args })).output.trim().split('\n');
-    const filters = ['apart', 'shared', 'computing'].flatMap((lane) => [
-      ...new Set([...filesOf('quick', lane), ...filesOf('slow', lane)]),
+    const filters = ['isolated', 'shared', 'deterministic'].flatMap((lane) => [
+      ...new Set([...filesInLane('quick', lane), ...filesInLane('slow', lane)]),
     ]);
     expect(known.length).toBeGreaterThan(400);
     expect(known.filter((file) => filters.filter((filter) => file.includes(filter)).length !== 1)).toEqual([]);

@@ -3,11 +3,11 @@
  * @module-tag slow
  */
 import { afterEach, expect, test, vi } from 'vitest';
-import { whileRunning } from '../../scripts/bench/while-running.ts';
+import { withClusters } from '../../scripts/bench/with-clusters.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
-/** Runs at once, and is handed over a turn later. */
+/** A fake cluster that runs immediately, but whose start resolves one event loop iteration later. */
 async function startIn(running: Set<string>, name: string): Promise<{ stop(): Promise<unknown> }> {
   running.add(name);
   await new Promise(setImmediate);
@@ -23,7 +23,7 @@ test('SIGINT ends the command only when a cluster that was still starting has st
     process.listeners('SIGINT').at(-1)?.('SIGINT');
     return starting;
   };
-  await whileRunning([() => startIn(running, 'first'), interrupted], () =>
+  await withClusters([() => startIn(running, 'first'), interrupted], () =>
     vi.waitFor(() => expect(atExit).toHaveLength(1)),
   );
   expect(atExit).toEqual([[130, []]]);
@@ -32,6 +32,6 @@ test('SIGINT ends the command only when a cluster that was still starting has st
 test('a cluster that fails to start stops the one before it', async () => {
   const running = new Set<string>();
   const starts = [() => startIn(running, 'first'), () => Promise.reject(new Error('no port'))];
-  await expect(whileRunning(starts, async () => undefined)).rejects.toThrow('no port');
+  await expect(withClusters(starts, async () => undefined)).rejects.toThrow('no port');
   expect([...running]).toEqual([]);
 });

@@ -1,13 +1,13 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { snapshotRetryMs } from '../../src/base/limits.ts';
-import type { DiskImage } from '../../src/disk/disk-image.ts';
-import { ImageUnreadable } from '../../src/disk/snapshot-read.ts';
 import type { Input } from '../../src/node/input.ts';
-import { type HostPortsParts, hostPorts } from '../../src/server/host-ports.ts';
+import { createHostPorts, type HostPortsOptions } from '../../src/server/host-ports.ts';
+import type { DiskBackend } from '../../src/storage/backend/backend.ts';
+import { BackendUnreadableError } from '../../src/storage/snapshot/source.ts';
 
 afterEach(() => void vi.useRealTimers());
 
-test('a snapshot that did not arrive is not tried again at once, and its image is closed at once', async () => {
+test('a failed snapshot transfer closes its source immediately, and is reported after a delay', async () => {
   vi.useFakeTimers();
   const inputs: Input[] = [];
   let open = 0;
@@ -19,31 +19,31 @@ test('a snapshot that did not arrive is not tried again at once, and its image i
       return Promise.resolve();
     },
   };
-  const parts = {
+  const options = {
     repair: { openSnapshot: () => Promise.resolve(source).finally(() => open++) },
-    peers: { sendSnapshot: () => Promise.resolve({ ok: false, why: 'refused', bytes: 0 }) },
+    peers: { sendSnapshot: () => Promise.resolve({ ok: false, reason: 'refused', bytes: 0 }) },
     log: { info: () => undefined, warn: () => undefined },
     enqueue: (input: Input) => inputs.push(input),
-  } as unknown as HostPortsParts;
-  hostPorts(parts).snapshots.send(2n, 2);
+  } as unknown as HostPortsOptions;
+  createHostPorts(options).snapshots.send(2n, 2);
   await vi.advanceTimersByTimeAsync(snapshotRetryMs - 1);
   expect([inputs, open]).toEqual([[], 0]);
   await vi.advanceTimersByTimeAsync(1);
   expect(inputs).toEqual([{ type: 'snapshotSent', to: 2n, index: 7, ok: false, damaged: false }]);
 });
 
-test('the node hears that its image is damaged, whether that shows at once or while it is sent', async () => {
-  const damage = new ImageUnreadable({ directory: 'image' } as DiskImage, 'a record is missing');
+test('backend damage is reported to the node, whether it is found before or during a transfer', async () => {
+  const damage = new BackendUnreadableError({ directory: 'image' } as DiskBackend, 'a record is missing');
   const source = { meta: { index: 7, term: 2 }, damage, close: () => Promise.resolve() };
   for (const openSnapshot of [() => Promise.reject(damage), () => Promise.resolve(source)]) {
     const input = await new Promise<Input>((enqueue) => {
-      const parts = {
+      const options = {
         repair: { openSnapshot },
-        peers: { sendSnapshot: () => Promise.resolve({ ok: false, why: 'damaged', bytes: 0 }) },
+        peers: { sendSnapshot: () => Promise.resolve({ ok: false, reason: 'damaged', bytes: 0 }) },
         log: { info: () => undefined, warn: () => undefined },
         enqueue,
-      } as unknown as HostPortsParts;
-      hostPorts(parts).snapshots.send(2n, 2);
+      } as unknown as HostPortsOptions;
+      createHostPorts(options).snapshots.send(2n, 2);
     });
     expect(input).toMatchObject({ type: 'snapshotSent', ok: false, damaged: true });
   }

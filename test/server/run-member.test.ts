@@ -1,24 +1,24 @@
 /**
- * A whole member in this process, to see what stays in its memory and how a start ends.
+ * Runs a complete member in this process, to check retained memory and shutdown during startup.
  * @module-tag slow
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { freePorts } from '../../cluster/layout.ts';
+import { freePorts } from '../../cluster/launcher/layout.ts';
 import { Applier } from '../../src/node/applier.ts';
-import { type MemberConfig, readConfig } from '../../src/ops/config.ts';
-import { createLog } from '../../src/ops/log.ts';
-import * as peerPorts from '../../src/server/peer-port.ts';
+import { type MemberConfig, readConfig } from '../../src/ops/config/config.ts';
+import { createLogger } from '../../src/ops/log/logger.ts';
+import * as peerPorts from '../../src/server/network/peer-port.ts';
 import { runMember } from '../../src/server/run-member.ts';
-import { Machine } from '../../src/state/machine.ts';
-import { WalRecovery } from '../../src/store/wal-recovery.ts';
+import { StateMachine } from '../../src/state/state-machine.ts';
+import { WalRecovery } from '../../src/storage/format/wal-recovery.ts';
 import { collectGarbage } from '../support/collect-garbage.ts';
 import { tempDir } from '../support/temp.ts';
 
-// A stopped member expects its process to exit, and ends it five seconds later otherwise.
-vi.mock('../../src/ops/end-process.ts', () => ({ endAtOnce: vi.fn() }));
+// Otherwise the shutdown deadline would exit the test process.
+vi.mock('../../src/ops/exit.ts', () => ({ exitImmediately: vi.fn() }));
 
-async function loneMember(): Promise<MemberConfig> {
+async function singleMemberConfig(): Promise<MemberConfig> {
   const home = tempDir('leasehold-run-');
   const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
   const urls = [`--listen-client-urls=${client}`, `--advertise-client-urls=${client}`, `--listen-peer-urls=${peer}`];
@@ -27,15 +27,15 @@ async function loneMember(): Promise<MemberConfig> {
   return read.config;
 }
 
-test('only the node keeps the state and the entries that a member has started with', async () => {
-  const config = await loneMember();
-  // A spy would keep what it has seen.
+test('only the node retains the state and entries loaded at startup', async () => {
+  const config = await singleMemberConfig();
+  // A spy would retain its arguments.
   const loaded = new Map<string, WeakRef<object>>();
-  const [{ fit }, { finish }] = [Applier.prototype, WalRecovery.prototype];
-  Applier.prototype.fit = function (machine) {
+  const [{ attach }, { finish }] = [Applier.prototype, WalRecovery.prototype];
+  Applier.prototype.attach = function (machine) {
     loaded.set('state', new WeakRef(machine));
     // As after a snapshot.
-    return fit.call(this, new Machine());
+    return attach.call(this, new StateMachine());
   };
   WalRecovery.prototype.finish = function () {
     const found = finish.call(this);
@@ -47,12 +47,12 @@ test('only the node keeps the state and the entries that a member has started wi
   onTestFinished(async () => {
     stop.abort();
     await ended;
-    Object.assign(Applier.prototype, { fit });
+    Object.assign(Applier.prototype, { attach });
     Object.assign(WalRecovery.prototype, { finish });
   });
 
   await new Promise<void>((ready) => {
-    ended = runMember(config, createLog('error', 'json'), stop.signal, ready);
+    ended = runMember(config, createLogger('error', 'json'), stop.signal, ready);
   });
   await turn();
   collectGarbage();
@@ -62,25 +62,22 @@ test('only the node keeps the state and the entries that a member has started wi
   ]);
 });
 
-test.for(['removed', 'told to stop'])(
-  'a member that is %s in its first turns opens no port for clients',
-  async (how) => {
-    const stop = new AbortController();
-    const { openPeers } = peerPorts;
-    const opened = vi.spyOn(peerPorts, 'openPeers').mockImplementation(async (...given) => {
-      const port = await openPeers(...given);
-      return {
-        ...port,
-        start(booted, user) {
-          port.start(booted, user);
-          setImmediate(() => (how === 'removed' ? user.removed() : stop.abort()));
-        },
-      };
-    });
-    onTestFinished(() => opened.mockRestore());
-    const said: string[] = [];
-    const log = { ...createLog('error', 'json'), info: (words: string) => void said.push(words) };
-    expect(await runMember(await loneMember(), log, stop.signal)).toBe(0);
-    expect(said.filter((words) => /^(serving|start|stop)/.test(words))).toEqual(['stopping', 'stopped']);
-  },
-);
+test.for(['removed', 'told to stop'])('a member that is %s during startup opens no client port', async (how) => {
+  const stop = new AbortController();
+  const { openPeerPort } = peerPorts;
+  const opened = vi.spyOn(peerPorts, 'openPeerPort').mockImplementation(async (...args) => {
+    const port = await openPeerPort(...args);
+    return {
+      ...port,
+      start(booted, user) {
+        port.start(booted, user);
+        setImmediate(() => (how === 'removed' ? user.onRemoved() : stop.abort()));
+      },
+    };
+  });
+  onTestFinished(() => opened.mockRestore());
+  const messages: string[] = [];
+  const log = { ...createLogger('error', 'json'), info: (message: string) => void messages.push(message) };
+  expect(await runMember(await singleMemberConfig(), log, stop.signal)).toBe(0);
+  expect(messages.filter((message) => /^(serving|start|stop)/.test(message))).toEqual(['stopping', 'stopped']);
+});

@@ -1,18 +1,18 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { turnGatherMsMax, turnLooksMax } from '../../src/base/limits.ts';
+import { turnGatherMsMax, turnPollsMax } from '../../src/base/limits.ts';
 import type { Node } from '../../src/node/node.ts';
-import { TurnLoop, vainLooksMax } from '../../src/server/turn-loop.ts';
-import { isLongTurn, longTurnMsMin } from '../../src/socket/long-turn.ts';
+import { emptyPollsMax, TurnLoop } from '../../src/server/turn-loop.ts';
+import { isLongTurn, longTurnMsMin } from '../../src/transport/socket/long-turn.ts';
 
 const tickMs = 20;
-/** Of these timers, between a wake and its turn in the check phase. */
+/** The delay that fake timers add between a wake-up and its turn. */
 const checkMs = 1;
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-/** A loop whose node notes when it takes turns; a tick wakes it, as the real one. `inTurn` runs in the first one. */
-function started(inTurn = (_loop: TurnLoop): void => {}): { readonly loop: TurnLoop; readonly turns: number[] } {
+/** Starts a loop whose node records the time of each turn and is woken by ticks. `inTurn` runs in the first turn. */
+function startLoop(inTurn = (_loop: TurnLoop): void => {}): { readonly loop: TurnLoop; readonly turns: number[] } {
   const turns: number[] = [];
   const loop: TurnLoop = new TurnLoop(tickMs, (error) => {
     throw error;
@@ -26,8 +26,8 @@ function started(inTurn = (_loop: TurnLoop): void => {}): { readonly loop: TurnL
   return { loop, turns };
 }
 
-test('an alarm takes a turn before the next tick, once, and of two the earlier holds', async () => {
-  const { loop, turns } = started();
+test('the earliest requested wake-up causes one turn before the next tick', async () => {
+  const { loop, turns } = startLoop();
   loop.wakeIn(12);
   loop.wakeIn(12.4);
   loop.wakeIn(7);
@@ -37,8 +37,8 @@ test('an alarm takes a turn before the next tick, once, and of two the earlier h
   loop.stop();
 });
 
-test('alarms come to whole milliseconds, never early; after the end there is none', async () => {
-  const { loop, turns } = started();
+test('wake-ups are rounded up to whole milliseconds, and canceled by stop()', async () => {
+  const { loop, turns } = startLoop();
   loop.wakeIn(3.2);
   await vi.advanceTimersByTimeAsync(5);
   expect(turns).toEqual([4 + checkMs]);
@@ -53,8 +53,8 @@ test.each([
   ['a later time', 9, [9 + checkMs]],
   ['the same time', 5, [5 + checkMs]],
   ['an earlier time', 2, [2 + checkMs]],
-])('a turn before an alarm that asks for %s decides', async (_what, delayMs, later) => {
-  const { loop, turns } = started((same) => delayMs === undefined || same.wakeIn(delayMs));
+])('a turn that requests %s replaces the pending wake-up', async (_what, delayMs, later) => {
+  const { loop, turns } = startLoop((same) => delayMs === undefined || same.wakeIn(delayMs));
   loop.wakeIn(5);
   loop.wake();
   await vi.advanceTimersByTimeAsync(tickMs - 1);
@@ -63,38 +63,38 @@ test.each([
 });
 
 test('a delay counts from the start of its turn, however long that takes', async () => {
-  const { loop, turns } = started((same) => {
+  const { loop, turns } = startLoop((same) => {
     vi.advanceTimersByTime(4);
     same.wakeIn(10);
   });
   loop.wake();
   await vi.advanceTimersByTimeAsync(tickMs - 5);
-  // Once the clock was moved inside a turn, these timers give the check phase no time.
+  // After the clock is advanced inside a turn, fake timers add no delay.
   expect(turns).toEqual([0, 10]);
   loop.stop();
 });
 
-/** Each look at the sockets takes so long and brings as many inputs as `brings` says, from the first one on; when is the turn? */
+/** Poll number i takes `pollMs` and brings `inputsPerPoll[i]` inputs. Returns the counts at the time of the turn. */
 async function turnAt(
-  brings: readonly number[],
-  lookMs = 0,
-): Promise<{ readonly looks: number; readonly inputs: number }> {
-  let looks = 0;
+  inputsPerPoll: readonly number[],
+  pollMs = 0,
+): Promise<{ readonly polls: number; readonly inputs: number }> {
+  let polls = 0;
   let queued = 0;
   let nowMs = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
-  const turns: { readonly looks: number; readonly inputs: number }[] = [];
+  const turns: { readonly polls: number; readonly inputs: number }[] = [];
   const loop = new TurnLoop(tickMs, (error) => {
     throw error;
   });
   const node = {
     enqueue: () => {},
     get queued(): number {
-      queued += brings[looks++] ?? 0;
-      nowMs += lookMs;
+      queued += inputsPerPoll[polls++] ?? 0;
+      nowMs += pollMs;
       return queued;
     },
-    turn: () => turns.push({ looks, inputs: queued }),
+    turn: () => turns.push({ polls, inputs: queued }),
   };
   loop.start(node as unknown as Node);
   loop.wake();
@@ -105,58 +105,58 @@ async function turnAt(
   return turns[0] as (typeof turns)[number];
 }
 
-test('a turn waits for the next look as long as looks bring something', async () => {
-  expect(await turnAt([1])).toEqual({ looks: 2, inputs: 1 });
-  expect(await turnAt([1, 2, 0, 5])).toEqual({ looks: 3, inputs: 3 });
-  expect(await turnAt([0, 7])).toEqual({ looks: 1, inputs: 0 });
+test('a turn is delayed as long as polls bring input', async () => {
+  expect(await turnAt([1])).toEqual({ polls: 2, inputs: 1 });
+  expect(await turnAt([1, 2, 0, 5])).toEqual({ polls: 3, inputs: 3 });
+  expect(await turnAt([0, 7])).toEqual({ polls: 1, inputs: 0 });
 });
 
-test('and for no more than so many looks, nor longer than so long', async () => {
-  const steady = Array.from({ length: 2 * turnLooksMax }, () => 1);
-  expect(await turnAt(steady)).toEqual({ looks: turnLooksMax, inputs: turnLooksMax });
-  expect(await turnAt(steady, turnGatherMsMax)).toEqual({ looks: 2, inputs: 2 });
+test('the delay is limited in polls and in time', async () => {
+  const steady = Array.from({ length: 2 * turnPollsMax }, () => 1);
+  expect(await turnAt(steady)).toEqual({ polls: turnPollsMax, inputs: turnPollsMax });
+  expect(await turnAt(steady, turnGatherMsMax)).toEqual({ polls: 2, inputs: 2 });
 });
 
-test('a lone input waits for a second look only now and then while those bring nothing, and always once one does', async () => {
+test('a single input rarely waits for a second poll while those are empty, and always once one brings input', async () => {
   const loop = new TurnLoop(60_000, (error) => {
     throw error;
   });
-  let [looks, second] = [0, 0];
+  let [polls, second] = [0, 0];
   const node = {
     get queued(): number {
-      return ++looks === 1 ? 1 : 1 + second;
+      return ++polls === 1 ? 1 : 1 + second;
     },
     turn: () => {},
   };
   loop.start(node as unknown as Node);
-  /** In how many of so many turns it looks again. */
-  const lookedAgain = async (turns: number): Promise<number> => {
+  /** Counts how many of `turns` turns poll a second time. */
+  const countSecondPolls = async (turns: number): Promise<number> => {
     let count = 0;
     for (let turn = 0; turn < turns; turn++) {
-      looks = 0;
+      polls = 0;
       loop.wake();
       await vi.advanceTimersByTimeAsync(5 * checkMs);
-      if (looks > 1) count++;
+      if (polls > 1) count++;
     }
     return count;
   };
-  expect(await lookedAgain(vainLooksMax + 1)).toBe(vainLooksMax + 1);
-  expect(await lookedAgain(3 * vainLooksMax)).toBe(3);
+  expect(await countSecondPolls(emptyPollsMax + 1)).toBe(emptyPollsMax + 1);
+  expect(await countSecondPolls(3 * emptyPollsMax)).toBe(3);
   second = 1;
-  await lookedAgain(vainLooksMax);
-  expect(await lookedAgain(vainLooksMax)).toBe(vainLooksMax);
+  await countSecondPolls(emptyPollsMax);
+  expect(await countSecondPolls(emptyPollsMax)).toBe(emptyPollsMax);
   loop.stop();
 });
 
-test('no turn follows before the rest that the last one asks for is over; what comes meanwhile waits', async () => {
+test('the next turn waits until the pause is over', async () => {
   const turns: number[] = [];
-  const rests = [5, 0];
+  const pauses = [5, 0];
   const fail = (error: Error): never => {
     throw error;
   };
-  const loop: TurnLoop = new TurnLoop(tickMs, fail, () => rests.shift() ?? 0);
+  const loop: TurnLoop = new TurnLoop(tickMs, fail, () => pauses.shift() ?? 0);
   const startMs = performance.now();
-  // It has more to do, and says so within its turn.
+  // The node has more work, and wakes the loop during its turn.
   const node = {
     enqueue: () => {},
     queued: 0,
@@ -177,8 +177,8 @@ test('no turn follows before the rest that the last one asks for is over; what c
 test.each([
   [longTurnMsMin - 0.5, false],
   [longTurnMsMin, true],
-])('after a turn of the node of %d ms, bulk work waits: %s', (tookMs, waits) => {
-  const { loop } = started(() => void vi.spyOn(performance, 'now').mockReturnValueOnce(performance.now() + tookMs));
+])('after a %d ms turn, bulk work waits: %s', (tookMs, waits) => {
+  const { loop } = startLoop(() => void vi.spyOn(performance, 'now').mockReturnValueOnce(performance.now() + tookMs));
   loop.wake();
   vi.advanceTimersByTime(0);
   expect(isLongTurn()).toBe(waits);

@@ -1,29 +1,28 @@
-/** How often each kind of fault struck in a set of runs, and how often each two were there at once. */
-import { type FaultKind, faultKinds } from './fault-kinds.ts';
+/** Counts how often each kind of fault was injected in a set of runs, and how often each pair of kinds overlapped. */
+import { type FaultKind, faultKinds } from './faults/kinds.ts';
 import type { RunReport } from './report.ts';
 
-/** A fault that is over at once is taken to be felt for so long. */
-const feltMs = 1_000;
+/** Every fault is assumed to have an effect for at least this long. */
+const effectMsMin = 1_000;
 
 export class Coverage {
   readonly #kinds = new Map<FaultKind, number>();
   readonly #pairs = new Map<string, number>();
 
-  /** Adds a run. Kinds are counted where they struck, pairs where two of the schedule overlap in time. */
-  add({ schedule, faults: struck }: RunReport): void {
-    for (const [kind, count] of struck) this.#kinds.set(kind, (this.#kinds.get(kind) ?? 0) + count);
-    const faults = schedule.faults.filter(({ kind }) => struck.has(kind));
+  /** Adds a run. Only kinds that took effect count. Pairs count if their scheduled intervals overlap. */
+  add({ schedule, faults: injected }: RunReport): void {
+    for (const [kind, count] of injected) this.#kinds.set(kind, (this.#kinds.get(kind) ?? 0) + count);
+    const faults = schedule.faults.filter(({ kind }) => injected.has(kind));
     faults.forEach((fault, i) => {
-      const endMs = fault.atMs + Math.max(fault.forMs, feltMs);
+      const endMs = fault.atMs + Math.max(fault.forMs, effectMsMin);
       for (let j = i + 1; j < faults.length; j++) {
         const other = faults[j];
         if (other === undefined || other.atMs > endMs) break;
-        this.#addPair(pairOf(fault.kind, other.kind), 1);
+        this.#addPair(pairKey(fault.kind, other.kind), 1);
       }
     });
   }
 
-  /** For another process. */
   toJson(): CoverageJson {
     return { kinds: [...this.#kinds], pairs: [...this.#pairs] };
   }
@@ -34,7 +33,7 @@ export class Coverage {
     for (const [pair, count] of pairs) this.#addPair(pair, count);
   }
 
-  /** Kinds by how often they struck, most often first. */
+  /** Fault kinds with their counts, most frequent first. */
   get kinds(): readonly (readonly [FaultKind, number])[] {
     return [...this.#kinds].sort(([, a], [, b]) => b - a);
   }
@@ -43,35 +42,35 @@ export class Coverage {
     return [...this.#kinds.values()].reduce((sum, count) => sum + count, 0);
   }
 
-  /** The table. `enough`: what a pair must be seen to count as exercised. */
-  table(enough = 100): readonly string[] {
+  /** Formats the counts. A pair is well covered if it overlapped `threshold` times. */
+  table(threshold = 100): readonly string[] {
     const lines = faultKinds.map((kind) => {
       const partners = faultKinds.filter((other) => this.#pairCount(kind, other) > 0).length;
-      const often = faultKinds.filter((other) => this.#pairCount(kind, other) >= enough).length;
+      const often = faultKinds.filter((other) => this.#pairCount(kind, other) >= threshold).length;
       const count = `${this.#kinds.get(kind) ?? 0}`.padStart(8);
       return `${kind.padEnd(18)}${count}${`${partners}`.padStart(10)}${`${often}`.padStart(10)}`;
     });
-    const head = `${'fault'.padEnd(18)}${'struck'.padStart(8)}${'met'.padStart(10)}${`met ${enough}x`.padStart(10)}`;
-    return [head, ...lines, ...this.#pairLines(enough)];
+    const header = `${'fault'.padEnd(18)}${'injected'.padStart(8)}${'overlaps'.padStart(10)}${`>= ${threshold}x`.padStart(10)}`;
+    return [header, ...lines, ...this.#pairLines(threshold)];
   }
 
-  #pairLines(enough: number): readonly string[] {
+  #pairLines(threshold: number): readonly string[] {
     const all = faultKinds.flatMap((a, i) => faultKinds.slice(i).map((b) => [a, b] as const));
     const seen = all.filter(([a, b]) => this.#pairCount(a, b) > 0).length;
-    const often = all.filter(([a, b]) => this.#pairCount(a, b) >= enough).length;
+    const often = all.filter(([a, b]) => this.#pairCount(a, b) >= threshold).length;
     const rare = all
       .map(([a, b]) => [`${a}+${b}`, this.#pairCount(a, b)] as const)
       .sort(([, a], [, b]) => a - b)
       .slice(0, 10)
       .map(([pair, count]) => `${pair} ${count}`);
     return [
-      `${seen} of ${all.length} pairs overlapped, ${often} of them ${enough} times or more`,
+      `${seen} of ${all.length} pairs overlapped, ${often} of them ${threshold} times or more`,
       `rarest: ${rare.join(', ')}`,
     ];
   }
 
   #pairCount(a: FaultKind, b: FaultKind): number {
-    return this.#pairs.get(pairOf(a, b)) ?? 0;
+    return this.#pairs.get(pairKey(a, b)) ?? 0;
   }
 
   #addPair(pair: string, count: number): void {
@@ -79,12 +78,12 @@ export class Coverage {
   }
 }
 
-/** What goes from process to process. */
+/** The serialized form, for passing counts between processes. */
 export interface CoverageJson {
   readonly kinds: readonly (readonly [FaultKind, number])[];
   readonly pairs: readonly (readonly [string, number])[];
 }
 
-function pairOf(a: FaultKind, b: FaultKind): string {
+function pairKey(a: FaultKind, b: FaultKind): string {
   return a < b ? `${a}+${b}` : `${b}+${a}`;
 }

@@ -1,8 +1,8 @@
 /**
- * What clients saw and what the log says: the records that checks read. Values only; the workload and the world write them, each
- * once, and complete them in place.
+ * The records that checkers read: what clients observed, and what the log contains. The simulation creates each record once and completes
+ * it in place.
  */
-import type { ClientLeaseReply, Unavailable } from '../../src/node/answer.ts';
+import type { ClientLeaseResponse, UnavailableReason } from '../../src/node/requests/response.ts';
 import type {
   Command,
   Compact,
@@ -13,14 +13,14 @@ import type {
   Range,
   Revoke,
   Txn,
-} from '../../src/state/command.ts';
-import type { EventView } from '../../src/state/events.ts';
-import type { AppliedCommand, Outcome, RangeResult, Refusal } from '../../src/state/outcome.ts';
-import type { Entry } from '../../src/store/entry.ts';
+} from '../../src/state/commands/command.ts';
+import type { AppliedCommand, Outcome, RangeResult, RejectionReason } from '../../src/state/commands/outcome.ts';
+import type { EventView } from '../../src/state/mvcc/events.ts';
+import type { Entry } from '../../src/storage/format/entry.ts';
 
-/** What a client asked for, with real ids, keys and values. Values of puts are unique in a run. */
+/** A client request with concrete IDs, keys and values. Put values are unique within a run. */
 export type ClientCall =
-  /** A grant whose id the member chose (`serverId`) carries that id, whether or not the client ever learnt it. */
+  /** A grant with a server-chosen ID (`serverId`) carries that ID, even if the client never received it. */
   | {
       readonly type: 'command';
       readonly command: Grant | Revoke | Put | DeleteRange | Txn | Compact;
@@ -29,54 +29,53 @@ export type ClientCall =
   | { readonly type: 'range'; readonly range: Range; readonly serializable: boolean }
   | { readonly type: 'keepAlive' | 'timeToLive'; readonly id: LeaseId };
 
-/** The ids of the leases that a command may make. */
+/** The IDs of the leases that a command may create. */
 export function offeredIds(command: Command): LeaseId[] {
   if (command.type === 'grant') return [command.id];
   return command.type === 'txn' ? (command.leases ?? []).map(({ id }) => id) : [];
 }
 
-/** What a member answered. `revision` is that of the answer's header. */
+/** A member's response. `revision` is the revision in its header. */
 export type CallResult =
   | { readonly type: 'outcome'; readonly outcome: Outcome }
   | { readonly type: 'range'; readonly revision: number; readonly result: RangeResult }
-  | { readonly type: 'rangeRefused'; readonly revision: number; readonly refusal: Refusal }
+  | { readonly type: 'rangeRefused'; readonly revision: number; readonly refusal: RejectionReason }
   | {
       readonly type: 'lease';
       readonly revision: number;
-      readonly answer: Exclude<ClientLeaseReply, { type: 'unavailable' }>;
+      readonly answer: Exclude<ClientLeaseResponse, { type: 'unavailable' }>;
     }
-  | { readonly type: 'unavailable'; readonly why: Unavailable };
+  | { readonly type: 'unavailable'; readonly reason: UnavailableReason };
 
 /**
- * `ok`: done. `refused`: a deterministic no. `notDone`: it did not happen and never will. `unknown`: it may have happened, or
- * may yet happen later, once.
+ * `ok`: succeeded. `refused`: rejected deterministically. `notDone`: had no effect and never will. `unknown`: may have taken effect, or may
+ * still do so, at most once.
  */
 export type CallOutcome = 'open' | 'ok' | 'refused' | 'notDone' | 'unknown';
 
-/** One call, in the order of sending. */
 export interface CallRecord {
   /** From 0, in the order of sending. */
   readonly number: number;
   readonly client: number;
-  /** 0-based: whom it was sent to. */
+  /** The 0-based index of the member that it was sent to. */
   readonly member: number;
   readonly call: ClientCall;
-  /** All times are virtual real time. */
+  /** All times are simulation time. */
   readonly sentMs: number;
-  /** When the member took it in; undefined: never, or not yet. */
+  /** When the member received it, if it has. */
   receivedMs: number | undefined;
   endedMs: number | undefined;
   outcome: CallOutcome;
-  /** Set with the outcome, if an answer arrived. */
+  /** Set together with the outcome, if a response arrived. */
   result: CallResult | undefined;
 }
 
-/** One entry of the one true log, at its first application anywhere. */
-export interface TruthEntry {
+/** An entry of the committed log, recorded when any member first applies it. */
+export interface CommittedEntry {
   readonly entry: Entry;
   readonly commands: readonly AppliedCommand[];
-  /** An entry may take several turns, between which reads see its first commands: the first turn, and the last. */
-  readonly beganMs: number;
+  /** The times of the first and last turn that applied the entry. Reads in between can see its first commands. */
+  readonly startMs: number;
   readonly atMs: number;
   readonly revisionAfter: number;
 }
@@ -90,20 +89,20 @@ export interface WatchRecord {
   readonly prevKv: boolean;
   readonly noPut: boolean;
   readonly noDelete: boolean;
-  /** How long its client takes before each reading. */
+  /** The client's delay before each read. */
   readonly slowMs: number;
-  /** It moves to another member after this; 0: never. */
+  /** The interval at which the client switches members, or 0 for never. */
   readonly moveMs: number;
-  /** First revision asked for; 0: the one after `createdRevision`. */
+  /** The requested start revision. 0 means the one after `createdRevision`. */
   readonly startRevision: number;
   readonly sentMs: number;
-  /** Header revision of the first connection's creation; undefined: it was never created. */
+  /** The header revision when the watch was first created, if it was. */
   createdRevision: number | undefined;
   readonly connections: WatchConnection[];
   readonly events: EventView[];
-  /** Everything up to here was seen: what a bookmark says (W6). */
+  /** The client has seen all events up to this revision, as a progress notification would state (W6). */
   seenRevision: number;
-  /** The compacted revision it was told of, when what it wanted next was not there any more (W9); 0: never. */
+  /** The compaction revision with which the watch was cancelled (W9), or 0. */
   compactRevision: number;
   endedMs: number | undefined;
 }
@@ -112,34 +111,34 @@ export interface WatchConnection {
   /** 0-based. */
   readonly member: number;
   readonly atMs: number;
-  /** What it asked for; 0 only on the first one. */
+  /** The requested start revision. It can be 0 only on the first connection. */
   readonly startRevision: number;
-  /** Events that the record held when it began. */
+  /** The number of events received before this connection. */
   readonly firstEvent: number;
-  /** What the member had compacted when it took the watch; -1: nothing. */
+  /** The member's compaction revision when it created the watcher, or -1 if there was none. */
   readonly compactRevision: number;
 }
 
-/** A client is told that it holds a lock, or leads. */
+/** Records that a client acquired a lock or won an election. */
 export interface LockRecord {
   readonly queue: number;
   readonly client: number;
-  /** Of all keys in the queue. */
+  /** The key prefix of the queue. */
   readonly prefix: Uint8Array;
   readonly key: Uint8Array;
   readonly lease: LeaseId;
   /** Create revision of the key. */
   readonly token: number;
-  /** The revision at which the member found it first. */
+  /** The revision at which the member found the key at the head of the queue. */
   readonly foundAt: number;
-  /** The newest revision applied anywhere when the member asked a quorum before it looked; 0: entering was one step with looking. */
-  readonly askedAt: number;
+  /** The highest revision applied anywhere when the member requested its read barrier, or 0 if the enqueueing txn acquired the lock. */
+  readonly barrierAt: number;
   readonly atMs: number;
 }
 
-/** All of a run. @public */
+/** The complete history of a run. @public */
 export interface History {
   readonly calls: readonly CallRecord[];
-  readonly truth: readonly TruthEntry[];
+  readonly truth: readonly CommittedEntry[];
   readonly watches: readonly WatchRecord[];
 }

@@ -1,51 +1,51 @@
-/** What comes out of a run: a report, or a failure that names what broke. Values only; `run.ts` makes them. */
+/** The options and results of a run: a report if it passes, or a failure that names the violated invariant. */
 import { AssertionFailure } from '../../src/base/assert.ts';
-import type { FaultKind } from './fault-kinds.ts';
+import type { FaultKind } from './faults/kinds.ts';
 import type { CallOutcome } from './history.ts';
 import type { Observer, RunContext } from './observer.ts';
-import type { Schedule } from './schedule.ts';
+import type { Schedule } from './schedule/schedule.ts';
 import { Violation } from './violation.ts';
 
 /** `runSchedule(schedule, hooks)`. @public */
 export interface RunHooks {
-  /** Of every member; large enough for all schedules if not given. */
+  /** The quota of each member. The default is large enough for all schedules. */
   readonly quotaBytes?: number | undefined;
-  /** Makes the checks of the run; default: all of them. */
+  /** Creates the checkers. By default all are used. */
   readonly observe?: (context: RunContext) => Observer;
-  /** Told in words what happens; costs much. `member` is 0-based, -1: the world or a client. */
+  /** Receives a description of each event, which is slow. `member` is 0-based, or -1 for a client or the simulation itself. */
   readonly trace?: (atMs: number, member: number, text: string) => void;
 }
 
-/** What a run that broke nothing did. @public */
+/** The statistics of a run that passed. @public */
 export interface RunReport {
   readonly schedule: Schedule;
-  /** Of everything that was delivered and applied, in order: one schedule, one hash. */
+  /** A hash of everything that was delivered and applied, in order. The same schedule always gives the same hash. */
   readonly traceHash: string;
   readonly simulatedMs: number;
   readonly events: number;
   readonly entries: number;
   readonly term: number;
-  /** Client calls by how they ended, and their sum. */
+  /** The number of client calls, by outcome. */
   readonly calls: ReadonlyMap<CallOutcome, number>;
   readonly callCount: number;
   readonly watchEvents: number;
-  /** Faults that struck (those that waited for an event that never came are not counted). */
+  /** The faults that took effect. Those whose triggering event never occurred are not counted. */
   readonly faults: ReadonlyMap<FaultKind, number>;
   readonly faultCount: number;
   readonly crashes: number;
   readonly installs: number;
-  readonly ruined: number;
+  readonly unrecoverable: number;
   readonly expiries: number;
-  /** Changes of the member list whose caller heard of success. */
+  /** The number of acknowledged membership changes. */
   readonly changes: number;
-  /** Calls that were refused for who asked. */
+  /** The number of calls that failed authentication or authorization. */
   readonly denied: number;
-  /** How often a client was told that it holds a lock, and writes of former holders that a resource with an eye on tokens turned away. */
-  readonly lockTurns: number;
-  readonly turnedAway: number;
+  /** The numbers of lock acquisitions, and of writes that were rejected for a stale fencing token. */
+  readonly lockAcquisitions: number;
+  readonly fencedWrites: number;
 }
 
-/** A run that broke something. `invariant` is the violated one, `assert R9` for an assert of the node, else `crash`. */
+/** A failed run. `invariant` is an invariant ID, a value such as `assert R9` for an assertion in the node, or `crash`. */
 export class Failure extends Error {
   override readonly name = 'Failure';
   readonly invariant: string;

@@ -1,102 +1,103 @@
 /**
- * One run of a schedule: a safety phase under faults, then a random core is healed and must come to rest (VOPR's two phases). Owns
- * the order of a run; what the healed owe is in `liveness.ts`, all other checks are the observer's.
+ * Runs a schedule in two phases, like TigerBeetle's VOPR. The safety phase injects faults. The liveness phase heals a random quorum, the
+ * core, which must then converge. `liveness.ts` checks that, and the observer checks everything else.
  */
-import { withVirtualGlobals } from './ambient.ts';
+
 import { Checks } from './checks/checks.ts';
+import { StockSession } from './clients/stock-session.ts';
+import { Workload } from './clients/workload.ts';
+import { withVirtualGlobals } from './cluster/virtual-globals.ts';
 import {
-  agree,
   appliedByAll,
-  assertAtRest,
-  catchUp,
+  awaitConvergence,
+  awaitLeader,
   catchUpMsMax,
-  converge,
-  coreOf,
-  imagesAtRest,
-  logDropped,
-  type Serving,
-  served,
-  serving,
-  settle,
+  checkCallsServed,
+  checkCorruptionRepaired,
+  checkLogsTruncated,
+  checkQuiescent,
+  checkWatchesCaughtUp,
+  findServingMembers,
+  type ServingMembers,
+  sampleBackendIndexes,
+  selectCore,
 } from './liveness.ts';
 import type { Observer, RunContext } from './observer.ts';
 import { Failure, type RunHooks, type RunReport } from './report.ts';
-import type { Schedule } from './schedule.ts';
-import { StockSession } from './stock-session.ts';
-import { Workload } from './workload.ts';
-import { World } from './world.ts';
+import type { Schedule } from './schedule/schedule.ts';
+import { Simulation } from './simulation.ts';
 
 /** All checks of a run. */
 export function allChecks(context: RunContext): Observer {
   return new Checks(context);
 }
 
-/** The load goes on for so long after healing. */
+/** How long the load continues after healing. */
 const loadMs = 10_000;
-/** Then nobody asks any more, and what can expire soon does. */
+/** The idle period after the load, in which short leases expire. */
 const quietMs = 15_000;
 
-/** Throws a `Failure` at the first thing that must not be. */
+/** Throws a `Failure` at the first violation or unexpected error. */
 export function runSchedule(schedule: Schedule, hooks: RunHooks = {}): RunReport {
-  let world: World | undefined;
+  let sim: Simulation | undefined;
   try {
     return withVirtualGlobals(() => {
-      world = new World(schedule, { observe: allChecks, ...hooks });
-      return runWorld(world);
+      sim = new Simulation(schedule, { observe: allChecks, ...hooks });
+      return runPhases(sim);
     });
   } catch (error) {
-    throw new Failure(schedule, world?.nowMs ?? 0, error);
+    throw new Failure(schedule, sim?.nowMs ?? 0, error);
   }
 }
 
-function runWorld(world: World): RunReport {
-  const { schedule, timeline, observer } = world;
-  new Workload(world).begin();
-  for (let i = 0; i < (schedule.sessions ?? 0); i++) new StockSession(world, i).begin();
+function runPhases(sim: Simulation): RunReport {
+  const { schedule, timeline, observer } = sim;
+  new Workload(sim).begin();
+  for (let i = 0; i < (schedule.sessions ?? 0); i++) new StockSession(sim, i).begin();
   timeline.runUntil(schedule.faultsMs);
 
-  let core = world.seats === undefined ? coreOf(world) : world.members;
-  let owed: Serving | undefined;
+  let core = sim.membership === undefined ? selectCore(sim) : sim.members;
+  let serving: ServingMembers | undefined;
   if (core !== undefined) {
-    world.faults.heal(core);
+    sim.faults.heal(core);
     observer.healed(core, timeline.nowMs);
-    world.trace?.(-1, `HEAL ${core.map(({ name }) => name)}`);
-    settle(world, core);
-    core = world.seats?.atRest() ?? core;
-    owed = serving(world, core);
-    world.run(Math.max(0, schedule.faultsMs + loadMs - timeline.nowMs));
+    sim.trace?.(-1, `HEAL ${core.map(({ name }) => name)}`);
+    awaitLeader(sim, core);
+    core = sim.membership?.awaitStable() ?? core;
+    serving = findServingMembers(sim, core);
+    sim.run(Math.max(0, schedule.faultsMs + loadMs - timeline.nowMs));
   }
-  world.working = false;
-  const loaded = appliedByAll(core ?? []);
-  const images = imagesAtRest(world);
-  world.run(catchUpMsMax);
-  if (core !== undefined) catchUp(world, core, loaded);
-  world.run(quietMs - 2 * catchUpMsMax);
-  const quiet = appliedByAll(core ?? []);
-  world.run(catchUpMsMax);
+  sim.isLoadRunning = false;
+  const revisionAfterLoad = appliedByAll(core ?? []);
+  const backends = sampleBackendIndexes(sim);
+  sim.run(catchUpMsMax);
+  if (core !== undefined) checkWatchesCaughtUp(sim, core, revisionAfterLoad);
+  sim.run(quietMs - 2 * catchUpMsMax);
+  const revisionWhenIdle = appliedByAll(core ?? []);
+  sim.run(catchUpMsMax);
   if (core !== undefined) {
-    converge(world, core);
-    agree(core);
+    awaitConvergence(sim, core);
+    checkCorruptionRepaired(core);
   }
-  if (owed !== undefined) served(world, owed);
-  logDropped(world, core ?? [], images);
-  assertAtRest(world, core ?? []);
+  if (serving !== undefined) checkCallsServed(sim, serving);
+  checkLogsTruncated(sim, core ?? [], backends);
+  checkQuiescent(sim, core ?? []);
   observer.finished(
     (core ?? []).filter(({ up }) => up),
-    quiet,
+    revisionWhenIdle,
   );
-  return reportOf(world);
+  return buildReport(sim);
 }
 
-function reportOf(world: World): RunReport {
-  const { schedule, timeline, clients, members, faults } = world;
+function buildReport(sim: Simulation): RunReport {
+  const { schedule, timeline, clients, members, faults } = sim;
   return {
     schedule,
     traceHash: timeline.traceHash,
     simulatedMs: timeline.nowMs,
     events: timeline.eventsRun,
-    entries: world.appliedIndex,
-    term: world.leader?.node?.raft.term ?? 0,
+    entries: sim.appliedIndex,
+    term: sim.leader?.node?.raft.term ?? 0,
     calls: clients.counts,
     callCount: clients.calls.length,
     watchEvents: clients.watchEvents,
@@ -104,11 +105,11 @@ function reportOf(world: World): RunReport {
     faultCount: faults.count,
     crashes: members.reduce((sum, { crashes }) => sum + crashes, 0),
     installs: members.reduce((sum, { installs }) => sum + installs, 0),
-    ruined: members.filter(({ ruined }) => ruined).length,
-    expiries: world.expiries,
-    changes: world.seats?.changes ?? 0,
+    unrecoverable: members.filter(({ isUnrecoverable }) => isUnrecoverable).length,
+    expiries: sim.expiries,
+    changes: sim.membership?.changes ?? 0,
     denied: clients.denied,
-    lockTurns: world.lockTurns,
-    turnedAway: [...world.resources.values()].reduce((sum, { turnedAway }) => sum + turnedAway, 0),
+    lockAcquisitions: sim.lockAcquisitions,
+    fencedWrites: [...sim.resources.values()].reduce((sum, { fencedWrites }) => sum + fencedWrites, 0),
   };
 }

@@ -8,7 +8,7 @@
  *     gets vote 42/6 term 8                     a campaign in term 8; the log ends at 42 of term 6
  *     applies 42/7 grant,put                    index 42 of term 7, and its commands
  *     installed the snapshot at 300             image and log were replaced
- *     FAULT peersCut for 4200 ms {…}            until "over: peersCut"; see test/sim/fault-kinds.ts
+ *     FAULT peersCut for 4200 ms {…}            until "over: peersCut"; see test/sim/faults/kinds.ts
  *     c2 calls n1: #17 keepAlive 7              client 2, its call 17, lease 7
  *     c2 #17 ends: ok …                         or refused, notDone, unknown
  *     c1 watch #3 up to 88: 2 events            all up to revision 88 was seen
@@ -16,13 +16,13 @@
  *     HEAL n1,n3                                no more faults for these
  */
 import { runSchedule } from './run.ts';
-import type { Schedule } from './schedule.ts';
+import type { Schedule } from './schedule/schedule.ts';
 
-/** Older lines are forgotten: what matters is near the failure. */
+/** Older lines are dropped, because the relevant ones are near the failure. */
 const linesMax = 20_000;
 
-/** Runs the schedule and tells what happened, up to the failure if there is one. */
-export function traceOf(schedule: Schedule): readonly string[] {
+/** Runs the schedule and returns its trace, up to the failure if there is one. */
+export function traceSchedule(schedule: Schedule): readonly string[] {
   const lines: string[] = [];
   const add = (line: string): void => {
     lines.push(line);

@@ -1,18 +1,15 @@
-/**
- * How a check fails, and nothing else: a `Violation` names the invariant (invariants.md) and says what was
- * seen. Whoever replays or shrinks a run compares the names.
- */
+/** The error that checkers throw. It names the invariant (invariants.md), by which replaying and shrinking compare failures. */
 
 /** An invariant does not hold. */
 export class Violation extends Error {
   override readonly name = 'Violation';
   /** `L1`, `R5`, `L2-mirror`, … */
   readonly invariant: string;
-  readonly what: string;
+  readonly detail: string;
 
-  constructor(invariant: string, what: string) {
-    super(`${invariant}: ${what}`);
+  constructor(invariant: string, detail: string) {
+    super(`${invariant}: ${detail}`);
     this.invariant = invariant;
-    this.what = what;
+    this.detail = detail;
   }
 }

@@ -1,33 +1,33 @@
-/** What a raised alarm refuses, and what goes on (S5, C50); the random logs are in machine-model.test.ts. */
+/** Which commands an active alarm blocks (S5, C50). */
 import { describe, expect, it } from 'vitest';
 import { alarmsMax } from '../../src/base/limits.ts';
-import { encodeCommand, packCommands } from '../../src/state/codec.ts';
-import type { Alarm, AlarmKind, Command } from '../../src/state/command.ts';
-import { growthBytes } from '../../src/state/growth.ts';
-import { Machine } from '../../src/state/machine.ts';
-import { loadMachine } from '../../src/state/machine-loader.ts';
-import type { Outcome } from '../../src/state/outcome.ts';
-import { bytes, compare, del, Feeder, put, range, txn } from './commands.ts';
+import { encodeCommand, packCommands } from '../../src/state/commands/codec.ts';
+import type { Alarm, AlarmKind, Command } from '../../src/state/commands/command.ts';
+import type { Outcome } from '../../src/state/commands/outcome.ts';
+import { loadState } from '../../src/state/load/state-loader.ts';
+import { growthBytes } from '../../src/state/quota.ts';
+import { StateMachine } from '../../src/state/state-machine.ts';
+import { bytes, compare, del, MachineDriver, put, range, txn } from './support/commands.ts';
 
 function alarm(action: Alarm['action'], member: bigint, kind: AlarmKind = 'noSpace'): Alarm {
   return { type: 'alarm', action, member, kind };
 }
 
-function said(outcome: Outcome): string {
-  return outcome.ok ? outcome.result.type : outcome.refusal;
+function summarize(outcome: Outcome): string {
+  return outcome.ok ? outcome.result.type : outcome.reason;
 }
 
-/** A machine with a lease that has two keys, a key of its own, and something recorded about the lease. */
-function fed(): Feeder {
-  const feeder = new Feeder(new Machine());
-  feeder.entry(
+/** Creates a state with two leases, two keys attached to the first, and one key without a lease. */
+function setUp(): MachineDriver {
+  const driver = new MachineDriver(new StateMachine());
+  driver.entry(
     { type: 'grant', id: 5n, ttlMs: 60_000 },
     { type: 'grant', id: 6n, ttlMs: 60_000 },
     put('a', 'one', { lease: 5n }),
     put('b', 'two', { lease: 5n }),
     put('c', 'three'),
   );
-  return feeder;
+  return driver;
 }
 
 const writes: readonly [Command, string, string][] = [
@@ -48,75 +48,75 @@ const writes: readonly [Command, string, string][] = [
   [{ type: 'publish', member: 1n, name: 'n', clientUrls: [] }, 'done', 'done'],
 ];
 
-describe('a raised alarm', () => {
-  it('D1: one that was taken over from an image counts once, whatever becomes of it', () => {
-    const feeder = fed();
-    feeder.do(alarm('activate', 9n));
-    const batch = feeder.machine.takeImageBatch();
+describe('an active alarm', () => {
+  it('D1: is counted once in the digest after being loaded from the backend', () => {
+    const driver = setUp();
+    driver.do(alarm('activate', 9n));
+    const batch = driver.machine.takeBackendBatch();
     const records = [...(batch?.ops ?? [])].map(({ key, value }) => ({ key, value: value as Uint8Array }));
-    const restored = loadMachine(records.sort((a, b) => Buffer.compare(a.key, b.key)));
-    if (!(restored instanceof Machine)) throw new Error(restored.what);
+    const restored = loadState(records.sort((a, b) => Buffer.compare(a.key, b.key)));
+    if (!(restored instanceof StateMachine)) throw new Error(restored.message);
     const payload = packCommands([
       encodeCommand({ origin: { member: 1n, boot: 1, seq: 1 }, command: alarm('deactivate', 9n) }),
     ]);
-    for (const machine of [feeder.machine, restored])
+    for (const machine of [driver.machine, restored])
       machine.apply({ index: machine.appliedIndex + 1, term: machine.appliedTerm, kind: 'commands', payload });
-    expect(restored.digest()).toBe(feeder.machine.digest());
+    expect(restored.digest()).toBe(driver.machine.digest());
   });
 
-  it('NOSPACE of any member refuses what grows, before anything else is looked at, and lets the rest pass', () => {
-    const feeder = fed();
-    feeder.do(alarm('activate', 9n));
+  it('NOSPACE on any member rejects growth before other checks, and allows everything else', () => {
+    const driver = setUp();
+    driver.do(alarm('activate', 9n));
     for (const [command, noSpace] of writes)
-      expect(said(feeder.do(command)), JSON.stringify(command.type)).toBe(noSpace);
-    expect(feeder.machine.leases()).toEqual([]);
-    feeder.do(alarm('deactivate', 9n));
-    expect(said(feeder.do(put('d', 'x')))).toBe('put');
+      expect(summarize(driver.do(command)), JSON.stringify(command.type)).toBe(noSpace);
+    expect(driver.machine.leases()).toEqual([]);
+    driver.do(alarm('deactivate', 9n));
+    expect(summarize(driver.do(put('d', 'x')))).toBe('put');
   });
 
-  it('CORRUPT refuses every change of keys and leases, and weighs more than NOSPACE', () => {
-    const feeder = fed();
-    feeder.entry(alarm('activate', 9n), alarm('activate', 9n, 'corrupt'));
-    const { revision } = feeder.machine;
-    for (const [command, , corrupt] of writes) expect(said(feeder.do(command)), command.type).toBe(corrupt);
-    expect(feeder.machine.revision).toBe(revision);
-    feeder.do(alarm('deactivate', 9n, 'corrupt'));
-    expect(said(feeder.do(put('d', 'x')))).toBe('noSpace');
-    expect(said(feeder.do({ type: 'revoke', id: 5n }))).toBe('done');
+  it('CORRUPT rejects every change to keys and leases, and takes precedence over NOSPACE', () => {
+    const driver = setUp();
+    driver.entry(alarm('activate', 9n), alarm('activate', 9n, 'corrupt'));
+    const { revision } = driver.machine;
+    for (const [command, , corrupt] of writes) expect(summarize(driver.do(command)), command.type).toBe(corrupt);
+    expect(driver.machine.revision).toBe(revision);
+    driver.do(alarm('deactivate', 9n, 'corrupt'));
+    expect(summarize(driver.do(put('d', 'x')))).toBe('noSpace');
+    expect(summarize(driver.do({ type: 'revoke', id: 5n }))).toBe('done');
   });
 
-  it('stays until the last member that raised it is disarmed', () => {
-    const feeder = fed();
-    const touched = (command: Alarm) => feeder.do(command);
+  it('stays in effect until it is disarmed for every member', () => {
+    const driver = setUp();
+    const touched = (command: Alarm) => driver.do(command);
     expect(touched(alarm('activate', 1n))).toMatchObject({ result: { touched: 1 } });
     expect(touched(alarm('activate', 1n))).toMatchObject({ result: { touched: 0 } });
     expect(touched(alarm('activate', 2n))).toMatchObject({ result: { touched: 1 } });
     expect(touched(alarm('deactivate', 1n))).toMatchObject({ result: { touched: 1 } });
     expect(touched(alarm('deactivate', 1n))).toMatchObject({ result: { touched: 0 } });
     expect(touched(alarm('deactivate', 2n, 'corrupt'))).toMatchObject({ result: { touched: 0 } });
-    expect(said(feeder.do(put('d', 'x')))).toBe('noSpace');
-    feeder.do(alarm('deactivate', 2n));
-    expect(feeder.machine.alarms.list()).toEqual([]);
-    expect(said(feeder.do(put('d', 'x')))).toBe('put');
+    expect(summarize(driver.do(put('d', 'x')))).toBe('noSpace');
+    driver.do(alarm('deactivate', 2n));
+    expect(driver.machine.alarms.list()).toEqual([]);
+    expect(summarize(driver.do(put('d', 'x')))).toBe('put');
   });
 
-  it('is one of so many at most', () => {
-    const feeder = new Feeder(new Machine());
+  it('is rejected beyond alarmsMax', () => {
+    const driver = new MachineDriver(new StateMachine());
     for (let member = 1n; member <= BigInt(alarmsMax); member++)
-      expect(said(feeder.do(alarm('activate', member, 'corrupt')))).toBe('done');
-    expect(said(feeder.do(alarm('activate', 1_000n)))).toBe('tooManyAlarms');
-    expect(said(feeder.do(alarm('activate', 1n, 'corrupt')))).toBe('done');
-    feeder.do(alarm('deactivate', 1n, 'corrupt'));
-    expect(said(feeder.do(alarm('activate', 1_000n)))).toBe('done');
+      expect(summarize(driver.do(alarm('activate', member, 'corrupt')))).toBe('done');
+    expect(summarize(driver.do(alarm('activate', 1_000n)))).toBe('tooManyAlarms');
+    expect(summarize(driver.do(alarm('activate', 1n, 'corrupt')))).toBe('done');
+    driver.do(alarm('deactivate', 1n, 'corrupt'));
+    expect(summarize(driver.do(alarm('activate', 1_000n)))).toBe('done');
   });
 });
 
-it('the growth of a command is what etcd charges for it', () => {
+it('growthBytes matches the quota cost in etcd', () => {
   expect(growthBytes({ type: 'grant', id: 1n, ttlMs: 1 })).toBe(64);
   expect(growthBytes(put('key', 'value'))).toBe(256 + 8);
   expect(growthBytes(txn([], [put('k', 'v'), del('x')], [put('k', 'vv'), put('l', '')]))).toBe(2 * 256 + 4);
   expect(growthBytes(txn([], [del('x'), range('y')]))).toBe(0);
-  // But for puts of txns inside, which etcd overlooks.
+  // Unlike in etcd, puts in nested txns count too.
   expect(growthBytes(txn([], [put('k', 'v'), txn([], [put('l', 'v')]), txn([], [])]))).toBe(2 * 256 + 4);
   expect(growthBytes({ type: 'deleteRange', key: bytes('a'), rangeEnd: bytes(''), prevKv: false })).toBe(0);
 });

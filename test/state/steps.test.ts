@@ -1,23 +1,23 @@
 /**
- * Reads and commands in steps: they give what they give at once, whatever happens in between.
+ * Reads and commands that run in steps have the same results as when run at once, whatever happens between steps.
  * @module-tag slow
  */
 import { describe, expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
-import { finish } from '../../src/base/steps.ts';
-import { oldestIn } from '../../src/lock/queue.ts';
-import type { Command, Range, Txn, TxnOp } from '../../src/state/command.ts';
-import { Machine } from '../../src/state/machine.ts';
-import type { OpenRead } from '../../src/state/open-read.ts';
-import type { RangeResult, TxnResult } from '../../src/state/outcome.ts';
-import { Queue } from '../../src/state/queues.ts';
-import { rangeOf } from '../../src/state/range.ts';
-import { del, put } from './commands.ts';
+import { runToCompletion } from '../../src/base/steps.ts';
+import type { Command, Range, Txn, TxnOp } from '../../src/state/commands/command.ts';
+import type { RangeResult, TxnResult } from '../../src/state/commands/outcome.ts';
+import { oldestKeyRange } from '../../src/state/lock/queue.ts';
+import type { OpenRead } from '../../src/state/mvcc/open-read.ts';
+import { Queue } from '../../src/state/mvcc/queue-cache.ts';
+import { defaultRange } from '../../src/state/mvcc/range.ts';
+import { StateMachine } from '../../src/state/state-machine.ts';
+import { del, put } from './support/commands.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
 class Store {
-  readonly machine = new Machine();
+  readonly machine = new StateMachine();
   readonly #prng: Prng;
   #index = 0;
 
@@ -28,17 +28,17 @@ class Store {
   }
 
   /** The steps of one entry. */
-  applying(command: Command): ReturnType<Machine['applying']> {
+  applyInSteps(command: Command): ReturnType<StateMachine['applyInSteps']> {
     const entry = { index: ++this.#index, term: 1, kind: 'commands' as const, payload: new Uint8Array() };
-    return this.machine.applying(entry, undefined, [{ origin: { member: 1n, boot: 1, seq: 1 }, command }]);
+    return this.machine.applyInSteps(entry, undefined, [{ origin: { member: 1n, boot: 1, seq: 1 }, command }]);
   }
 
   apply(command: Command): void {
-    const steps = this.applying(command);
+    const steps = this.applyInSteps(command);
     while (steps.next().done !== true);
   }
 
-  change(): Command {
+  randomChange(): Command {
     const prng = this.#prng;
     const key = bytes(`k${prng.below(30)}`);
     if (prng.below(12) === 0 && this.machine.revision > 3) {
@@ -56,7 +56,7 @@ class Store {
   read(): Range {
     const prng = this.#prng;
     return {
-      ...rangeOf(bytes('k'), bytes(['l', '\0', 'k2'][prng.below(3)] as string)),
+      ...defaultRange(bytes('k'), bytes(['l', '\0', 'k2'][prng.below(3)] as string)),
       limit: prng.below(2) * prng.below(20),
       sortOrder: prng.pick(['none', 'ascend', 'descend']),
       sortTarget: prng.pick(['key', 'version', 'create', 'mod', 'value']),
@@ -70,64 +70,66 @@ class Store {
   }
 }
 
-/** A copy of all that an answer says, as results may be made anew at each access. */
-const shown = (result: object): unknown =>
+/** Deep-copies a result, because large results are computed on each access. */
+const deepCopy = (result: object): unknown =>
   JSON.parse(JSON.stringify(result, (_, each: unknown) => (typeof each === 'bigint' ? `${each}n` : each)));
 
 test.each([1n, 2n, 3n, 4n, 5n, 6n])('K4: a read in steps shows the revision at which it began (seed %i)', (seed) => {
   const store = new Store(seed);
   let checked = 0;
   for (let round = 0; round < 150; round++) {
-    for (let i = store.below(12); i > 0; i--) store.apply(store.change());
+    for (let i = store.below(12); i > 0; i--) store.apply(store.randomChange());
     const { machine } = store;
     const range = store.read();
     const txn: Txn = { type: 'txn', compares: [], success: [range, { ...range, limit: 0 }], failure: [] };
-    const wanted = [machine.range(range), machine.readTxn(txn)].map(shown);
+    const expected = [machine.range(range), machine.readTxn(txn)].map(deepCopy);
     const open: OpenRead<unknown>[] = [machine.openRange(range), machine.openTxn(txn)];
     const results: unknown[] = [];
     for (const [i, read] of open.entries()) {
       for (; read.result === undefined; read.step()) {
-        // A compaction here must not take what the other read has still to show.
-        const steps = store.applying(store.change());
+        // A compaction here must not remove versions that the other read still needs.
+        const steps = store.applyInSteps(store.randomChange());
         for (let step = steps.next(); step.done !== true; step = steps.next()) if (store.below(2) === 0) read.step();
         checked++;
       }
-      results[i] = shown(read.result.value as RangeResult | TxnResult);
+      results[i] = deepCopy(read.result.value as RangeResult | TxnResult);
     }
-    expect(results).toEqual(wanted);
+    expect(results).toEqual(expected);
   }
   expect(checked).toBeGreaterThan(100);
 });
 
-test.each([1n, 2n, 3n])(
-  'K6: a page of an older revision is what it was then, whatever happens meanwhile (seed %i)',
-  (seed) => {
-    const store = new Store(seed);
-    const { machine } = store;
-    let checked = 0;
-    for (let round = 0; round < 300; round++) {
-      // Enough keys for the changes since to be fewer.
-      for (let i = 0; i < 15; i++) store.apply(put(`k${store.below(30)}`, 'v'));
-      const { limit, rangeEnd, countOnly } = store.read();
-      const page = { ...rangeOf(bytes(`k${store.below(2)}`), rangeEnd), limit, countOnly, revision: machine.revision };
-      const wanted = shown(machine.range(page));
-      for (let i = store.below(8); i > 0; i--) store.apply(store.change());
-      if (page.revision < machine.compactRevision) continue;
-      const read = machine.openRange(page);
-      for (; read.result === undefined; read.step()) store.apply(store.change());
-      expect(shown(read.result.value)).toEqual(wanted);
-      checked++;
-    }
-    expect(checked).toBeGreaterThan(200);
-  },
-);
+test.each([1n, 2n, 3n])('K6: a page at a past revision is unaffected by concurrent writes (seed %i)', (seed) => {
+  const store = new Store(seed);
+  const { machine } = store;
+  let checked = 0;
+  for (let round = 0; round < 300; round++) {
+    // Keep more keys than later changes, so that `countAtRevision` is used.
+    for (let i = 0; i < 15; i++) store.apply(put(`k${store.below(30)}`, 'v'));
+    const { limit, rangeEnd, countOnly } = store.read();
+    const page = {
+      ...defaultRange(bytes(`k${store.below(2)}`), rangeEnd),
+      limit,
+      countOnly,
+      revision: machine.revision,
+    };
+    const expected = deepCopy(machine.range(page));
+    for (let i = store.below(8); i > 0; i--) store.apply(store.randomChange());
+    if (page.revision < machine.compactRevision) continue;
+    const read = machine.openRange(page);
+    for (; read.result === undefined; read.step()) store.apply(store.randomChange());
+    expect(deepCopy(read.result.value)).toEqual(expected);
+    checked++;
+  }
+  expect(checked).toBeGreaterThan(200);
+});
 
-test('a page of an older revision takes steps for the changes since, and none for the keys behind it', () => {
+test('the cost of a page at a past revision depends on later changes, not on the remaining keys', () => {
   const store = new Store(1n);
   for (let n = 0; n < 1_000; n++) store.apply(put(`k${n}`, 'v'));
   const { revision } = store.machine;
   for (const command of [put('k1', 'w'), put('knew', 'v'), del('k2'), del('k3'), put('l', 'v')]) store.apply(command);
-  const read = store.machine.openRange({ ...rangeOf(bytes('k'), bytes('l')), limit: 4, revision });
+  const read = store.machine.openRange({ ...defaultRange(bytes('k'), bytes('l')), limit: 4, revision });
   let steps = 0;
   for (; read.result === undefined; read.step()) steps++;
   expect(read.result.value).toMatchObject({ count: 1_000, more: true });
@@ -137,20 +139,20 @@ test('a page of an older revision takes steps for the changes since, and none fo
 test.each([
   ['writes', (): Command => put('k', 'later'), undefined],
   ['a compaction above it', (revision: number): Command => ({ type: 'compact', revision }), 'compacted'],
-])('the hash of an older revision takes steps, beside %s', (_name, command, refusal) => {
+])('HashKV of a past revision runs in steps, concurrently with %s', (_name, command, reason) => {
   const store = new Store(1n);
   const { machine } = store;
   store.apply(put('k', 'v'));
-  const then = finish(machine.hashingKv(0));
+  const then = runToCompletion(machine.hashKv(0));
   for (let n = 0; n < 100; n++) store.apply(put(`k${n % 7}`, 'v'));
-  const steps = machine.hashingKv(2);
+  const steps = machine.hashKv(2);
   expect(steps.next().done).toBe(false);
   store.apply(command(machine.revision));
   store.apply({ type: 'sweep', revision: machine.revision + 1, sub: 0 });
-  expect(finish(steps)).toEqual(refusal === undefined ? then : { type: 'refused', refusal });
+  expect(runToCompletion(steps)).toEqual(reason === undefined ? then : { type: 'rejected', reason });
 });
 
-test('K4: half a command does not show', () => {
+test('K4: a partly applied command is invisible to reads', () => {
   const store = new Store(1n);
   for (let i = 0; i < 20; i++)
     store.apply({
@@ -163,16 +165,16 @@ test('K4: half a command does not show', () => {
       ignoreLease: false,
     });
   const { machine } = store;
-  const all = rangeOf(bytes('k'), bytes('l'));
+  const all = defaultRange(bytes('k'), bytes('l'));
   for (const command of [
     { type: 'deleteRange', key: bytes('k0'), rangeEnd: bytes('k5'), prevKv: false },
     { type: 'revoke', id: 7n },
   ] satisfies Command[]) {
     const before = machine.range(all);
-    const steps = store.applying(command);
+    const steps = store.applyInSteps(command);
     let seen = 0;
     while (steps.next().done !== true) {
-      expect(machine.isWhole).toBe(false);
+      expect(machine.isBetweenEntries).toBe(false);
       expect(machine.range(all)).toEqual(before);
       seen++;
     }
@@ -182,10 +184,10 @@ test('K4: half a command does not show', () => {
   expect(machine.keyCount).toBe(0);
 });
 
-test('who is first in a queue, and who is before somebody, is what a sort finds', () => {
+test('cached queue lookups match a full sort', () => {
   const store = new Store(9n);
   const { machine } = store;
-  const queue = { ...rangeOf(bytes('q/'), bytes('q0')), sortTarget: 'create', limit: 1 } as const;
+  const queue = { ...defaultRange(bytes('q/'), bytes('q0')), sortTarget: 'create', limit: 1 } as const;
   const key = (): Uint8Array => bytes(`q/${store.below(3)}/${store.below(60)}`);
   let long = 0;
   for (let round = 0; round < 4_000; round++) {
@@ -203,7 +205,7 @@ test('who is first in a queue, and who is before somebody, is what a sort finds'
       { ...queue, sortOrder: 'descend', maxCreateRevision } as const,
     ]) {
       const [one, all] = [machine.range(range), machine.range({ ...range, limit: 0 })];
-      if (one.type === 'refused' || all.type === 'refused') throw new Error('the present is never refused');
+      if (one.type === 'rejected' || all.type === 'rejected') throw new Error('the current revision must be readable');
       expect(one).toEqual({ ...all, kvs: all.kvs.slice(0, 1), more: all.kvs.length > 1 });
       if (all.count > 64) long++;
     }
@@ -211,14 +213,19 @@ test('who is first in a queue, and who is before somebody, is what a sort finds'
   expect(long).toBeGreaterThan(1_000);
 });
 
-test('thousands who enter a queue in one revision, and leave it from the end, cost a search each', () => {
+test('each join or leave costs one binary search, even if thousands join in one revision', () => {
   const store = new Store(2n);
   const { machine } = store;
   const flags = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   const put = (at: number): TxnOp => ({ type: 'put', key: bytes(`q/${10_000 + at}`), value: bytes(''), ...flags });
   const puts = (from: number, count: number): TxnOp[] => Array.from({ length: count }, (_, at) => put(from + at));
   store.apply({ type: 'txn', compares: [], success: puts(0, 100), failure: [] });
-  const first: Range = { ...rangeOf(bytes('q/'), bytes('q0')), limit: 1, sortOrder: 'ascend', sortTarget: 'create' };
+  const first: Range = {
+    ...defaultRange(bytes('q/'), bytes('q0')),
+    limit: 1,
+    sortOrder: 'ascend',
+    sortTarget: 'create',
+  };
   machine.range(first);
   const compare = vi.spyOn(machine.lessor.keys, 'compare');
   const count = 4_000;
@@ -229,13 +236,13 @@ test('thousands who enter a queue in one revision, and leave it from the end, co
   expect(compare.mock.calls.length).toBeLessThan(100 * count);
 });
 
-test('K4: who is first in a queue that is not remembered yet, at whichever step a sweep takes him', () => {
+test('K4: an uncached queue lookup finds the owner, whichever step a sweep removes it at', () => {
   for (let before = 0, isOpen = true; isOpen; before++) {
     const store = new Store(1n);
     const { machine } = store;
     for (let n = 0; n < 600; n++) store.apply(put(`q/${(n * 7) % 600}`, 'v'));
     machine.stepSize = 50;
-    const read = machine.openRange(oldestIn(bytes('q/')));
+    const read = machine.openRange(oldestKeyRange(bytes('q/')));
     for (let step = 0; step < before; step++) read.step();
     isOpen = read.result === undefined;
     for (const command of [del('q/0'), put('other', 'v')]) store.apply(command);
@@ -246,22 +253,22 @@ test('K4: who is first in a queue that is not remembered yet, at whichever step 
   }
 });
 
-test('a sweep takes the steps of a read that it would harm one by one, and none of one that has ended', () => {
+test('a sweep runs an affected read step by step, and stops when the read is closed', () => {
   const store = new Store(1n);
   const { machine } = store;
   for (let n = 0; n < 100; n++) store.apply(put(`k${n}`, 'v'));
-  const read = machine.openRange(rangeOf(bytes('k'), bytes('l')));
+  const read = machine.openRange(defaultRange(bytes('k'), bytes('l')));
   store.apply(put('other', 'v'));
   store.apply({ type: 'compact', revision: machine.revision });
-  const sweep = store.applying({ type: 'sweep', revision: machine.revision + 1, sub: 0 });
+  const sweep = store.applyInSteps({ type: 'sweep', revision: machine.revision + 1, sub: 0 });
   for (let step = 0; step < 10; step++) sweep.next();
-  expect([read.result, machine.isWhole]).toEqual([undefined, false]);
+  expect([read.result, machine.isBetweenEntries]).toEqual([undefined, false]);
   read.close();
-  finish(sweep);
+  runToCompletion(sweep);
   expect(read.result).toBeUndefined();
 });
 
-test('a long queue is remembered in steps', () => {
+test('a long queue is cached in steps', () => {
   const store = new Store(3n);
   const count = 10_000;
   const flags = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
@@ -270,20 +277,25 @@ test('a long queue is remembered in steps', () => {
   });
   store.apply({ type: 'txn', compares: [], success, failure: [] });
   const push = vi.spyOn(Queue.prototype, 'push');
-  const first: Range = { ...rangeOf(bytes('q/'), bytes('q0')), limit: 1, sortOrder: 'ascend', sortTarget: 'create' };
+  const first: Range = {
+    ...defaultRange(bytes('q/'), bytes('q0')),
+    limit: 1,
+    sortOrder: 'ascend',
+    sortTarget: 'create',
+  };
   const read = store.machine.openRange(first);
-  let most = 0;
+  let max = 0;
   while (read.result === undefined) {
     const before = push.mock.calls.length;
     read.step();
-    most = Math.max(most, push.mock.calls.length - before);
+    max = Math.max(max, push.mock.calls.length - before);
   }
   expect(push.mock.calls.length).toBe(count);
-  expect(most).toBeLessThan(count / 2);
+  expect(max).toBeLessThan(count / 2);
   push.mockRestore();
 });
 
-describe('K4: what changes while a read takes its steps does not show', () => {
+describe('K4: changes between steps are invisible to', () => {
   const flags = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   const put = (key: string, value: string): Command => ({
     type: 'put',
@@ -292,41 +304,46 @@ describe('K4: what changes while a read takes its steps does not show', () => {
     ...flags,
   });
 
-  const finished = <T>(read: OpenRead<T>): T => {
+  const runRead = <T>(read: OpenRead<T>): T => {
     while (read.result === undefined) read.step();
     return read.result.value;
   };
 
-  test('who is first in a queue', () => {
+  test('a lookup of the oldest key in a queue', () => {
     const store = new Store(4n);
     const { machine } = store;
     for (let i = 0; i < 100; i++) store.apply(put(`q/${99 - i}`, 'before'));
-    const first: Range = { ...rangeOf(bytes('q/'), bytes('q0')), limit: 1, sortOrder: 'ascend', sortTarget: 'create' };
-    const wanted = machine.range({ ...first, revision: machine.revision - 1 });
+    const first: Range = {
+      ...defaultRange(bytes('q/'), bytes('q0')),
+      limit: 1,
+      sortOrder: 'ascend',
+      sortTarget: 'create',
+    };
+    const expected = machine.range({ ...first, revision: machine.revision - 1 });
     const read = machine.openRange(first);
     expect(read.result).toBeUndefined();
     store.apply(put('q/99', 'after'));
     store.apply({ type: 'deleteRange', key: bytes('q/98'), rangeEnd: bytes(''), prevKv: false });
-    const found = finished(read);
+    const found = runRead(read);
     expect(found).toMatchObject({ kvs: [{ value: bytes('before') }], count: 100 });
-    expect(wanted).toMatchObject({ kvs: [{ value: bytes('before') }] });
+    expect(expected).toMatchObject({ kvs: [{ value: bytes('before') }] });
   });
 
-  test('a range behind one that is being sorted, which a sweep would take', () => {
+  test('a later range of a txn, when a sweep runs while an earlier range is being sorted', () => {
     const store = new Store(5n);
     const { machine } = store;
     const keys = 600;
     for (const value of ['a', 'b']) for (let i = 0; i < keys; i++) store.apply(put(`k/${i}`, `${value}${i % 7}`));
-    const all = rangeOf(bytes('k/'), bytes('k0'));
+    const all = defaultRange(bytes('k/'), bytes('k0'));
     const old: Range = { ...all, revision: machine.revision - keys };
     const txn: Txn = { type: 'txn', compares: [], success: [{ ...all, sortTarget: 'value' }, old], failure: [] };
-    const wanted = shown(machine.readTxn(txn));
+    const expected = deepCopy(machine.readTxn(txn));
     const read = machine.openTxn(txn);
-    // The first range is found, and its sort has begun.
+    // Run until the first range has been read and is being sorted.
     for (let steps = 0; steps < keys / 2 + 1; steps++) read.step();
     expect(read.result).toBeUndefined();
     store.apply({ type: 'compact', revision: machine.revision });
     store.apply({ type: 'sweep', revision: machine.revision + 1, sub: 0 });
-    expect(shown(finished(read))).toEqual(wanted);
+    expect(deepCopy(runRead(read))).toEqual(expected);
   });
 });

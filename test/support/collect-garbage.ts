@@ -1,4 +1,4 @@
-/** A full collection, for tests of what stays in memory. Their processes start without `--expose-gc`. */
+/** Forces a full garbage collection in a process that was started without `--expose-gc`. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 

@@ -1,4 +1,4 @@
-/** A name server on loopback that knows SRV records and nothing else; whoever asks for another name hears that there is none. */
+/** A loopback DNS server that serves only SRV records, and returns NXDOMAIN for everything else. */
 import { createSocket, type Socket } from 'node:dgram';
 
 export interface SrvRecord {
@@ -7,7 +7,7 @@ export interface SrvRecord {
 }
 
 const srv = 33;
-const headBytes = 12;
+const headerBytes = 12;
 
 export class DnsServer {
   readonly #socket: Socket = createSocket('udp4');
@@ -16,8 +16,8 @@ export class DnsServer {
 
   constructor(records: Readonly<Record<string, readonly SrvRecord[]>>) {
     this.#records = new Map(Object.entries(records));
-    this.#socket.on('message', (question, { port, address }) => {
-      this.#socket.send(this.#answer(question), port, address);
+    this.#socket.on('message', (query, { port, address }) => {
+      this.#socket.send(this.#respond(query), port, address);
     });
   }
 
@@ -31,34 +31,34 @@ export class DnsServer {
     this.#socket.close();
   }
 
-  #answer(question: Buffer): Buffer {
+  #respond(query: Buffer): Buffer {
     const labels: string[] = [];
-    let at = headBytes;
-    for (let length = question[at] ?? 0; length > 0; length = question[at] ?? 0) {
-      labels.push(question.toString('latin1', at + 1, at + 1 + length));
-      at += 1 + length;
+    let offset = headerBytes;
+    for (let length = query[offset] ?? 0; length > 0; length = query[offset] ?? 0) {
+      labels.push(query.toString('latin1', offset + 1, offset + 1 + length));
+      offset += 1 + length;
     }
-    const isSrv = question.readUInt16BE(at + 1) === srv;
+    const isSrv = query.readUInt16BE(offset + 1) === srv;
     const records = isSrv ? this.#records.get(labels.join('.').toLowerCase()) : undefined;
-    const head = Buffer.from(question.subarray(0, headBytes));
-    // An answer, to a question that wanted recursion; 3: no such name.
-    head.writeUInt16BE(0x8180 | (records === undefined ? 3 : 0), 2);
-    head.writeUInt16BE(records?.length ?? 0, 6);
-    head.writeUInt32BE(0, 8);
-    return Buffer.concat([head, question.subarray(headBytes, at + 5), ...(records ?? []).map(recordOf)]);
+    const header = Buffer.from(query.subarray(0, headerBytes));
+    // Flags of a response to a recursive query. Code 3 is NXDOMAIN.
+    header.writeUInt16BE(0x8180 | (records === undefined ? 3 : 0), 2);
+    header.writeUInt16BE(records?.length ?? 0, 6);
+    header.writeUInt32BE(0, 8);
+    return Buffer.concat([header, query.subarray(headerBytes, offset + 5), ...(records ?? []).map(encodeRecord)]);
   }
 }
 
-function recordOf({ target, port }: SrvRecord): Buffer {
+function encodeRecord({ target, port }: SrvRecord): Buffer {
   const labels = target.split('.').map((label) => Buffer.from([label.length, ...Buffer.from(label)]));
   const name = Buffer.concat([...labels, Buffer.of(0)]);
-  // The name that was asked for, SRV, IN, a minute, length, priority, weight, port.
-  const head = Buffer.alloc(18);
-  head.writeUInt16BE(0xc000 | headBytes, 0);
-  head.writeUInt16BE(srv, 2);
-  head.writeUInt16BE(1, 4);
-  head.writeUInt32BE(60, 6);
-  head.writeUInt16BE(6 + name.length, 10);
-  head.writeUInt16BE(port, 16);
-  return Buffer.concat([head, name]);
+  // Pointer to the queried name, type SRV, class IN, TTL, length, priority, weight and port.
+  const header = Buffer.alloc(18);
+  header.writeUInt16BE(0xc000 | headerBytes, 0);
+  header.writeUInt16BE(srv, 2);
+  header.writeUInt16BE(1, 4);
+  header.writeUInt32BE(60, 6);
+  header.writeUInt16BE(6 + name.length, 10);
+  header.writeUInt16BE(port, 16);
+  return Buffer.concat([header, name]);
 }

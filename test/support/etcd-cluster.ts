@@ -1,20 +1,20 @@
 /**
- * Real etcds, three if not said, for tests that show clients the same thing twice: named and numbered as the members of `ProcessCluster`, on
- * free ports, in a folder of their own, gone with the test. Says once, when loaded, that there is none to start.
+ * A real etcd cluster for comparison tests, on free ports and in a temporary directory. Its members are named like those of
+ * `ProcessCluster`.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { clientTarget, freeLayout, memberFlagsOf } from '../../cluster/layout.ts';
+import { buildMemberFlags, clientTarget, freeLayout } from '../../cluster/launcher/layout.ts';
 import { anyEtcd } from './etcd-programs.ts';
 
-/** What the suites of real clients need to know of a cluster, ours or etcd's. */
+/** A leasehold or etcd cluster, as the client compatibility tests see it. */
 export interface Target {
   readonly endpoints: readonly string[];
   kill(member: number): Promise<void>;
-  /** Stops a member where it is (SIGSTOP); its connections stay. */
+  /** Pauses a member with SIGSTOP. Its connections stay open. */
   freeze(member: number): void;
   thaw(member: number): void;
   /** Starts a killed member again; resolves when it serves. */
@@ -35,26 +35,26 @@ export class EtcdCluster implements Target {
   }
 
   /** Resolves when all members serve. */
-  static async start(more: readonly string[] = [], members = 3): Promise<EtcdCluster> {
+  static async start(extraFlags: readonly string[] = [], members = 3): Promise<EtcdCluster> {
     const folder = mkdtempSync(join(tmpdir(), 'etcd-cluster-'));
-    const places = await freeLayout(members, folder);
-    const flags = places.map((place) => [...memberFlagsOf(place, places, { token: folder }), ...more]);
-    const cluster = new EtcdCluster(folder, places.map(clientTarget), flags);
-    for (const i of places.keys()) cluster.#spawn(i);
-    for (const i of places.keys()) await cluster.#serves(i);
+    const layouts = await freeLayout(members, folder);
+    const flags = layouts.map((layout) => [...buildMemberFlags(layout, layouts, { token: folder }), ...extraFlags]);
+    const cluster = new EtcdCluster(folder, layouts.map(clientTarget), flags);
+    for (const i of layouts.keys()) cluster.#spawn(i);
+    for (const i of layouts.keys()) await cluster.#waitUntilHealthy(i);
     return cluster;
   }
 
   async kill(member: number): Promise<void> {
     const child = this.#processes[member];
     if (child === undefined) return;
-    const gone = new Promise<void>((resolve) => child.once('exit', () => resolve()));
+    const exited = new Promise<void>((resolve) => child.once('exit', () => resolve()));
     child.kill('SIGKILL');
-    await gone;
+    await exited;
     this.#processes[member] = undefined;
   }
 
-  /** Of those that run. */
+  /** The process IDs of the running members. */
   pids(): readonly { readonly pid: number }[] {
     return this.#processes.flatMap((child) => (child?.pid === undefined ? [] : [{ pid: child.pid }]));
   }
@@ -69,7 +69,7 @@ export class EtcdCluster implements Target {
 
   async restart(member: number): Promise<void> {
     this.#spawn(member);
-    await this.#serves(member);
+    await this.#waitUntilHealthy(member);
   }
 
   async stop(): Promise<void> {
@@ -81,12 +81,12 @@ export class EtcdCluster implements Target {
     this.#processes[member] = spawn(anyEtcd ?? 'etcd', this.#flags[member] as string[], { stdio: 'ignore' });
   }
 
-  async #serves(member: number): Promise<void> {
+  async #waitUntilHealthy(member: number): Promise<void> {
     const url = `http://${this.endpoints[member]}/health`;
     for (let tries = 0; tries < 400; tries++) {
       try {
-        const answer = await fetch(url, { signal: AbortSignal.timeout(1_000) });
-        if (answer.ok) return;
+        const response = await fetch(url, { signal: AbortSignal.timeout(1_000) });
+        if (response.ok) return;
       } catch {
         // It does not listen yet.
       }

@@ -2,19 +2,19 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { builtEtcd, cacheHere } from '../../scripts/etcd/program.ts';
+import { builtEtcdPath, cacheDir } from '../../scripts/etcd/program.ts';
 
-const built = builtEtcd(cacheHere);
+const built = builtEtcdPath(cacheDir);
 
-/** The program of the judge; undefined: there is none. */
-export const judge: string | undefined = existsSync(built) ? built : undefined;
-/** Its tool for files; undefined: there is none. */
-export const judgesTool: string | undefined = toolOf(judge);
-/** The judge, or else the `etcd` on the PATH. */
+/** The path of etcd 3.7, or undefined if it is not built. */
+export const referenceEtcd: string | undefined = existsSync(built) ? built : undefined;
+/** The path of its `etcdutl`. */
+export const referenceEtcdutl: string | undefined = findEtcdutl(referenceEtcd);
+/** The reference etcd, or else the one on the PATH. */
 export const anyEtcd: string | undefined =
-  judge ?? (spawnSync('etcd', ['--version']).status === 0 ? 'etcd' : undefined);
+  referenceEtcd ?? (spawnSync('etcd', ['--version']).status === 0 ? 'etcd' : undefined);
 
-function toolOf(program: string | undefined): string | undefined {
+function findEtcdutl(program: string | undefined): string | undefined {
   const tool = join(dirname(program ?? ''), 'etcdutl');
   return program !== undefined && existsSync(tool) ? tool : undefined;
 }

@@ -1,14 +1,14 @@
-/** A real etcd of one member, for tests that compare: on free ports, in a folder of its own, gone with the test. */
+/** A single real etcd for comparison tests, on free ports and in a temporary directory. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { until } from '../services/wire-client.ts';
+import { until } from '../api/wire-client.ts';
 import { anyEtcd } from './etcd-programs.ts';
 
-/** Whether there is one to start, be it the judge or an older one. */
+/** Whether any version of etcd is available. */
 export const etcdInstalled: boolean = anyEtcd !== undefined;
 
 export class RealEtcd {
@@ -27,8 +27,8 @@ export class RealEtcd {
     return Number(this.address.split(':').pop());
   }
 
-  /** Resolves when it serves. `more`: flags besides those that it needs. */
-  static async start(more: Readonly<Record<string, string>> = {}): Promise<RealEtcd> {
+  /** Resolves when it serves. */
+  static async start(extraFlags: Readonly<Record<string, string>> = {}): Promise<RealEtcd> {
     const folder = mkdtempSync(join(tmpdir(), 'real-etcd-'));
     const log = join(folder, 'log');
     const peer = `http://127.0.0.1:${await freePort()}`;
@@ -43,9 +43,9 @@ export class RealEtcd {
       'initial-cluster': `default=${peer}`,
       logger: 'zap',
       'log-outputs': log,
-      ...more,
+      ...extraFlags,
     };
-    const started = spawn(
+    const child = spawn(
       anyEtcd ?? 'etcd',
       Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`),
       { stdio: 'ignore' },
@@ -53,14 +53,14 @@ export class RealEtcd {
     const serving = /serving client traffic[^}]*"address":"([^"]+)"/;
     const logged = (): string => (existsSync(log) ? readFileSync(log, 'utf8') : '');
     await until(() => serving.test(logged()), 'etcd serves');
-    return new RealEtcd(serving.exec(logged())?.[1] ?? '', started, folder);
+    return new RealEtcd(serving.exec(logged())?.[1] ?? '', child, folder);
   }
 
-  /** Ends it in order. What was written outside of its own folder stays. */
-  async end(): Promise<void> {
-    const ended = once(this.#process, 'exit');
+  /** Shuts down gracefully. Files outside its temporary directory are kept. */
+  async shutDown(): Promise<void> {
+    const exited = once(this.#process, 'exit');
     this.#process.kill('SIGTERM');
-    await ended;
+    await exited;
     this.stop();
   }
 

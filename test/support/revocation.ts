@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { AsnConvert } from '@peculiar/asn1-schema';
 import * as x509 from '@peculiar/asn1-x509';
-import type { KeyPair } from '../../src/tls/authority.ts';
+import type { KeyPair } from '../../src/transport/tls/authority.ts';
 
 /** A CRL in DER, whose next update is overdue. */
 export function revocation(...revoked: readonly KeyPair[]): Buffer {

@@ -3,10 +3,10 @@ import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { createInterface } from 'node:readline';
 import * as grpc from '@grpc/grpc-js';
-import { JsonTypes } from '../../src/gateway/json-fields.ts';
-import { messageBytes } from '../../src/gateway/json-read.ts';
-import { messageJson } from '../../src/gateway/json-write.ts';
-import { declaredMethods, httpPaths, methodTypes } from '../../src/wire/codec.ts';
+import { jsonToProtobuf } from '../../src/api/gateway/json/decode.ts';
+import { protobufToJson } from '../../src/api/gateway/json/encode.ts';
+import { JsonTypes } from '../../src/api/gateway/json/schema.ts';
+import { declaredMethods, httpPaths, methodTypes } from '../../src/api/wire/codec.ts';
 
 export const transports = ['gRPC', 'JSON'] as const;
 export type Transport = (typeof transports)[number];
@@ -77,7 +77,7 @@ export class Probe {
 
   #sendGrpc(json: string): void {
     const stream = this.#stream ?? this.#openGrpc();
-    stream.write(messageBytes(types.named(methodTypes(this.#method).request), Buffer.from(json)));
+    stream.write(jsonToProtobuf(types.lookup(methodTypes(this.#method).request), Buffer.from(json)));
     if (this.#kind === 'unary' || this.#kind === 'server_stream') stream.end();
     else this.#stream = stream;
   }
@@ -91,8 +91,8 @@ export class Probe {
     const metadata = new grpc.Metadata();
     if (this.#options.token !== undefined) metadata.set('token', this.#options.token);
     const stream = client.makeBidiStreamRequest(this.#method, unchanged, unchanged, metadata);
-    const type = types.named(methodTypes(this.#method).answer);
-    stream.on('data', (bytes: Buffer) => this.#receive(responseOf(JSON.parse(messageJson(type, bytes)))));
+    const type = types.lookup(methodTypes(this.#method).response);
+    stream.on('data', (bytes: Buffer) => this.#receive(responseOf(JSON.parse(protobufToJson(type, bytes)))));
     stream.on('error', ({ code, details }: grpc.ServiceError) => this.#receive(errorOf(code, details)));
     if (this.#kind === 'server_stream') stream.on('end', () => this.#receive({ outcome: 'closed' }));
     this.#cleanups.push(() => stream.cancel());

@@ -1,16 +1,16 @@
-/** Settings of a port with TLS, as members have them without further flags. Tests add the files. */
-import type { TlsSettings } from '../../src/tls/settings.ts';
+/** A member's default TLS settings. Tests add the file paths. */
+import type { TlsSettings } from '../../src/transport/tls/settings.ts';
 
-export const plainTls: Omit<TlsSettings, 'certFile' | 'keyFile' | 'caFile'> = {
+export const defaultTls: Omit<TlsSettings, 'certFile' | 'keyFile' | 'caFile'> = {
   prefix: '',
   crlFile: undefined,
-  asksForCertificate: true,
+  requiresClientCert: true,
   hostsAllowed: [],
   namesAllowed: [],
   selfSigned: undefined,
-  checksMembers: false,
-  callerCertFile: undefined,
-  callerKeyFile: undefined,
+  verifiesMemberHosts: false,
+  clientCertFile: undefined,
+  clientKeyFile: undefined,
   minVersion: 'TLSv1.2',
   maxVersion: 'TLSv1.3',
   ciphers: undefined,

@@ -1,11 +1,11 @@
-/** The channel in memory against the one on sockets: whatever is done to both, both say the same, in gRPC's codes and texts. */
+/** Tests that the in-memory channel returns the same gRPC codes and messages as the real one. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { wire } from '../../src/api/wire/messages.ts';
 import { CallFailure } from '../../src/client/errors.ts';
 import type { Channel, StreamCall } from '../../src/client/transport/channel.ts';
 import { grpcConnect } from '../../src/client/transport/grpc-channel.ts';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
-import { wire } from '../../src/wire/messages.ts';
-import { Fixture } from '../services/wire-client.ts';
+import { Fixture } from '../api/wire-client.ts';
 
 let fixture: Fixture;
 let cluster: TestCluster;
@@ -18,11 +18,11 @@ afterAll(async () => {
   await fixture.stop();
 });
 
-type Said = readonly unknown[];
+type Outcomes = readonly unknown[];
 
-/** A stream that notes what it hears. */
-class Heard {
-  readonly said: unknown[] = [];
+/** A stream that records its messages and final status. */
+class RecordingStream {
+  readonly outcomes: unknown[] = [];
   readonly messages: Uint8Array[] = [];
   readonly call: StreamCall;
   readonly ended: Promise<void>;
@@ -42,7 +42,7 @@ class Heard {
           for (const wake of this.#next.splice(0)) wake();
         },
         end: (failure) => {
-          this.said.push(ending(failure));
+          this.outcomes.push(describeStatus(failure));
           end();
         },
       },
@@ -54,44 +54,44 @@ class Heard {
   }
 }
 
-function ending(failure: unknown): unknown {
+function describeStatus(failure: unknown): unknown {
   if (failure === undefined) return 'OK';
   if (!(failure instanceof CallFailure)) throw failure;
   const { grpcCode, message } = failure;
   return { grpcCode, text: message.replace(/ after .*$/, '') };
 }
 
-async function asked(channel: Channel, path: string, request: Uint8Array, timeoutMs = 5_000): Promise<unknown> {
+async function callUnary(channel: Channel, path: string, request: Uint8Array, timeoutMs = 5_000): Promise<unknown> {
   try {
     return (await channel.unary(path, request, { metadata: {}, timeoutMs })).length > 0;
   } catch (error) {
-    return ending(error);
+    return describeStatus(error);
   }
 }
 
 const grant = (channel: Channel, id: number): Promise<unknown> =>
-  asked(channel, '/etcdserverpb.Lease/LeaseGrant', wire.LeaseGrantRequest.encode({ TTL: 100, ID: id }));
+  callUnary(channel, '/etcdserverpb.Lease/LeaseGrant', wire.LeaseGrantRequest.encode({ TTL: 100, ID: id }));
 
 const put = (channel: Channel, value: Uint8Array): Promise<unknown> =>
-  asked(channel, '/etcdserverpb.KV/Put', wire.PutRequest.encode({ key: Buffer.from('k'), value }));
+  callUnary(channel, '/etcdserverpb.KV/Put', wire.PutRequest.encode({ key: Buffer.from('k'), value }));
 
-const cases: Readonly<Record<string, (channel: Channel) => Promise<Said>>> = {
-  'answers and refusals': async (channel) => [
+const cases: Readonly<Record<string, (channel: Channel) => Promise<Outcomes>>> = {
+  'responses and errors': async (channel) => [
     await grant(channel, 1),
     await grant(channel, 1),
-    await asked(channel, '/etcdserverpb.Lease/LeaseRevoke', wire.LeaseRevokeRequest.encode({ ID: 2 })),
-    await asked(channel, '/etcdserverpb.KV/Put', wire.PutRequest.encode({ key: Buffer.from('') })),
+    await callUnary(channel, '/etcdserverpb.Lease/LeaseRevoke', wire.LeaseRevokeRequest.encode({ ID: 2 })),
+    await callUnary(channel, '/etcdserverpb.KV/Put', wire.PutRequest.encode({ key: Buffer.from('') })),
   ],
   'no such method': async (channel) => {
-    const stream = new Heard(channel, '/etcdserverpb.Lease/Nothing');
+    const stream = new RecordingStream(channel, '/etcdserverpb.Lease/Nothing');
     await stream.ended;
-    return [await asked(channel, '/etcdserverpb.Lease/Nothing', Buffer.of()), ...stream.said];
+    return [await callUnary(channel, '/etcdserverpb.Lease/Nothing', Buffer.of()), ...stream.outcomes];
   },
-  'bytes that are no message': async (channel) => {
-    const stream = new Heard(channel, '/etcdserverpb.Lease/LeaseKeepAlive');
+  'a malformed message': async (channel) => {
+    const stream = new RecordingStream(channel, '/etcdserverpb.Lease/LeaseKeepAlive');
     stream.call.write(Buffer.of(0xff));
     await stream.ended;
-    return [await asked(channel, '/etcdserverpb.Lease/LeaseGrant', Buffer.of(0xff)), ...stream.said];
+    return [await callUnary(channel, '/etcdserverpb.Lease/LeaseGrant', Buffer.of(0xff)), ...stream.outcomes];
   },
   'a message that is too large': async (channel) => [
     await put(channel, new Uint8Array(1_600_000)),
@@ -99,10 +99,10 @@ const cases: Readonly<Record<string, (channel: Channel) => Promise<Said>>> = {
   ],
   'a deadline that has passed': async (channel) => {
     const lock = wire.RangeRequest.encode({ key: Buffer.from('k') });
-    return [await asked(channel, '/etcdserverpb.KV/Range', lock, 0)];
+    return [await callUnary(channel, '/etcdserverpb.KV/Range', lock, 0)];
   },
-  'cancelled before it begins, and under way': async (channel) => {
-    const said: unknown[] = [];
+  'cancelled before it begins, and in flight': async (channel) => {
+    const outcomes: unknown[] = [];
     const stop = new AbortController();
     for (const begun of [true, false]) {
       if (!begun) stop.abort();
@@ -110,68 +110,71 @@ const cases: Readonly<Record<string, (channel: Channel) => Promise<Said>>> = {
       const options = { metadata: {}, timeoutMs: 5_000, signal: stop.signal };
       const call = channel.unary('/etcdserverpb.Lease/LeaseGrant', request, options);
       stop.abort();
-      said.push(await call.then(() => 'answered', ending));
+      outcomes.push(await call.then(() => 'answered', describeStatus));
     }
-    return said;
+    return outcomes;
   },
-  'a stream: an answer each, then our end is its end': async (channel) => {
+  'a stream with one response per request, ended by a half-close': async (channel) => {
     await grant(channel, 3);
-    const stream = new Heard(channel, '/etcdserverpb.Lease/LeaseKeepAlive');
+    const stream = new RecordingStream(channel, '/etcdserverpb.Lease/LeaseKeepAlive');
     for (const ID of [3, 4, 3]) stream.call.write(wire.LeaseKeepAliveRequest.encode({ ID }));
     await stream.count(3);
     stream.call.end();
     await stream.ended;
     stream.call.write(Buffer.of());
     stream.call.cancel();
-    return [...stream.messages.map((bytes) => String(wire.LeaseKeepAliveResponse.decode(bytes).TTL)), ...stream.said];
+    return [
+      ...stream.messages.map((bytes) => String(wire.LeaseKeepAliveResponse.decode(bytes).TTL)),
+      ...stream.outcomes,
+    ];
   },
   'a stream that we cancel': async (channel) => {
-    const stream = new Heard(channel, '/etcdserverpb.Watch/Watch');
+    const stream = new RecordingStream(channel, '/etcdserverpb.Watch/Watch');
     const createRequest = { key: Buffer.from('k') };
     stream.call.write(wire.WatchRequest.encode({ requestUnion: 'createRequest', createRequest }));
     await stream.count(1);
     stream.call.cancel();
-    const atOnce = stream.said.length;
+    const atOnce = stream.outcomes.length;
     await stream.ended;
-    return [atOnce, ...stream.said];
+    return [atOnce, ...stream.outcomes];
   },
   'no request at all': async (channel) => {
-    const said: unknown[] = [];
+    const outcomes: unknown[] = [];
     for (const path of ['/etcdserverpb.Lease/LeaseLeases', '/grpc.health.v1.Health/Watch']) {
-      const stream = new Heard(channel, path);
+      const stream = new RecordingStream(channel, path);
       stream.call.end();
       await stream.ended;
-      said.push(...stream.said);
+      outcomes.push(...stream.outcomes);
     }
-    return said;
+    return outcomes;
   },
-  'one request, many answers; a unary method as a stream': async (channel) => {
-    const health = new Heard(channel, '/grpc.health.v1.Health/Watch');
+  'one request, many responses; a unary method as a stream': async (channel) => {
+    const health = new RecordingStream(channel, '/grpc.health.v1.Health/Watch');
     health.call.write(wire.HealthCheckRequest.encode({}));
     health.call.end();
     await health.count(1);
     health.call.cancel();
     await health.ended;
-    const unary = new Heard(channel, '/etcdserverpb.Lease/LeaseLeases');
+    const unary = new RecordingStream(channel, '/etcdserverpb.Lease/LeaseLeases');
     unary.call.write(Buffer.of());
     unary.call.end();
     await unary.ended;
-    return [health.messages.length, ...health.said, unary.messages.length, ...unary.said];
+    return [health.messages.length, ...health.outcomes, unary.messages.length, ...unary.outcomes];
   },
-  'closed under way, and asked after that': async (channel) => {
-    const stream = new Heard(channel, '/etcdserverpb.Watch/Watch');
+  'closed with a call in flight, and used afterwards': async (channel) => {
+    const stream = new RecordingStream(channel, '/etcdserverpb.Watch/Watch');
     const createRequest = { key: Buffer.from('k') };
     stream.call.write(wire.WatchRequest.encode({ requestUnion: 'createRequest', createRequest }));
     await stream.count(1);
     channel.close();
     await stream.ended;
-    const after = new Heard(channel, '/etcdserverpb.Watch/Watch');
+    const after = new RecordingStream(channel, '/etcdserverpb.Watch/Watch');
     await after.ended;
     const ready = await channel.ready(100).catch((error: CallFailure) => error.grpcCode);
-    return [...stream.said, ...after.said, await grant(channel, 9), ready];
+    return [...stream.outcomes, ...after.outcomes, await grant(channel, 9), ready];
   },
   'a reader that stops: nothing is lost, and the sender waits': async (channel) => {
-    const stream = new Heard(channel, '/etcdserverpb.Watch/Watch');
+    const stream = new RecordingStream(channel, '/etcdserverpb.Watch/Watch');
     const createRequest = { key: Buffer.from('k') };
     stream.call.write(wire.WatchRequest.encode({ requestUnion: 'createRequest', createRequest }));
     await stream.count(1);
@@ -203,7 +206,7 @@ test.each(Object.entries(cases))('%s', async (_name, run) => {
   expect(expected.length).toBeGreaterThan(0);
 });
 
-test('a member that is not there: who asks is refused, and is connected when it comes', async () => {
+test('fails while the member is down, and connects after it restarts', async () => {
   const process = cluster.process();
   const channel = process.connect(cluster.endpoints[0] as string);
   cluster.kill(0);

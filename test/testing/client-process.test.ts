@@ -1,11 +1,11 @@
-/** What a test does to a client's process: it stands still, its clocks go wrong, its network fails. */
+/** Tests fault injection into a client process: pauses, clock errors and network failures. */
 import { expect, test } from 'vitest';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
 
 const text = (value: Uint8Array | undefined): string | undefined =>
   value === undefined ? undefined : new TextDecoder().decode(value);
 
-test('a lease is held for as long as its process runs, and not a TTL longer', { tags: ['slow'] }, async () => {
+test('a lease is held while its process runs, and expires within a TTL after a kill', { tags: ['slow'] }, async () => {
   await using cluster = await TestCluster.start();
   const process = cluster.process();
   const other = cluster.client();
@@ -26,7 +26,7 @@ test('a lease is held for as long as its process runs, and not a TTL longer', { 
 });
 
 test.each(['timers', 'messages'] as const)(
-  'a process that stood still for longer than its lease finds out at once (%s first)',
+  'a process paused beyond its TTL detects the loss immediately (%s first)',
   async (first) => {
     await using cluster = await TestCluster.start();
     const process = cluster.process();
@@ -51,7 +51,7 @@ test.each(['timers', 'messages'] as const)(
   },
 );
 
-test('a machine that slept: the monotonic clock stood still, the wall clock tells', { tags: ['slow'] }, async () => {
+test('suspension stops the monotonic clock but not the wall clock', { tags: ['slow'] }, async () => {
   await using cluster = await TestCluster.start();
   const process = cluster.process();
   await cluster.until(
@@ -72,31 +72,31 @@ test('a machine that slept: the monotonic clock stood still, the wall clock tell
   );
 });
 
-test('clocks drift and jump as they are told, and timers go by their own', async () => {
+test('clocks drift and jump as configured, and timers follow them', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   const fast = cluster.process({ drift: 0.01 });
   const monotonicMs = fast.clock.monotonicMs();
   const wallMs = fast.clock.wallMs();
-  const rang: number[] = [];
-  fast.clock.after(10_000, () => rang.push(fast.clock.monotonicMs() - monotonicMs));
-  fast.clock.after(20_000, () => rang.push(Number.NaN)).cancel();
+  const fired: number[] = [];
+  fast.clock.after(10_000, () => fired.push(fast.clock.monotonicMs() - monotonicMs));
+  fast.clock.after(20_000, () => fired.push(Number.NaN)).cancel();
   await cluster.advance('9900ms');
-  expect(rang).toEqual([]);
+  expect(fired).toEqual([]);
   await cluster.advance('10100ms');
-  expect(rang).toEqual([10_000]);
+  expect(fired).toEqual([10_000]);
   expect(fast.clock.monotonicMs() - monotonicMs).toBeCloseTo(20_200, 3);
   fast.jumpWall(-60_000);
   expect(fast.clock.wallMs() - wallMs).toBeCloseTo(20_200 - 60_000, -1);
   expect(cluster.clock.monotonicMs()).not.toBeCloseTo(fast.clock.monotonicMs(), -3);
 });
 
-test('a call to a member that cannot be reached lasts as long as its deadline; healed, what was sent arrives late', async () => {
+test('a call over a cut link times out, and its data arrives after healing', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   const process = cluster.process();
   const client = process.client();
   await cluster.until(async () => {
     await client.put('k', '0');
-    for (const [way, fate] of [
+    for (const [way, outcome] of [
       ['requests', 'late'],
       ['answers', 'applied'],
     ] as const) {
@@ -105,8 +105,8 @@ test('a call to a member that cannot be reached lasts as long as its deadline; h
       const failed = client.put('k', way, { timeout: '3s' });
       await expect(failed).rejects.toMatchObject({ code: 'timeout', mayHaveApplied: true });
       expect(process.clock.monotonicMs() - begun).toBeCloseTo(3_000, -1);
-      const there = text((await cluster.client().get('k'))?.value);
-      expect(there === way, fate).toBe(fate === 'applied');
+      const stored = text((await cluster.client().get('k'))?.value);
+      expect(stored === way, outcome).toBe(outcome === 'applied');
       process.heal(0);
       await cluster.advance('2s');
       expect(text((await client.get('k'))?.value)).toBe(way);
@@ -114,7 +114,7 @@ test('a call to a member that cannot be reached lasts as long as its deadline; h
   });
 });
 
-test('a connection that breaks takes along what is on its way', async () => {
+test('disconnect drops messages in flight', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   const process = cluster.process();
   const client = process.client();
@@ -130,7 +130,7 @@ test('a connection that breaks takes along what is on its way', async () => {
   });
 });
 
-test('a member that dies ends its calls; one that is down refuses; another one is asked', async () => {
+test('a killed member fails its calls, and clients fail over', async () => {
   await using cluster = await TestCluster.start();
   await cluster.until(async () => {
     const leader = await cluster.untilLeader();
@@ -155,7 +155,7 @@ test('a member that dies ends its calls; one that is down refuses; another one i
   });
 });
 
-test('a member that stands still is found out by pings, and renewals go on elsewhere', async () => {
+test('renewals move away from a paused member', async () => {
   await using cluster = await TestCluster.start();
   const client = cluster.client();
   await cluster.until(async () => {

@@ -1,4 +1,4 @@
-/** The same seed is the same run, whatever real time does; and nothing is left of a cluster that was stopped. */
+/** Tests that runs are deterministic regardless of real time, and that a stopped cluster leaks nothing. */
 import { expect, test } from 'vitest';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
 
@@ -20,13 +20,13 @@ async function history(seed: number, pause: () => Promise<void>): Promise<string
   return `${count} ${cluster.fingerprint}`;
 }
 
-test('same seed, same history; another seed, another', async () => {
+test('the history depends only on the seed', async () => {
   const first = await history(7, () => Promise.resolve());
   expect(first).toMatch(/^1 [0-9a-f]{16}$/);
-  const turnsOfTheLoop = async (): Promise<void> => {
+  const spinEventLoop = async (): Promise<void> => {
     for (let i = 0; i < 50; i++) await new Promise((resolve) => setImmediate(resolve));
   };
-  expect(await history(7, turnsOfTheLoop)).toBe(first);
+  expect(await history(7, spinEventLoop)).toBe(first);
   expect(await history(8, () => Promise.resolve())).not.toBe(first);
 });
 
@@ -48,10 +48,10 @@ test('a cluster that was stopped leaves nothing behind', async () => {
   await cluster.stop();
 });
 
-test('a call that nobody lets time pass for is warned of', async () => {
+test('warns if a call is pending and time is not advanced', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   const warned = new Promise<Error>((resolve) => process.once('warning', resolve));
   const call = cluster.client().get('k');
-  expect((await warned).message).toContain('time stands still');
+  expect((await warned).message).toContain('virtual time is not advancing');
   expect(await cluster.until(call)).toBeUndefined();
 });

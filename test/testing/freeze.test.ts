@@ -1,10 +1,10 @@
-/** What a freeze of the leases promises, in virtual time. */
+/** Tests the guarantees of a lease expiry freeze in virtual time. */
 import { expect, test } from 'vitest';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
-import { frozenAcrossLeaders } from './frozen.ts';
+import { checkFreezeAcrossLeaders } from './freeze-scenario.ts';
 
-test.each([1, 2])('a lease has after a freeze what it had before, whoever leads then: seed %i', async (seed) => {
-  await frozenAcrossLeaders(seed);
+test.each([1, 2])('a freeze preserves the remaining TTL across leader changes: seed %i', async (seed) => {
+  await checkFreezeAcrossLeaders(seed);
 });
 
 test('a freeze can be ended early, and lasts an hour at most', async () => {

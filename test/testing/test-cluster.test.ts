@@ -1,9 +1,9 @@
-/** `leasehold/client/testing` as its users have it: leases end at their time, members and their network fail, and no real time passes. */
+/** Tests the public API of `leasehold/client/testing`: lease expiry, member failures and partitions in virtual time. */
 import { expect, test } from 'vitest';
 import { LeaseError } from '../../src/client/errors.ts';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
 
-test('what the documentation shows: a lease outlives its leader, and nobody else', async () => {
+test('the documented example: a lease survives a leader failure and then expires', async () => {
   await using cluster = await TestCluster.start({ members: 3 });
   const client = cluster.client({ namespace: '/app/' });
   await cluster.until(async () => {
@@ -23,18 +23,18 @@ test('what the documentation shows: a lease outlives its leader, and nobody else
   });
 });
 
-test('a lease ends at its time, to the tick, and minutes of it are no time', async () => {
+test('a ten-minute lease expires on time', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   const client = cluster.client();
   const { id, sent } = await cluster.until(client.grant('10m'));
   await cluster.advance(600_000 + sent.monotonicMs - cluster.clock.monotonicMs());
   expect((await cluster.until(client.timeToLive(id))).ttl).toBeGreaterThanOrEqual(0n);
-  // A five-hundredth more, as clocks may run, and a few ticks.
+  // Allow 1/500 for clock drift, plus a few ticks.
   await cluster.advance(1_200 + 100);
   expect((await cluster.until(client.timeToLive(id))).ttl).toBe(-1n);
 });
 
-test('a lease of 300 ms is kept for a minute beside others, and gone within 50 ms of its time when nobody renews it', {
+test('a 300 ms lease stays held for a minute, and expires within 50 ms of its TTL without renewals', {
   tags: ['slow'],
 }, async () => {
   await using cluster = await TestCluster.start({ members: 3 });
@@ -59,7 +59,7 @@ test('a lease of 300 ms is kept for a minute beside others, and gone within 50 m
   });
 });
 
-test('a leader that is cut off from the others loses its place; clients that reach it are told so', async () => {
+test('an isolated leader is replaced, and writes to it fail', async () => {
   await using cluster = await TestCluster.start({ members: 3 });
   await cluster.until(async () => {
     const old = await cluster.untilLeader();
@@ -91,12 +91,12 @@ test('a member that is far behind gets a snapshot', { tags: ['slow'] }, async ()
   });
 });
 
-test('until says when nothing came of it; what is no member is refused; a stopped cluster says so', async () => {
+test('reports timeouts, invalid members and use after stop', async () => {
   const cluster = await TestCluster.start({ members: 1 });
   const never = new Promise<void>(() => {});
   await expect(cluster.until(never, { within: '2s' })).rejects.toMatchObject({ code: 'timeout' });
   await expect(cluster.until(Promise.reject(new Error('mine')))).rejects.toThrow('mine');
-  expect(() => cluster.kill(1)).toThrow(/counted from 0/);
+  expect(() => cluster.kill(1)).toThrow(/indexes start at 0/);
   expect(() => cluster.client({ endpoints: ['elsewhere:2379'] })).toThrow(/no member of the cluster/);
   await expect(TestCluster.start({ members: 0 })).rejects.toMatchObject({ code: 'invalid_argument' });
   await cluster.stop();

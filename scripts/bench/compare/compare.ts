@@ -1,11 +1,11 @@
 /** Runs the same workloads on leasehold and on etcd, alternating between them. */
 import { writeFileSync } from 'node:fs';
-import { type Cluster, type Clusters, onFreshClusters } from '../clusters.ts';
+import { type Cluster, type Clusters, withFreshClusters } from '../clusters.ts';
 import { prepareTargets } from '../etcd-program.ts';
 import { type Options, select, UsageError } from '../options.ts';
 import { progress } from '../report.ts';
-import { type Compared, comparisonTable, type Sample } from './figures.ts';
-import { picture } from './picture.ts';
+import { renderChart } from './chart.ts';
+import { type Comparison, comparisonTable, type Sample } from './figures.ts';
 
 /** Returns the results as Markdown. All workloads use the same clusters, in order. */
 export async function compare<Workload>(
@@ -16,12 +16,12 @@ export async function compare<Workload>(
   if (svg !== '' && target !== 'both') throw new UsageError('--svg needs --target=both');
   const names = select(Object.keys(workloads), only);
   const { targets, etcd } = prepareTargets(target);
-  const results: Compared[] = [];
-  await onFreshClusters(targets, async (clusters) => {
+  const results: Comparison[] = [];
+  await withFreshClusters(targets, async (clusters) => {
     for (const name of names)
       results.push(await alternate(name, clusters, rounds, (cluster) => measure(cluster, workloads[name] as Workload)));
   });
-  if (svg !== '') writeFileSync(svg, picture(results, etcd));
+  if (svg !== '') writeFileSync(svg, renderChart(results, etcd));
   return comparisonTable(results, targets);
 }
 
@@ -30,7 +30,7 @@ async function alternate(
   clusters: Clusters,
   count: number,
   measure: (cluster: Cluster) => Promise<Sample>,
-): Promise<Compared> {
+): Promise<Comparison> {
   const rounds = { leasehold: [] as Sample[], etcd: [] as Sample[] };
   for (let round = 1; round <= count; round++) {
     progress(`${name}: round ${round} of ${count}`);

@@ -1,13 +1,15 @@
 /** The servers' maximum throughput, with a load generator that uses little CPU. */
-import { type Cluster, leaderOf } from '../clusters.ts';
-import { measuredByGo } from '../load/go-load.ts';
-import { JobProcess } from '../load/load.ts';
-import type { Measured } from '../load/meter.ts';
-import type { Part } from '../load/part.ts';
+import { type Cluster, findLeader } from '../clusters.ts';
+import { measureWithGo } from '../load/go-load.ts';
+import { JobProcess } from '../load/job-process.ts';
+import type { LoadSpec } from '../load/measure.ts';
+import type { Measurement } from '../load/meter.ts';
 import type { Benchmark } from '../options.ts';
 import { compare } from './compare.ts';
 
-type Workload = Pick<Part, 'kind' | 'connections' | 'clients' | 'window' | 'watchers'> & { readonly followers?: true };
+type Workload = Pick<LoadSpec, 'kind' | 'connections' | 'clients' | 'window' | 'watchers'> & {
+  readonly followers?: true;
+};
 
 const hundred = { connections: 20, clients: 100 };
 const streams = { connections: 16, clients: 16, window: 64 };
@@ -27,15 +29,15 @@ export const peak: Benchmark = {
   summary: 'maximum throughput, with requests sent directly to the leader',
   defaults: { target: 'both', rounds: 3, millis: 1_500, load: 'own', only: '', svg: '' },
   async run(options) {
-    const generator = new JobProcess<Part, Measured>(new URL('../load/load-process.ts', import.meta.url));
+    const generator = new JobProcess<LoadSpec, Measurement>(new URL('../load/load-process.ts', import.meta.url));
     const seconds = options.millis / 1_000;
-    const measure = async (cluster: Cluster, workload: Workload): Promise<Measured> => {
-      const leader = await leaderOf(cluster);
+    const measure = async (cluster: Cluster, workload: Workload): Promise<Measurement> => {
+      const leader = await findLeader(cluster);
       const endpoints = workload.followers ? cluster.endpoints.filter((endpoint) => endpoint !== leader) : [leader];
-      const part = { ...workload, endpoints, pids: cluster.pids, warmSeconds: seconds / 2, seconds };
-      const measured = await (options.load === 'own' ? generator.run(part) : measuredByGo(part));
-      if (measured.errors > 0) throw new Error(`${measured.errors} requests failed: ${measured.firstError}`);
-      return measured;
+      const spec = { ...workload, endpoints, pids: cluster.pids, warmSeconds: seconds / 2, seconds };
+      const result = await (options.load === 'own' ? generator.run(spec) : measureWithGo(spec));
+      if (result.errors > 0) throw new Error(`${result.errors} requests failed: ${result.firstError}`);
+      return result;
     };
     return compare(workloads, measure, options).finally(() => generator.end());
   },

@@ -34,7 +34,7 @@ export const stock: Benchmark = {
 
 async function measure({ endpoints, pids }: Cluster, [args, operations]: Workload): Promise<Sample> {
   const folder = await goPrograms('benchmark', {
-    wants: [`go.etcd.io/etcd/v3@${toolVersion}`],
+    requires: [`go.etcd.io/etcd/v3@${toolVersion}`],
     programs: { benchmark: tool },
   });
   const body = JSON.stringify({ key: btoa('foo'), value: btoa('bar') });

@@ -1,6 +1,6 @@
 /** A client process that keeps leases alive. Each job returns the number of leases lost so far. */
 import { Client } from '../../../src/client/client.ts';
-import { doJobs } from '../load/load.ts';
+import { serveJobs } from '../load/job-process.ts';
 
 export interface HolderJob {
   /** Given in the first job only. */
@@ -10,7 +10,7 @@ export interface HolderJob {
 const grantsInFlight = 100;
 let lost = 0;
 
-doJobs(async ({ grant }: HolderJob) => {
+serveJobs(async ({ grant }: HolderJob) => {
   if (grant === undefined) return lost;
   const client = new Client({ endpoints: grant.endpoints, prefer: 'leader', timeout: 30_000 });
   let left = grant.leases;

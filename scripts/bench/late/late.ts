@@ -3,29 +3,34 @@ import { median } from '../../../src/base/quantile.ts';
 import { prepareTargets } from '../etcd-program.ts';
 import { type Benchmark, select } from '../options.ts';
 import { progress, type Row, table } from '../report.ts';
-import { scene } from './scene.ts';
-import { titleOf, troubles } from './troubles.ts';
+import { faults, faultTitle } from './faults.ts';
+import { runScenario } from './scenario.ts';
 
 export const late: Benchmark = {
-  summary: `expiry delay while the leader is ${troubles.join(', ')}`,
+  summary: `expiry delay while the leader is ${faults.join(', ')}`,
   defaults: { target: 'both', ttl: 5, leases: 2_500, only: '' },
   async run(options) {
-    const selected = select(troubles, options.only);
+    const selected = select(faults, options.only);
     const { targets } = prepareTargets(options.target);
     const rows: Row[] = [];
-    for (const trouble of selected) {
+    for (const fault of selected) {
       for (const target of targets) {
-        progress(`leader ${trouble}: ${target}`);
-        for (const group of await scene({ target, trouble, ttlSeconds: options.ttl, kept: options.leases })) {
-          const longest = group.stillThere > 0 ? 'did not expire' : Math.max(...group.lateSeconds);
+        progress(`leader ${fault}: ${target}`);
+        for (const group of await runScenario({
+          target,
+          fault,
+          ttlSeconds: options.ttl,
+          renewedLeases: options.leases,
+        })) {
+          const longest = group.unexpired > 0 ? 'did not expire' : Math.max(...group.lateSeconds);
           rows.push([
-            titleOf(group),
+            faultTitle(group),
             target,
             median(group.lateSeconds),
             longest,
-            group.unledSeconds,
+            group.leaderlessSeconds,
             group.early,
-            group.keptLost,
+            group.renewedLost,
           ]);
         }
       }

@@ -3,22 +3,22 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { prepareTargets } from '../etcd-program.ts';
-import { ask } from '../load/ask.ts';
+import { callUnary } from '../load/calls.ts';
 import { Connection } from '../load/connection.ts';
 import { paths, requests } from '../load/messages.ts';
 import type { Benchmark, Target } from '../options.ts';
 import { progress, type Row, table } from '../report.ts';
-import { onFresh } from './clusters.ts';
+import { withFreshCluster } from './clusters.ts';
 
 const prefix = 'bench/power/';
 const keys = 1_000;
-/** Interval per member. Longer than necessary, as members that start on a twentieth of a core should have little else to do. */
+/** Retry interval per member. It is long, so that retries do not slow down members that start on a twentieth of a core. */
 const putEveryMs = 100;
 /** Time for the busy processes to start. */
-const calmMs = 2_000;
+const settleMs = 2_000;
 const putMsMax = 120_000;
 const busySecondsMax = 180;
-/** Ends by itself, and with its parent. */
+/** Exits after a time limit, or when its parent does. */
 const busyLoop = `const end = Date.now() + ${busySecondsMax}e3, parent = process.ppid;
 while (Date.now() < end && process.ppid === parent);`;
 
@@ -35,47 +35,47 @@ export const power: Benchmark = {
   },
 };
 
-/** Seconds from the start of the three processes to the first answered put. `busy` is the number of other processes per core. */
+/** Seconds from the start of the three processes to the first successful put. `busy` is the number of other processes per core. */
 function secondsToPut(target: Target, busy: number): Promise<number> {
-  return onFresh(target, async (cluster) => {
-    const others: ChildProcess[] = [];
+  return withFreshCluster(target, async (cluster) => {
+    const busyProcesses: ChildProcess[] = [];
     const connections = cluster.endpoints.map((endpoint) => new Connection(endpoint));
-    const places = [...connections.keys()];
+    const members = [...connections.keys()];
     let puts = 0;
-    const put = async (place: number): Promise<boolean> => {
-      let connection = connections[place] as Connection;
+    const put = async (member: number): Promise<boolean> => {
+      let connection = connections[member] as Connection;
       if (connection.closed) {
         connection = new Connection(connection.endpoint);
-        connections[place] = connection;
+        connections[member] = connection;
       }
       const request = requests.put(Buffer.from(`${prefix}${puts++ % keys}`), Buffer.from('v'));
-      return (await ask(connection, paths.put, request)).code === 0;
+      return (await callUnary(connection, paths.put, request)).code === 0;
     };
     try {
-      const filledMs = performance.now() + putMsMax;
-      for (let taken = 0; taken < keys; ) {
-        if (await put(0)) taken++;
-        else if (performance.now() > filledMs) throw new Error('puts are refused before the kill');
+      const fillDeadlineMs = performance.now() + putMsMax;
+      for (let succeeded = 0; succeeded < keys; ) {
+        if (await put(0)) succeeded++;
+        else if (performance.now() > fillDeadlineMs) throw new Error('puts are refused before the kill');
         else await pause(putEveryMs);
       }
       for (let n = 0; n < busy * availableParallelism(); n++)
-        others.push(spawn(process.execPath, ['-e', busyLoop], { stdio: 'ignore' }));
-      await pause(calmMs);
-      await Promise.all(places.map((place) => cluster.kill(place)));
+        busyProcesses.push(spawn(process.execPath, ['-e', busyLoop], { stdio: 'ignore' }));
+      await pause(settleMs);
+      await Promise.all(members.map((member) => cluster.kill(member)));
       const startMs = performance.now();
-      let takenMs = 0;
-      for (const place of places) cluster.restart(place).catch(() => undefined);
-      while (takenMs === 0) {
-        if (performance.now() - startMs > putMsMax) throw new Error(`no put was taken within ${putMsMax} ms`);
-        for (const place of places)
-          void put(place).then((taken) => {
-            if (taken && takenMs === 0) takenMs = performance.now();
+      let firstPutMs = 0;
+      for (const member of members) cluster.restart(member).catch(() => undefined);
+      while (firstPutMs === 0) {
+        if (performance.now() - startMs > putMsMax) throw new Error(`no put succeeded within ${putMsMax} ms`);
+        for (const member of members)
+          void put(member).then((succeeded) => {
+            if (succeeded && firstPutMs === 0) firstPutMs = performance.now();
           });
         await pause(putEveryMs);
       }
-      return (takenMs - startMs) / 1_000;
+      return (firstPutMs - startMs) / 1_000;
     } finally {
-      for (const other of others) other.kill('SIGKILL');
+      for (const child of busyProcesses) child.kill('SIGKILL');
       for (const connection of connections) connection.close();
     }
   });

@@ -1,8 +1,8 @@
-/** Writes HTTP/2 frames (RFC 9113) for the load into one buffer, which is sent once per turn. */
+/** Writes the load generator's HTTP/2 frames (RFC 9113) into one buffer, which `flush` sends. */
 import type { Socket } from 'node:net';
-import { DirectSocket } from '../../../src/socket/direct-socket.ts';
+import { DirectSocket } from '../../../src/transport/socket/direct-socket.ts';
 
-export const frameHeadBytes = 9;
+export const frameHeaderBytes = 9;
 /** Default maximum size of a frame. */
 export const frameBytesMax = 16_384;
 /** Initial window of grpc-go's and leasehold's servers. */
@@ -40,7 +40,7 @@ export class FrameWriter {
   }
 
   /** The client's first frames. `streamWindow` and `connectionWindow` are the receive windows. */
-  opening(streamWindow: number, connectionWindow: number): void {
+  writePreface(streamWindow: number, connectionWindow: number): void {
     this.#put(preface);
     const settings = Buffer.alloc(12);
     settings.writeUInt16BE(2, 0);
@@ -51,56 +51,56 @@ export class FrameWriter {
   }
 
   frame(frameType: number, flags: number, id: number, payload: Buffer): void {
-    this.#head(payload.length, frameType, flags, id);
+    this.#writeHeader(payload.length, frameType, flags, id);
     this.#put(payload);
   }
 
   windowUpdate(id: number, bytes: number): void {
-    this.#head(4, type.windowUpdate, 0, id);
-    this.#used = this.#room(4).writeUInt32BE(bytes, this.#used);
+    this.#writeHeader(4, type.windowUpdate, 0, id);
+    this.#used = this.#reserve(4).writeUInt32BE(bytes, this.#used);
   }
 
   flush(): void {
     if (this.#used === 0) return;
-    const taken = this.#direct?.offer(this.#out, this.#used) ?? 0;
-    if (taken < this.#used) this.#write(this.#out.subarray(taken, this.#used));
+    const sent = this.#direct?.tryWrite(this.#out, this.#used) ?? 0;
+    if (sent < this.#used) this.#write(this.#out.subarray(sent, this.#used));
     this.#used = 0;
   }
 
   #write(written: Buffer): void {
     const socket = this.#socket;
-    // TLS holds every write until the next turn, and a copy costs less than a new buffer each time.
+    // TLS retains every write until the next event loop iteration, and a copy costs less than a new buffer each time.
     const isCopied = 'encrypted' in socket;
     socket.write(isCopied ? Buffer.from(written) : written);
     // If the socket still holds the buffer, writing continues in a new one.
     if (!isCopied && socket.writableLength > 0) this.#out = Buffer.allocUnsafeSlow(this.#out.length);
   }
 
-  #head(length: number, frameType: number, flags: number, id: number): void {
-    const out = this.#room(frameHeadBytes);
-    const at = this.#used;
-    out[at] = length >> 16;
-    out[at + 1] = length >> 8;
-    out[at + 2] = length;
-    out[at + 3] = frameType;
-    out[at + 4] = flags;
-    out[at + 5] = id >>> 24;
-    out[at + 6] = id >> 16;
-    out[at + 7] = id >> 8;
-    out[at + 8] = id;
-    this.#used += frameHeadBytes;
+  #writeHeader(length: number, frameType: number, flags: number, id: number): void {
+    const out = this.#reserve(frameHeaderBytes);
+    const offset = this.#used;
+    out[offset] = length >> 16;
+    out[offset + 1] = length >> 8;
+    out[offset + 2] = length;
+    out[offset + 3] = frameType;
+    out[offset + 4] = flags;
+    out[offset + 5] = id >>> 24;
+    out[offset + 6] = id >> 16;
+    out[offset + 7] = id >> 8;
+    out[offset + 8] = id;
+    this.#used += frameHeaderBytes;
   }
 
   #put(bytes: Buffer): void {
     const { length } = bytes;
-    const out = this.#room(length);
-    const at = this.#used;
-    if (length > loopBytesMax) out.set(bytes, at);
-    else for (let i = 0; i < length; i++) out[at + i] = bytes[i] as number;
-    this.#used = at + length;
+    const out = this.#reserve(length);
+    const offset = this.#used;
+    if (length > loopBytesMax) out.set(bytes, offset);
+    else for (let i = 0; i < length; i++) out[offset + i] = bytes[i] as number;
+    this.#used = offset + length;
   }
 
-  #room(bytes: number): Buffer {
+  #reserve(bytes: number): Buffer {
     if (this.#used + bytes > this.#out.length) {
       const larger = Buffer.allocUnsafeSlow(2 * this.#out.length + bytes);
       this.#out.copy(larger, 0, 0, this.#used);

@@ -1,5 +1,5 @@
-/** The load's own process, which separates its CPU time from the benchmark's. Runs the parts it receives. */
-import { doJobs } from './load.ts';
-import { measure } from './part.ts';
+/** Runs the load generator in its own process, to separate its CPU time from the benchmark's. */
+import { serveJobs } from './job-process.ts';
+import { measure } from './measure.ts';
 
-doJobs(measure);
+serveJobs(measure);

@@ -1,36 +1,36 @@
-/** Common base of all loads: sends requests, checks answers, reports to a meter, and can be stopped. Keeps no answers. */
-import type { Told } from './meter.ts';
+/** The base class of load loops, which send requests, check responses and report to a `Recorder` until they are stopped. */
+import type { Recorder } from './meter.ts';
 
-/** The next request with gRPC's head; undefined when there are no more. */
-export type Next = () => Buffer | undefined;
-/** Whether a message is a correct answer. */
-export type Check = (message: Buffer, from: number, to: number) => boolean;
+/** Returns the next length-prefixed request, or undefined when there are no more. */
+export type NextRequest = () => Buffer | undefined;
+/** Whether a response is correct. */
+export type ResponseCheck = (message: Buffer, from: number, to: number) => boolean;
 
 /** A load that runs until it is stopped. */
 export interface Load {
   start(): void;
-  /** Resolves when all requests are answered. */
+  /** Resolves when no request is pending. */
   stop(): Promise<void>;
 }
 
-export interface Asked {
+export interface RequestSource {
   readonly path: string;
-  readonly next: Next;
-  readonly check: Check;
+  readonly next: NextRequest;
+  readonly check: ResponseCheck;
 }
 
 /** The load stops after this many errors. */
 const errorsMax = 1_000;
-export const wrong = 'an answer that is none';
+export const invalidResponse = 'invalid response';
 
 /** Counts pending requests. */
 export abstract class Loop implements Load {
-  readonly meter: Told;
+  readonly meter: Recorder;
   stopping = false;
   #active = 0;
   #idle: (() => void) | undefined;
 
-  constructor(meter: Told) {
+  constructor(meter: Recorder) {
     this.meter = meter;
   }
 
@@ -49,11 +49,11 @@ export abstract class Loop implements Load {
     });
   }
 
-  began(): void {
+  clientStarted(): void {
     this.#active++;
   }
 
-  over(): void {
+  clientFinished(): void {
     if (--this.#active === 0) this.#idle?.();
   }
 

@@ -1,6 +1,6 @@
 /**
- * The load's messages as protobuf bytes with gRPC's five-byte head, prepared in advance where possible, and just enough parsing to check
- * the answers. Lease ids stay in their encoded bytes.
+ * Encodes the load generator's requests as length-prefixed protobuf, and parses just enough of the responses to check them. Lease ids stay
+ * encoded.
  */
 
 export const paths = {
@@ -29,12 +29,12 @@ const int64 = (field: number, value: Buffer): Buffer => Buffer.concat([varint(8 
 export const bytes = (field: number, value: Buffer): Buffer =>
   Buffer.concat([varint(8 * field + bytesType), varint(value.length), value]);
 
-/** A message with gRPC's head. */
+/** Adds gRPC's length prefix. */
 export function framed(...parts: Buffer[]): Buffer {
-  const head = Buffer.alloc(5);
+  const prefix = Buffer.alloc(5);
   const message = Buffer.concat(parts);
-  head.writeUInt32BE(message.length, 1);
-  return Buffer.concat([head, message]);
+  prefix.writeUInt32BE(message.length, 1);
+  return Buffer.concat([prefix, message]);
 }
 
 const put = (key: Buffer, value: Buffer, lease?: Buffer): Buffer =>
@@ -74,7 +74,7 @@ export class Fields {
   from = 0;
   to = 0;
 
-  over(message: Buffer, from: number, to: number): this {
+  reset(message: Buffer, from: number, to: number): this {
     this.#bytes = message;
     this.#next = from;
     this.#end = to;
@@ -92,7 +92,7 @@ export class Fields {
       const length = this.#varint();
       this.from = this.#next;
       this.#next += length;
-    } else throw new Error(`an answer with a field of type ${tag & 7}`);
+    } else throw new Error(`a response with a field of type ${tag & 7}`);
     this.to = this.#next;
     return true;
   }
@@ -126,83 +126,88 @@ export class Fields {
   }
 }
 
-const walk = new Fields();
+const outer = new Fields();
 const inner = new Fields();
 const innermost = new Fields();
 
-/** The id in an answer to `grant`. */
+/** The id in a LeaseGrant response. */
 export function grantedId(message: Buffer, from: number, to: number): Buffer | undefined {
-  return walk.over(message, from, to).find(2) ? Buffer.from(message.subarray(walk.from, walk.to)) : undefined;
+  return outer.reset(message, from, to).find(2) ? Buffer.from(message.subarray(outer.from, outer.to)) : undefined;
 }
 
-/** The term in an answer's header. */
-export function termOf(message: Buffer): number {
-  if (!walk.over(message, 0, message.length).find(1)) return 0;
-  return inner.over(message, walk.from, walk.to).find(4) ? inner.varint() : 0;
+/** The term in a response header. */
+export function readTerm(message: Buffer): number {
+  if (!outer.reset(message, 0, message.length).find(1)) return 0;
+  return inner.reset(message, outer.from, outer.to).find(4) ? inner.varint() : 0;
 }
 
-/** The contents of an answer to `status`. */
+/** Fields of a Status response. */
 export interface Status {
   readonly member: Buffer;
   readonly term: number;
-  readonly leads: boolean;
+  readonly isLeader: boolean;
 }
 
-export function statusOf(message: Buffer): Status {
+export function readStatus(message: Buffer): Status {
   let member: Buffer = Buffer.alloc(0);
   let leader: Buffer = member;
-  walk.over(message, 0, message.length);
-  while (walk.next()) {
-    if (walk.number === 4) leader = message.subarray(walk.from, walk.to);
-    if (walk.number === 1 && inner.over(message, walk.from, walk.to).find(2))
+  outer.reset(message, 0, message.length);
+  while (outer.next()) {
+    if (outer.number === 4) leader = message.subarray(outer.from, outer.to);
+    if (outer.number === 1 && inner.reset(message, outer.from, outer.to).find(2))
       member = message.subarray(inner.from, inner.to);
   }
-  return { member, term: termOf(message), leads: member.length > 0 && member.equals(leader) };
+  return { member, term: readTerm(message), isLeader: member.length > 0 && member.equals(leader) };
 }
 
-/** The id in an answer to `keepAlive`, which the caller chose. */
+/** The id in a LeaseKeepAlive response. The caller must have chosen a safe integer. */
 export function renewedId(message: Buffer, from: number, to: number): number {
-  return walk.over(message, from, to).find(2) ? walk.varint() : 0;
+  return outer.reset(message, from, to).find(2) ? outer.varint() : 0;
 }
 
-/** Whether the lease of an answer to `keepAlive` has time left. */
-export function hasTimeLeft(message: Buffer, from: number, to: number): boolean {
+/** Whether a LeaseKeepAlive response has a positive TTL. */
+export function hasPositiveTtl(message: Buffer, from: number, to: number): boolean {
   // 0 is not sent, and -1 takes ten bytes.
-  return walk.over(message, from, to).find(3) && walk.to - walk.from < 10;
+  return outer.reset(message, from, to).find(3) && outer.to - outer.from < 10;
 }
 
-/** Whether an answer to `range` contains a key. */
+/** Whether a Range response contains a key. */
 export function hasKey(message: Buffer, from: number, to: number): boolean {
-  return walk.over(message, from, to).find(2);
+  return outer.reset(message, from, to).find(2);
 }
 
-/** Whether an answer to `lock` means that the lock was taken. */
+/** Whether a Txn response reports success. */
 export function succeeded(message: Buffer, from: number, to: number): boolean {
-  return walk.over(message, from, to).find(2);
+  return outer.reset(message, from, to).find(2);
 }
 
-/** Calls `seen` with each deleted key; returns whether the answer confirms a new watcher. */
-export function deletedKeys(message: Buffer, from: number, to: number, seen: (key: string) => void): boolean {
+/** Calls `visit` with each deleted key. Returns whether the response confirms a new watcher. */
+export function forEachDeletedKey(message: Buffer, from: number, to: number, visit: (key: string) => void): boolean {
   let created = false;
-  walk.over(message, from, to);
-  while (walk.next()) {
-    if (walk.number === 3) created = true;
+  outer.reset(message, from, to);
+  while (outer.next()) {
+    if (outer.number === 3) created = true;
     // Puts have no type field, as 0 is not sent.
-    if (walk.number !== 11 || !inner.over(message, walk.from, walk.to).find(1)) continue;
-    if (!inner.find(2) || !innermost.over(message, inner.from, inner.to).find(1)) continue;
-    seen(message.toString('latin1', innermost.from, innermost.to));
+    if (outer.number !== 11 || !inner.reset(message, outer.from, outer.to).find(1)) continue;
+    if (!inner.find(2) || !innermost.reset(message, inner.from, inner.to).find(1)) continue;
+    visit(message.toString('latin1', innermost.from, innermost.to));
   }
   return created;
 }
 
-/** Calls `seen` with the position of each put's value; returns whether the answer confirms a new watcher. */
-export function watched(message: Buffer, from: number, to: number, seen: (valueAt: number) => void): boolean {
+/** Calls `visit` with the offset of each put's value. Returns whether the response confirms a new watcher. */
+export function forEachPutValue(
+  message: Buffer,
+  from: number,
+  to: number,
+  visit: (valueOffset: number) => void,
+): boolean {
   let created = false;
-  walk.over(message, from, to);
-  while (walk.next()) {
-    if (walk.number === 3) created = true;
-    if (walk.number !== 11 || !inner.over(message, walk.from, walk.to).find(2)) continue;
-    if (innermost.over(message, inner.from, inner.to).find(5)) seen(innermost.from);
+  outer.reset(message, from, to);
+  while (outer.next()) {
+    if (outer.number === 3) created = true;
+    if (outer.number !== 11 || !inner.reset(message, outer.from, outer.to).find(2)) continue;
+    if (innermost.reset(message, inner.from, inner.to).find(5)) visit(innermost.from);
   }
   return created;
 }

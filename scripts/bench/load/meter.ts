@@ -2,7 +2,7 @@
 import { cpuSeconds } from '../process-stats.ts';
 
 /** Results of one measurement. */
-export interface Measured {
+export interface Measurement {
   readonly operations: number;
   readonly errors: number;
   /** Text of the first error; empty if there was none. */
@@ -18,28 +18,28 @@ export interface Measured {
 }
 
 /** Receives the results of a load. */
-export interface Told {
-  /** An operation succeeded; `nowMs` is when its answer came. */
+export interface Recorder {
+  /** Records a successful operation, whose response arrived at `nowMs`. */
   done(sentMs: number, nowMs: number): void;
   failed(text: string): void;
   /** Number of errors so far. */
   readonly errors: number;
 }
 
-/** Steps per power of two, which gives a resolution of 0.8 %. */
-const parts = 128;
+/** Buckets per power of two, which gives a resolution of 0.8 %. */
+const subBuckets = 128;
 
-/** A histogram of latencies whose steps grow with the time. */
-class Times {
-  readonly #counts = new Uint32Array(64 * parts);
+/** A log-linear histogram. */
+class LatencyHistogram {
+  readonly #counts = new Uint32Array(64 * subBuckets);
   #count = 0;
   #maxMs = 0;
 
   add(ms: number): void {
     const micros = Math.max(0, Math.min(2 ** 30, Math.round(ms * 1_000)));
     const scale = Math.max(0, 24 - Math.clz32(micros));
-    const column = scale * parts + (micros >>> scale);
-    this.#counts[column] = (this.#counts[column] as number) + 1;
+    const bucket = scale * subBuckets + (micros >>> scale);
+    this.#counts[bucket] = (this.#counts[bucket] as number) + 1;
     this.#count++;
     if (ms > this.#maxMs) this.#maxMs = ms;
   }
@@ -48,46 +48,46 @@ class Times {
   quantile(q: number): number {
     if (q >= 1) return this.#maxMs;
     let left = Math.floor(this.#count * q);
-    for (let column = 0; column < this.#counts.length; column++) {
-      left -= this.#counts[column] as number;
+    for (let bucket = 0; bucket < this.#counts.length; bucket++) {
+      left -= this.#counts[bucket] as number;
       if (left >= 0) continue;
-      const scale = column < 2 * parts ? 0 : Math.floor(column / parts) - 1;
-      return ((column - scale * parts) * 2 ** scale) / 1_000;
+      const scale = bucket < 2 * subBuckets ? 0 : Math.floor(bucket / subBuckets) - 1;
+      return ((bucket - scale * subBuckets) * 2 ** scale) / 1_000;
     }
     return this.#maxMs;
   }
 }
 
 /** Measures between `begin` and `end`, and ignores operations outside. */
-export class Meter implements Told {
+export class Meter implements Recorder {
   readonly #pids: readonly number[];
-  #times = new Times();
+  #latencies = new LatencyHistogram();
   #operations = 0;
   #errors = 0;
   #firstError = '';
-  #on = false;
-  #beganMs = 0;
+  #running = false;
+  #startMs = 0;
   #memberCpu = 0;
   #ownCpu = process.cpuUsage();
-  #measured: Measured | undefined;
+  #measurement: Measurement | undefined;
 
   constructor(pids: readonly number[]) {
     this.#pids = pids;
   }
 
   begin(): void {
-    this.#times = new Times();
+    this.#latencies = new LatencyHistogram();
     this.#operations = 0;
     this.#memberCpu = cpuSeconds(this.#pids);
     this.#ownCpu = process.cpuUsage();
-    this.#beganMs = performance.now();
-    this.#on = true;
+    this.#startMs = performance.now();
+    this.#running = true;
   }
 
   done(sentMs: number, nowMs: number): void {
-    if (!this.#on) return;
+    if (!this.#running) return;
     this.#operations++;
-    this.#times.add(nowMs - sentMs);
+    this.#latencies.add(nowMs - sentMs);
   }
 
   /** Errors always count, even during the warm-up. */
@@ -106,26 +106,26 @@ export class Meter implements Told {
   }
 
   end(): void {
-    if (!this.#on) return;
-    this.#on = false;
-    const seconds = (performance.now() - this.#beganMs) / 1_000;
+    if (!this.#running) return;
+    this.#running = false;
+    const seconds = (performance.now() - this.#startMs) / 1_000;
     const { user, system } = process.cpuUsage(this.#ownCpu);
-    this.#measured = {
+    this.#measurement = {
       operations: this.#operations,
       errors: this.#errors,
       firstError: this.#firstError,
       seconds,
-      msMedian: this.#times.quantile(0.5),
-      msP99: this.#times.quantile(0.99),
-      msMax: this.#times.quantile(1),
+      msMedian: this.#latencies.quantile(0.5),
+      msP99: this.#latencies.quantile(0.99),
+      msMax: this.#latencies.quantile(1),
       memberCpuSeconds: cpuSeconds(this.#pids) - this.#memberCpu,
       loadCores: (user + system) / 1e6 / seconds,
     };
   }
 
   /** The results, including later errors. */
-  result(): Measured {
-    if (this.#measured === undefined) throw new Error('nothing was measured');
-    return { ...this.#measured, errors: this.#errors, firstError: this.#firstError };
+  result(): Measurement {
+    if (this.#measurement === undefined) throw new Error('nothing was measured');
+    return { ...this.#measurement, errors: this.#errors, firstError: this.#firstError };
   }
 }

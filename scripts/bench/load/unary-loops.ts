@@ -1,69 +1,69 @@
-/** Load of unary calls: clients that call again after each answer. */
+/** Generates closed-loop load with unary RPCs. */
 import { Call, type Connection } from './connection.ts';
-import { type Asked, type Check, Loop, wrong } from './loop.ts';
-import type { Told } from './meter.ts';
+import { invalidResponse, Loop, type RequestSource, type ResponseCheck } from './loop.ts';
+import type { Recorder } from './meter.ts';
 
-class OneCall extends Call {
+class UnaryClient extends Call {
   readonly connection: Connection;
-  readonly #check: Check;
-  readonly #done: (call: OneCall, problem: string) => void;
+  readonly #check: ResponseCheck;
+  readonly #done: (call: UnaryClient, problem: string) => void;
   sentMs = 0;
-  #answered = false;
+  #hasValidResponse = false;
 
-  constructor(connection: Connection, check: Check, done: (call: OneCall, problem: string) => void) {
+  constructor(connection: Connection, check: ResponseCheck, done: (call: UnaryClient, problem: string) => void) {
     super();
     this.connection = connection;
     this.#check = check;
     this.#done = done;
   }
 
-  ask(path: string, request: Buffer, sentMs: number): void {
+  send(path: string, request: Buffer, sentMs: number): void {
     this.sentMs = sentMs;
-    this.#answered = false;
+    this.#hasValidResponse = false;
     this.connection.open(path, this, request);
   }
 
   message(bytes: Buffer, from: number, to: number): void {
-    this.#answered = this.#check(bytes, from, to);
+    this.#hasValidResponse = this.#check(bytes, from, to);
   }
 
   ended(code: number, text: string): void {
-    this.#done(this, code !== 0 ? `${code} ${text}` : this.#answered ? '' : wrong);
+    this.#done(this, code !== 0 ? `${code} ${text}` : this.#hasValidResponse ? '' : invalidResponse);
   }
 }
 
-/** Clients that each call again as soon as they have an answer. */
+/** Each client sends its next request as soon as it has a response. */
 export class ClosedLoop extends Loop {
-  readonly #calls: readonly OneCall[];
-  readonly #asked: Asked;
+  readonly #calls: readonly UnaryClient[];
+  readonly #source: RequestSource;
 
-  constructor(meter: Told, connections: readonly Connection[], clients: number, asked: Asked) {
+  constructor(meter: Recorder, connections: readonly Connection[], clients: number, source: RequestSource) {
     super(meter);
-    this.#asked = asked;
-    const done = (call: OneCall, problem: string): void => this.#done(call, problem);
+    this.#source = source;
+    const done = (call: UnaryClient, problem: string): void => this.#done(call, problem);
     this.#calls = Array.from(
       { length: clients },
-      (_, n) => new OneCall(connections[n % connections.length] as Connection, asked.check, done),
+      (_, n) => new UnaryClient(connections[n % connections.length] as Connection, source.check, done),
     );
   }
 
   start(): void {
     for (const call of this.#calls) {
-      this.began();
-      this.#again(call, performance.now());
+      this.clientStarted();
+      this.#sendNext(call, performance.now());
     }
     for (const { connection } of this.#calls) connection.flush();
   }
 
-  #again(call: OneCall, nowMs: number): void {
-    const request = this.stopping || call.connection.closed ? undefined : this.#asked.next();
-    if (request === undefined) this.over();
-    else call.ask(this.#asked.path, request, nowMs);
+  #sendNext(call: UnaryClient, nowMs: number): void {
+    const request = this.stopping || call.connection.closed ? undefined : this.#source.next();
+    if (request === undefined) this.clientFinished();
+    else call.send(this.#source.path, request, nowMs);
   }
 
-  #done(call: OneCall, problem: string): void {
+  #done(call: UnaryClient, problem: string): void {
     if (problem === '') this.meter.done(call.sentMs, call.connection.nowMs);
     else this.failed(problem);
-    this.#again(call, call.connection.nowMs);
+    this.#sendNext(call, call.connection.nowMs);
   }
 }

@@ -1,30 +1,30 @@
 /** Watchers of one prefix on several streams, and clients that put into it. Each delivered event is one operation. */
 import { Call, type Connection } from './connection.ts';
 import type { Load } from './loop.ts';
-import { paths, requests, watched } from './messages.ts';
-import type { Told } from './meter.ts';
+import { forEachPutValue, paths, requests } from './messages.ts';
+import type { Recorder } from './meter.ts';
 import { ClosedLoop } from './unary-loops.ts';
 
 export interface WatchShape {
   readonly watchers: number;
   readonly streams: number;
-  /** Writers, each of which puts again after every answer. */
+  /** The number of closed-loop writers. */
   readonly clients: number;
 }
 
 const keys = 1_000;
 const valueBytes = 256;
 
-class Watching extends Call {
+class WatchCall extends Call {
   readonly #connection: Connection;
-  readonly #meter: Told;
-  readonly #there: () => void;
+  readonly #meter: Recorder;
+  readonly #onCreated: () => void;
 
-  constructor(connection: Connection, meter: Told, there: () => void) {
+  constructor(connection: Connection, meter: Recorder, onCreated: () => void) {
     super();
     this.#connection = connection;
     this.#meter = meter;
-    this.#there = there;
+    this.#onCreated = onCreated;
   }
 
   open(watchers: number, request: Buffer): void {
@@ -34,8 +34,9 @@ class Watching extends Call {
   }
 
   message(bytes: Buffer, from: number, to: number): void {
-    const seen = (valueAt: number): void => this.#meter.done(bytes.readDoubleBE(valueAt), this.#connection.nowMs);
-    if (watched(bytes, from, to, seen)) this.#there();
+    const onEvent = (valueOffset: number): void =>
+      this.#meter.done(bytes.readDoubleBE(valueOffset), this.#connection.nowMs);
+    if (forEachPutValue(bytes, from, to, onEvent)) this.#onCreated();
   }
 
   ended(code: number, text: string): void {
@@ -45,7 +46,7 @@ class Watching extends Call {
 
 /** Resolves when all watchers are created. Values contain the time at which they were sent. */
 export async function watchLoad(
-  meter: Told,
+  meter: Recorder,
   connections: readonly Connection[],
   prefix: Buffer,
   shape: WatchShape,
@@ -58,36 +59,36 @@ export async function watchLoad(
   let missing = shape.watchers;
   await new Promise<void>((resolve) => {
     for (let n = 0; n < shape.streams; n++) {
-      const mine = Math.floor(shape.watchers / shape.streams) + (n < shape.watchers % shape.streams ? 1 : 0);
-      const there = (): void => {
+      const count = Math.floor(shape.watchers / shape.streams) + (n < shape.watchers % shape.streams ? 1 : 0);
+      const onCreated = (): void => {
         if (--missing === 0) resolve();
       };
-      new Watching(connections[n % half] as Connection, meter, there).open(mine, request);
+      new WatchCall(connections[n % half] as Connection, meter, onCreated).open(count, request);
     }
   });
   const value = Buffer.alloc(valueBytes, 'v');
   const puts = Array.from({ length: keys }, (_, n) => {
     const key = Buffer.concat([prefix, Buffer.from(String(n).padStart(8, '0'))]);
     const bytes = requests.put(key, value);
-    return { bytes, valueAt: bytes.lastIndexOf(value) };
+    return { bytes, valueOffset: bytes.lastIndexOf(value) };
   });
   let put = 0;
-  const asked = {
+  const source = {
     path: paths.put,
     next: (): Buffer => {
-      const { bytes, valueAt } = puts[put++ % keys] as (typeof puts)[number];
-      bytes.writeDoubleBE(performance.now(), valueAt);
+      const { bytes, valueOffset } = puts[put++ % keys] as (typeof puts)[number];
+      bytes.writeDoubleBE(performance.now(), valueOffset);
       return bytes;
     },
     check: (): boolean => true,
   };
   // The puts' latency is not measured, but their errors count.
-  const aside: Told = {
+  const errorRecorder: Recorder = {
     done: () => undefined,
     failed: (text) => meter.failed(text),
     get errors() {
       return meter.errors;
     },
   };
-  return new ClosedLoop(aside, connections.slice(half), shape.clients, asked);
+  return new ClosedLoop(errorRecorder, connections.slice(half), shape.clients, source);
 }

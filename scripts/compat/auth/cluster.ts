@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Json } from '../../../test/support/rpc-probe.ts';
 import { Cluster, type Server } from '../cluster.ts';
+import { password } from '../credentials.ts';
 import { base64 } from '../gateway.ts';
-import { password } from '../guard.ts';
 
 export const tokenTypes = ['simple', 'JWT'] as const;
 export type TokenType = (typeof tokenTypes)[number];

@@ -1,7 +1,7 @@
 /** Many services, each with its own user, log in at once from one address while a lease is being renewed. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Probe } from '../../../test/support/rpc-probe.ts';
-import { password } from '../guard.ts';
+import { password } from '../credentials.ts';
 import type { Admin } from './cluster.ts';
 
 export interface LoginBurst {

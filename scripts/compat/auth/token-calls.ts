@@ -1,7 +1,7 @@
 /** The columns of the token table: calls that start before an event and continue after it. */
 import type { Probe, ProbeResponse } from '../../../test/support/rpc-probe.ts';
+import { until } from '../checks.ts';
 import { base64 } from '../gateway.ts';
-import { until } from '../tell.ts';
 import { type Admin, keysUnder } from './cluster.ts';
 
 /** What one cell of the table works with. */

@@ -2,8 +2,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Probe, type ProbeResponse, type Transport, transports } from '../../../test/support/rpc-probe.ts';
 import type { Server } from '../cluster.ts';
+import { password } from '../credentials.ts';
 import { base64 } from '../gateway.ts';
-import { password } from '../guard.ts';
 import { type Admin, keysUnder, type TokenType, withAuthCluster } from './cluster.ts';
 import { type CallFixture, type CallName, calls } from './token-calls.ts';
 

@@ -5,7 +5,7 @@ import { clientv3s } from './clientv3.ts';
 import { coredns } from './coredns.ts';
 import { curl } from './curl.ts';
 import { etcdTests } from './etcd-tests.ts';
-import { etcdctls, etcdctlsOfUsers } from './etcdctl.ts';
+import { authEtcdctls, etcdctls } from './etcdctl.ts';
 import { h2spec } from './h2spec.ts';
 import { libraries } from './languages.ts';
 import { patroni } from './patroni.ts';
@@ -14,10 +14,10 @@ import { requests } from './requests.ts';
 import { resolver } from './resolver.ts';
 
 /** These run once more, with certificates and a user. */
-const guardedToo = ['clientv3-3.7', 'npm-etcd3', 'python-etcd3', 'patroni'];
-const guarded = [...clientv3s, ...libraries, patroni]
-  .filter(({ name }) => guardedToo.includes(name))
-  .map((client): Client => ({ ...client, name: `tls-${client.name}`, guard: 'user' }));
+const alsoWithTls = ['clientv3-3.7', 'npm-etcd3', 'python-etcd3', 'patroni'];
+const tlsClients = [...clientv3s, ...libraries, patroni]
+  .filter(({ name }) => alsoWithTls.includes(name))
+  .map((client): Client => ({ ...client, name: `tls-${client.name}`, security: 'user' }));
 
 export const clients: readonly Client[] = [
   ...etcdctls,
@@ -26,8 +26,8 @@ export const clients: readonly Client[] = [
   ...libraries,
   coredns,
   patroni,
-  ...etcdctlsOfUsers,
-  ...guarded,
+  ...authEtcdctls,
+  ...tlsClients,
   curl,
   ...proxies,
   h2spec,

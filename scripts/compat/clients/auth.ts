@@ -9,8 +9,8 @@ import { observeCells } from '../auth/token-scenarios.ts';
 import { cellName, expectedOnEtcd, expectedOnLeasehold } from '../auth/token-table.ts';
 import type { Check, Client, Log } from '../client.ts';
 import type { Server } from '../cluster.ts';
+import { password } from '../credentials.ts';
 import { goPrograms } from '../go-module.ts';
-import { password } from '../guard.ts';
 import { type Program, runProgram } from '../program.ts';
 import { jetcdProgram, jetcdVersion } from './languages.ts';
 import { newest } from './releases.ts';
@@ -68,7 +68,7 @@ function longLived({ command }: Program): Suite {
 
 async function goProgram(): Promise<Program> {
   const folder = await goPrograms('clientv3-tokens', {
-    wants: [`go.etcd.io/etcd/client/v3@v${newest.version}`],
+    requires: [`go.etcd.io/etcd/client/v3@v${newest.version}`],
     sources: [join(programs, 'clientv3-tokens/main.go'), join(programs, 'clientv3/report.go')],
     programs: { tokens: '.' },
   });

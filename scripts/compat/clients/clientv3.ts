@@ -18,7 +18,7 @@ export const clientv3s: readonly Client[] = releases.map((release) => ({
   prepare: async () => {
     const files = readdirSync(sources).filter((file) => (since[file] ?? 0) <= minorOf(release));
     const folder = await goPrograms(`clientv3-${release.series}`, {
-      wants: [release.oldModule ?? `go.etcd.io/etcd/client/v3@v${release.version}`],
+      requires: [release.oldModule ?? `go.etcd.io/etcd/client/v3@v${release.version}`],
       sources: files.map((file) => join(sources, file)),
       renamed: release.oldModule === undefined ? [] : [['go.etcd.io/etcd/client/v3', 'go.etcd.io/etcd/clientv3']],
       programs: { clientv3: '.' },

@@ -1,13 +1,13 @@
-/** curl at the JSON API and the pages, with a certificate, and with tokens of users. */
+/** Runs curl against the JSON API and the HTTP endpoints, with a client certificate and user tokens. */
 import { spawn } from 'node:child_process';
+import { runCommand } from '../build-cache.ts';
+import { Checks } from '../checks.ts';
 import type { Client, Log } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
+import { password } from '../credentials.ts';
 import { base64 } from '../gateway.ts';
-import { password } from '../guard.ts';
-import { Checks } from '../tell.ts';
-import { step } from '../workshop.ts';
 
-interface Asked {
+interface CurlRequest {
   readonly path: string;
   /** JSON to post. */
   readonly body?: unknown;
@@ -20,30 +20,32 @@ export const curl: Client = {
   version: 'installed',
   what: 'the JSON API and pages, with a certificate and tokens',
   members: 1,
-  guard: 'user',
+  security: 'user',
   prepare: async () => {
-    await step('curl', ['--version']);
+    await runCommand('curl', ['--version']);
     return async (cluster, log) => {
       const checks = new Checks();
-      const tokens = new Map<string, string>([['stranger', 'none.1']]);
+      const tokens = new Map<string, string>([['invalid-token', 'none.1']]);
       const check = async (path: string, body?: unknown, user = ''): Promise<void> => {
         const name = `${user} ${path} ${JSON.stringify(body) ?? ''}`.trim();
-        await checks.check(name, async () => shown(await ask({ path, body, token: tokens.get(user) }, cluster, log)));
+        await checks.check(name, async () =>
+          normalize(await runCurl({ path, body, token: tokens.get(user) }, cluster, log)),
+        );
       };
       const login = (name: string, word: string): unknown => ({ name, password: word });
 
       for (const page of ['health', 'livez', 'readyz', 'version']) await check(page);
       await checks.check('health, without a certificate', () =>
-        ask({ path: 'health', certificate: false }, cluster, log).then(({ status }) => status),
+        runCurl({ path: 'health', certificate: false }, cluster, log).then(({ status }) => status),
       );
       await check('v3/auth/authenticate', login('app', 'wrong'));
       await check('v3/auth/authenticate', login('nobody', password));
       for (const user of ['root', 'app']) {
-        const { said } = await ask({ path: 'v3/auth/authenticate', body: login(user, password) }, cluster, log);
-        tokens.set(user, String((JSON.parse(said) as { readonly token?: string }).token));
+        const { text } = await runCurl({ path: 'v3/auth/authenticate', body: login(user, password) }, cluster, log);
+        tokens.set(user, String((JSON.parse(text) as { readonly token?: string }).token));
       }
       const [key, value] = [base64('a'), base64('1')];
-      for (const user of ['', 'stranger', 'app', 'root']) {
+      for (const user of ['', 'invalid-token', 'app', 'root']) {
         await check('v3/kv/put', { key, value }, user);
         await check('v3/kv/range', { key }, user);
         await check('v3/kv/txn', { success: [{ request_delete_range: { key } }] }, user);
@@ -60,14 +62,14 @@ export const curl: Client = {
   },
 };
 
-interface Answer {
-  /** 000 if there is none. */
+interface CurlResponse {
+  /** The HTTP status, or 000 if there was no response. */
   readonly status: string;
-  readonly said: string;
+  readonly text: string;
 }
 
-/** Without ids, revisions, tokens and the patch release, and without fields that etcd 3.7 has no more or never had. */
-function shown({ status, said }: Answer): string {
+/** Removes ids, revisions, tokens, the patch version, and fields that etcd 3.7 does not have. */
+function normalize({ status, text }: CurlResponse): string {
   try {
     const {
       header: _,
@@ -75,16 +77,16 @@ function shown({ status, said }: Answer): string {
       error: __,
       leasehold: ___,
       ...rest
-    } = JSON.parse(said.replace(/("etcdserver":"\d+\.\d+)\.\d+/, '$1')) as Readonly<Record<string, unknown>>;
+    } = JSON.parse(text.replace(/("etcdserver":"\d+\.\d+)\.\d+/, '$1')) as Readonly<Record<string, unknown>>;
     const sorted = Object.fromEntries(Object.entries(rest).sort());
     return `${status} ${JSON.stringify(sorted)}${token === undefined ? '' : ' and a token'}`;
   } catch {
-    return `${status} ${said}`;
+    return `${status} ${text}`;
   }
 }
 
-function ask({ path, body, token, certificate }: Asked, cluster: Cluster, log: Log): Promise<Answer> {
-  const { cacert, cert, key } = cluster.guarded?.files ?? {};
+function runCurl({ path, body, token, certificate }: CurlRequest, cluster: Cluster, log: Log): Promise<CurlResponse> {
+  const { cacert, cert, key } = cluster.credentials?.files ?? {};
   const args = ['--silent', '--max-time', '10', '--write-out', '\n%{http_code}', '--cacert', String(cacert)];
   if (certificate !== false) args.push('--cert', String(cert), '--key', String(key));
   if (token !== undefined) args.push('--header', `Authorization: ${token}`);
@@ -97,7 +99,7 @@ function ask({ path, body, token, certificate }: Asked, cluster: Cluster, log: L
     child.on('close', () => {
       log(`${path} ${JSON.stringify(body)}\n${out}\n`);
       const at = out.lastIndexOf('\n');
-      resolve({ status: out.slice(at + 1), said: out.slice(0, at).trim() });
+      resolve({ status: out.slice(at + 1), text: out.slice(0, at).trim() });
     });
   });
 }

@@ -30,7 +30,7 @@ const suites: readonly Suite[] = [
     folder: 'e2e',
     // Others there read etcd's data files and log (`TestEtcdPeer…Auth` wait for a text of Go's TLS), or listen beyond loopback.
     run: '^Test(Ctl|Curl)V3.*(Auth|Cert|CRL|Cipher)',
-    // Wants 400 starts of etcdctl within 40 s; where it fails, the tests behind it skip themselves.
+    // This test must start etcdctl 400 times within 40 s. If it fails, the following tests skip themselves.
     skip: 'ConcurrentOperation$',
   },
 ];
@@ -42,7 +42,7 @@ export const etcdTests: readonly Client[] = suites.map(({ name, what, folder, ru
   what,
   prepare: async () => {
     const built = await goPrograms(name, {
-      wants: [`${module}@v${newest.version}`],
+      requires: [`${module}@v${newest.version}`],
       programs: { [folder]: `${module}/${folder}` },
       tests: { tags: 'e2e' },
     });
@@ -50,8 +50,8 @@ export const etcdTests: readonly Client[] = suites.map(({ name, what, folder, ru
     const cwd = join(await moduleFolder(built, `${module}@v${newest.version}`), folder);
     return (cluster, log) => {
       const bin = binFolder(cluster.folder, cluster.server, tools);
-      const some = skip === undefined ? [] : [`-test.skip=${skip}`];
-      const args = [`-test.run=${run}`, ...some, '-test.timeout=90m', `-bin-dir=${bin}`];
+      const skipFlags = skip === undefined ? [] : [`-test.skip=${skip}`];
+      const args = [`-test.run=${run}`, ...skipFlags, '-test.timeout=90m', `-bin-dir=${bin}`];
       return runGoTests({ program: join(built, folder), cwd, args, env: { TMPDIR: cluster.folder } }, log);
     };
   },

@@ -2,31 +2,36 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster } from '../cluster.ts';
 
-export interface Typed {
-  /** `$name` is a value kept from an earlier line, `$all` all endpoints, `$file` a file of this run, `$mute` a port that never answers. */
+export interface CommandLine {
+  /**
+   * `$name` is a value captured from an earlier line, `$all` all endpoints, `$file` a temporary file, and `$mute` a port that never
+   * responds.
+   */
   readonly text: string;
   /** The minor version that introduced it. */
   readonly since?: number;
   readonly input?: string;
   /** Interrupted with Ctrl-C once its output matches. */
   readonly until?: RegExp;
-  readonly keeps?: Readonly<Record<string, RegExp>>;
+  readonly captures?: Readonly<Record<string, RegExp>>;
   /** Allowed differences: figures, flags and the order of lines, or everything. */
-  readonly hides?: 'figures' | 'all';
+  readonly ignores?: 'figures' | 'all';
 }
 
 /** A command line, or a change of the cluster between two. */
-export type Line = Typed | ((cluster: Cluster) => Promise<void>);
+export type ScriptStep = CommandLine | ((cluster: Cluster) => Promise<void>);
 
-const plain = (...texts: readonly string[]): readonly Typed[] => texts.map((text) => ({ text }));
-const rough = (...texts: readonly string[]): readonly Typed[] => texts.map((text) => ({ text, hides: 'figures' }));
-const from = (since: number, lines: readonly Typed[]): readonly Typed[] => lines.map((line) => ({ ...line, since }));
+const exact = (...texts: readonly string[]): readonly CommandLine[] => texts.map((text) => ({ text }));
+const ignoringNumbers = (...texts: readonly string[]): readonly CommandLine[] =>
+  texts.map((text) => ({ text, ignores: 'figures' }));
+const sinceMinor = (since: number, lines: readonly CommandLine[]): readonly CommandLine[] =>
+  lines.map((line) => ({ ...line, since }));
 
-export const everyCommand: readonly Line[] = [
-  (cluster) => cluster.versionsKnown(),
+export const everyCommand: readonly ScriptStep[] = [
+  (cluster) => cluster.waitForStorageVersion(),
 
   // Before the cluster has any key.
-  ...rough(
+  ...ignoringNumbers(
     'etcdctl endpoint status',
     'etcdctl endpoint status -w table',
     'etcdctl endpoint status -w json',
@@ -38,7 +43,7 @@ export const everyCommand: readonly Line[] = [
     'etcdctl endpoint hashkv -w json',
   ),
 
-  ...plain(
+  ...exact(
     'etcdctl put a 1',
     'etcdctl put a 2 --prev-kv',
     'etcdctl put b 3',
@@ -61,10 +66,10 @@ export const everyCommand: readonly Line[] = [
   { text: 'etcdctl txn -w json', input: 'val("t") = "2"\n\nput t 1\n\nget t\ndel t\n\n' },
   { text: 'etcdctl txn -w simple', input: '\nput twice 1\nput twice 2\n\n\n' },
 
-  { text: 'etcdctl lease grant 600', keeps: { lease: /^lease ([0-9a-f]+) / } },
-  ...plain('etcdctl put leased x --lease=$lease', 'etcdctl lease list', 'etcdctl lease list -w json'),
-  ...rough('etcdctl lease timetolive $lease --keys', 'etcdctl lease timetolive $lease -w json'),
-  ...plain(
+  { text: 'etcdctl lease grant 600', captures: { lease: /^lease ([0-9a-f]+) / } },
+  ...exact('etcdctl put leased x --lease=$lease', 'etcdctl lease list', 'etcdctl lease list -w json'),
+  ...ignoringNumbers('etcdctl lease timetolive $lease --keys', 'etcdctl lease timetolive $lease -w json'),
+  ...exact(
     'etcdctl lease keep-alive --once $lease',
     'etcdctl lease revoke $lease',
     'etcdctl lease revoke $lease',
@@ -73,15 +78,15 @@ export const everyCommand: readonly Line[] = [
     'etcdctl get leased',
   ),
 
-  ...plain('etcdctl put w 1', 'etcdctl put w 2'),
-  { text: 'etcdctl get w -w fields', keeps: { revision: /"CreateRevision" : (\d+)/ }, hides: 'figures' },
+  ...exact('etcdctl put w 1', 'etcdctl put w 2'),
+  { text: 'etcdctl get w -w fields', captures: { revision: /"CreateRevision" : (\d+)/ }, ignores: 'figures' },
   { text: 'etcdctl watch w --rev=$revision --prev-kv', until: /\n1\nw\n2\n/ },
   { text: 'etcdctl watch w --rev=$revision -w json', until: /\}\n/ },
-  { text: 'etcdctl lock door -- echo in', hides: 'figures' },
+  { text: 'etcdctl lock door -- echo in', ignores: 'figures' },
   { text: 'etcdctl elect chair me', until: /me\n/ },
-  ...plain("etcdctl get '' --prefix --keys-only"),
+  ...exact("etcdctl get '' --prefix --keys-only"),
 
-  ...plain(
+  ...exact(
     'etcdctl compaction 5',
     'etcdctl compaction 5',
     'etcdctl get a --rev=4',
@@ -89,54 +94,57 @@ export const everyCommand: readonly Line[] = [
     'etcdctl alarm list -w json',
     'etcdctl alarm disarm',
   ),
-  ...rough(
+  ...ignoringNumbers(
     'etcdctl endpoint hashkv --rev=5',
     'etcdctl member list',
     'etcdctl member list -w table',
     'etcdctl member list -w json',
   ),
-  ...plain('etcdctl member remove 4711', 'etcdctl member promote 4711', 'etcdctl --endpoints $all move-leader 4711'),
-  ...rough('etcdctl --endpoints $all defrag', 'etcdctl snapshot save $file'),
+  ...exact('etcdctl member remove 4711', 'etcdctl member promote 4711', 'etcdctl --endpoints $all move-leader 4711'),
+  ...ignoringNumbers('etcdctl --endpoints $all defrag', 'etcdctl snapshot save $file'),
 
-  ...rough(
+  ...ignoringNumbers(
     'etcdutl snapshot status $file',
     'etcdutl snapshot status $file -w json',
     'etcdutl snapshot restore $file --data-dir $file.restored',
   ),
-  ...from(5, plain('etcdctl auth status')),
-  ...plain('etcdctl user list', 'etcdctl role list', 'etcdctl user add anna:secret', 'etcdctl role add reader'),
+  ...sinceMinor(5, exact('etcdctl auth status')),
+  ...exact('etcdctl user list', 'etcdctl role list', 'etcdctl user add anna:secret', 'etcdctl role add reader'),
 
-  // Sooner after the start of its members etcd calls the cluster unhealthy.
+  // etcd reports the cluster as unhealthy for the first seconds after its members start.
   () => pause(6_000),
-  // Nobody serves at these addresses.
+  // No member runs at these addresses.
   {
     text: 'etcdctl member add n4 --learner --peer-urls=http://127.0.0.1:$mute',
-    keeps: { added: /^Member +([0-9a-f]+) added/ },
-    hides: 'figures',
+    captures: { added: /^Member +([0-9a-f]+) added/ },
+    ignores: 'figures',
   },
-  ...plain(
+  ...exact(
     'etcdctl member add n5 --peer-urls=http://127.0.0.1:$mute,http://127.0.0.3:$mute',
     'etcdctl member add n5 --peer-urls=127.0.0.1',
     'etcdctl member add n5 --learner --peer-urls=http://127.0.0.2:$mute',
     'etcdctl member promote $added',
   ),
-  ...rough(
+  ...ignoringNumbers(
     'etcdctl member update $added --peer-urls=http://127.0.0.2:$mute',
     'etcdctl member list',
     'etcdctl member remove $added',
   ),
-  ...plain('etcdctl member remove $added', 'etcdctl member update $added --peer-urls=http://127.0.0.1:$mute'),
-  ...rough('etcdctl member list'),
+  ...exact('etcdctl member remove $added', 'etcdctl member update $added --peer-urls=http://127.0.0.1:$mute'),
+  ...ignoringNumbers('etcdctl member list'),
 
-  ...from(6, plain('etcdctl downgrade validate 3.0', 'etcdctl downgrade validate 3.6', 'etcdctl downgrade cancel')),
-  ...from(7, plain("etcdctl get --stream --prefix ''")),
+  ...sinceMinor(
+    6,
+    exact('etcdctl downgrade validate 3.0', 'etcdctl downgrade validate 3.6', 'etcdctl downgrade cancel'),
+  ),
+  ...sinceMinor(7, exact("etcdctl get --stream --prefix ''")),
 
   { text: 'etcdctl put before 1' },
   (cluster) => cluster.killLeader(),
-  // Runs during the change, so either answer is correct.
-  { text: 'etcdctl --endpoints $all put after 1', hides: 'all' },
+  // This runs during the election, so it may succeed or fail.
+  { text: 'etcdctl --endpoints $all put after 1', ignores: 'all' },
   { text: 'etcdctl --endpoints $all --command-timeout=15s put after 2' },
   { text: 'etcdctl --endpoints $all get after' },
   (cluster) => cluster.restartKilled(),
-  { text: 'etcdctl --endpoints $all endpoint health --write-out=simple', hides: 'figures' },
+  { text: 'etcdctl --endpoints $all endpoint health --write-out=simple', ignores: 'figures' },
 ];

@@ -1,7 +1,7 @@
-/** Command lines for users and roles, in order, on new members. Where these ask for certificates, `client` is the name in it. */
-import type { Typed } from './etcdctl-lines.ts';
+/** Command lines that manage users and roles, run in order on a new cluster. The client certificate has the common name `client`. */
+import type { CommandLine } from './etcdctl-lines.ts';
 
-const lines: readonly (string | Typed)[] = [
+const lines: readonly (string | CommandLine)[] = [
   'user list',
   { text: 'etcdctl auth status', since: 5 },
   'auth enable --user root:pw',
@@ -84,6 +84,6 @@ const lines: readonly (string | Typed)[] = [
   'role delete root',
 ];
 
-export const userLines: readonly Typed[] = lines.map((line) =>
+export const userLines: readonly CommandLine[] = lines.map((line) =>
   typeof line === 'string' ? { text: `etcdctl ${line}` } : line,
 );

@@ -6,11 +6,11 @@ import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
-import { Mask } from '../../../test/real-clients/etcdctl-run.ts';
+import { Mask } from '../../../test/real-clients/run-etcdctl.ts';
 import type { Check, Client, Log, Run } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
 import { goPrograms } from '../go-module.ts';
-import { everyCommand, type Line, type Typed } from './etcdctl-lines.ts';
+import { type CommandLine, everyCommand, type ScriptStep } from './etcdctl-lines.ts';
 import { userLines } from './etcdctl-user-lines.ts';
 import { minorOf, type Release, releases } from './releases.ts';
 
@@ -18,17 +18,17 @@ export const etcdctls: readonly Client[] = releases.map((release) => ({
   name: `etcdctl-${release.series}`,
   version: release.version,
   what: release.oldModule === undefined ? 'every command of etcdctl, and etcdutl' : 'every command of etcdctl',
-  prepare: async () => typedAt(await etcdctlPrograms(release), minorOf(release)),
+  prepare: async () => scriptRunner(await etcdctlPrograms(release), minorOf(release)),
 }));
 
-/** With certificates. */
-export const etcdctlsOfUsers: readonly Client[] = releases.map((release) => ({
+/** The user and role commands, with client certificates. */
+export const authEtcdctls: readonly Client[] = releases.map((release) => ({
   name: `tls-etcdctl-${release.series}`,
   version: release.version,
   what: 'users, roles, and what they may do, by password and by certificate',
   members: 1,
-  guard: 'certificate',
-  prepare: async () => typedAt(await etcdctlPrograms(release), minorOf(release), userLines),
+  security: 'certificate',
+  prepare: async () => scriptRunner(await etcdctlPrograms(release), minorOf(release), userLines),
 }));
 
 /** The folder with `etcdctl` and, from 3.5 on, `etcdutl`. */
@@ -38,36 +38,36 @@ export function etcdctlPrograms({ series, version, oldModule }: Release): Promis
     `etcdctl-${series}`,
     oldModule === undefined
       ? {
-          wants: parts.map((part) => `go.etcd.io/etcd/${part}/v3@v${version}`),
+          requires: parts.map((part) => `go.etcd.io/etcd/${part}/v3@v${version}`),
           programs: Object.fromEntries(parts.map((part) => [part, `go.etcd.io/etcd/${part}/v3`])),
         }
-      : { wants: [oldModule], programs: { etcdctl: 'go.etcd.io/etcd/etcdctl' } },
+      : { requires: [oldModule], programs: { etcdctl: 'go.etcd.io/etcd/etcdctl' } },
   );
 }
 
-/** Runs lines with the tools in a folder, which have this minor version. */
-export function typedAt(folder: string, minor: number, lines: readonly Line[] = everyCommand): Run {
-  return (cluster, log) => typeAll({ folder, minor, lines }, cluster, log);
+/** Returns a runner that executes `lines` with the tools in `folder`, which have the given minor version. */
+export function scriptRunner(folder: string, minor: number, lines: readonly ScriptStep[] = everyCommand): Run {
+  return (cluster, log) => runScript({ folder, minor, lines }, cluster, log);
 }
 
-interface Typing {
+interface Script {
   readonly folder: string;
   readonly minor: number;
-  readonly lines: readonly Line[];
+  readonly lines: readonly ScriptStep[];
 }
 
-async function typeAll(typing: Typing, cluster: Cluster, log: Log): Promise<readonly Check[]> {
+async function runScript(script: Script, cluster: Cluster, log: Log): Promise<readonly Check[]> {
   const mute = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => mute.listen(0, resolve));
   try {
-    return await typeLines(typing, cluster, log, (mute.address() as AddressInfo).port);
+    return await runLines(script, cluster, log, (mute.address() as AddressInfo).port);
   } finally {
     mute.close();
   }
 }
 
-async function typeLines(
-  { folder, minor, lines }: Typing,
+async function runLines(
+  { folder, minor, lines }: Script,
   cluster: Cluster,
   log: Log,
   mute: number,
@@ -87,18 +87,18 @@ async function typeLines(
     if ((line.since ?? 0) > minor || !existsSync(join(folder, line.text.split(' ')[0] ?? ''))) continue;
     const { out, code } = await runLine(folder, cluster, line, values);
     log(`$ ${line.text}\n${out}exit ${code}\n`);
-    for (const [value, text] of Object.entries(line.keeps ?? {})) values[value] = text.exec(out)?.[1] ?? '';
-    if (line.hides === 'all') continue;
-    const plain = new Mask(members).of(out.replaceAll(values['file'] ?? '', '<file>'));
+    for (const [value, text] of Object.entries(line.captures ?? {})) values[value] = text.exec(out)?.[1] ?? '';
+    if (line.ignores === 'all') continue;
+    const plain = new Mask(members).apply(out.replaceAll(values['file'] ?? '', '<file>'));
     const times = checks.filter(({ name }) => name.startsWith(line.text)).length;
-    const saw = `${line.hides === 'figures' ? figuresHidden(plain) : plain}\nexit ${code}`;
-    checks.push({ name: times === 0 ? line.text : `${line.text} (${times + 1})`, saw });
+    const saw = `${line.ignores === 'figures' ? maskNumbers(plain) : plain}\nexit ${code}`;
+    checks.push({ name: times === 0 ? line.text : `${line.text} (${times + 1})`, observed: saw });
   }
   return checks;
 }
 
 /** Removes figures, and the hash of a snapshot; column names and words remain. */
-function figuresHidden(text: string): string {
+function maskNumbers(text: string): string {
   return text
     .replace(/^[0-9a-f]{1,8}, /gm, '#, ')
     .replace(/<size>|\d+(\.\d+)*( GB)?/g, '#')
@@ -109,7 +109,7 @@ function figuresHidden(text: string): string {
     .join('\n');
 }
 
-interface Ended {
+interface CommandResult {
   readonly out: string;
   readonly code: string;
 }
@@ -117,16 +117,16 @@ interface Ended {
 function runLine(
   folder: string,
   cluster: Cluster,
-  line: Typed,
+  line: CommandLine,
   values: Readonly<Record<string, string>>,
-): Promise<Ended> {
+): Promise<CommandResult> {
   const words = line.text
     .replace(/\$(\w+)/g, (_, name: string) => values[name] ?? '')
     .split(' ')
     .map((word) => (word === "''" ? '' : word));
   const [program = '', ...args] = words;
   const to = program === 'etcdctl' && !args.includes('--endpoints') ? ['--endpoints', cluster.endpoints[0] ?? ''] : [];
-  if (program === 'etcdctl') to.push(...(cluster.guarded?.options ?? []));
+  if (program === 'etcdctl') to.push(...(cluster.credentials?.options ?? []));
   const env = { PATH: process.env['PATH'], ETCDCTL_API: '3' };
   return new Promise((resolve) => {
     const child = spawn(join(folder, program), [...to, ...args], { env });
@@ -144,8 +144,8 @@ function runLine(
     child.on('close', (code, signal) => {
       clearTimeout(limit);
       // Log lines contain times and source positions.
-      const said = err.replace(/^(\{"level":|\d{4}-\d\d-\d\d[ T]|\d{4}\/\d\d\/\d\d ).*\n/gm, '');
-      resolve({ out: out + said, code: String(code ?? signal) });
+      const messages = err.replace(/^(\{"level":|\d{4}-\d\d-\d\d[ T]|\d{4}\/\d\d\/\d\d ).*\n/gm, '');
+      resolve({ out: out + messages, code: String(code ?? signal) });
     });
     child.stdin.on('error', () => {});
     child.stdin.end(line.input ?? '');

@@ -1,13 +1,13 @@
 /** The HTTP/2 conformance suite h2spec, with and without TLS. It cannot present a client certificate, so it starts its own member. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from '../../../cluster/layout.ts';
+import { freePorts } from '../../../cluster/launcher/layout.ts';
 import { Background } from '../background.ts';
+import { until } from '../checks.ts';
 import type { Check, Client, Log } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
-import { ask } from '../gateway.ts';
+import { postJson } from '../gateway.ts';
 import { goPrograms } from '../go-module.ts';
-import { until } from '../tell.ts';
 
 /** RFC 9113 §3.3 and §3.4 allow this; see docs/operate/networking.md. */
 const allowedFailure = 'cleartext http2/3.5 Sends invalid connection preface';
@@ -19,7 +19,7 @@ export const h2spec: Client = {
   members: 0,
   prepare: async () => {
     const folder = await goPrograms('h2spec', {
-      wants: ['github.com/summerwind/h2spec@v2.2.1+incompatible'],
+      requires: ['github.com/summerwind/h2spec@v2.2.1+incompatible'],
       programs: { h2spec: 'github.com/summerwind/h2spec/cmd/h2spec' },
     });
     return (cluster, log) => run(join(folder, 'h2spec'), cluster, log);
@@ -49,7 +49,7 @@ async function run(program: string, { server, folder }: Cluster, log: Log): Prom
   };
   const member = new Background([...server.command, ...flags], log);
   try {
-    await until('the member serves', () => ask([`127.0.0.1:${plain}`], 'maintenance/status', {}));
+    await until('the member serves', () => postJson([`127.0.0.1:${plain}`], 'maintenance/status', {}));
     const checks = [
       ...(await suite('tls', `--port=${secure}`, '--tls', '--insecure')),
       ...(await suite('cleartext', `--port=${plain}`)),

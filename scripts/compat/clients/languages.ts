@@ -3,9 +3,9 @@ import { cpSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { root } from '../../steps.ts';
+import { cachedBuild, runCommand } from '../build-cache.ts';
 import type { Client } from '../client.ts';
 import { type Program, runProgram } from '../program.ts';
-import { made, step } from '../workshop.ts';
 
 const programs = fileURLToPath(new URL('../programs/', import.meta.url));
 const what = 'keys, txns, leases, watches, locks; through the death of a leader';
@@ -24,17 +24,17 @@ function library(name: string, version: string, prepare: () => Promise<Program>)
 }
 
 /** A copy of the test program in `folder`, built by `make`. */
-function copied(name: string, folder: string, make: (making: string) => Promise<unknown>): Promise<string> {
+function buildCopy(name: string, folder: string, make: (buildDir: string) => Promise<unknown>): Promise<string> {
   const source = join(programs, folder);
   const files = readdirSync(source, { recursive: true, withFileTypes: true }).filter((file) => file.isFile());
   const texts = files.map((file) => readFileSync(join(file.parentPath, file.name), 'utf8'));
-  return made(name, texts, async (making) => {
-    cpSync(source, making, { recursive: true });
-    await make(making);
+  return cachedBuild(name, texts, async (buildDir) => {
+    cpSync(source, buildDir, { recursive: true });
+    await make(buildDir);
   });
 }
 
-/** Uses the version that `npm install` brought. */
+/** Uses the version that is installed in node_modules. */
 const npmEtcd3 = JSON.parse(readFileSync(join(root, 'node_modules/etcd3/package.json'), 'utf8')) as {
   readonly version: string;
 };
@@ -43,12 +43,12 @@ const npmEtcd3 = JSON.parse(readFileSync(join(root, 'node_modules/etcd3/package.
 function python(name: string, version: string, more: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Client {
   return library(`python-${name}`, version, async () => {
     const wants = [`${name}==${version}`, ...more];
-    const folder = await made(`python-${name}`, wants, async (making) => {
-      const how = ['--quiet', '--disable-pip-version-check', '--target', making];
-      await step('python3', ['-m', 'pip', 'install', ...how, ...wants]);
+    const folder = await cachedBuild(`python-${name}`, wants, async (buildDir) => {
+      const flags = ['--quiet', '--disable-pip-version-check', '--target', buildDir];
+      await runCommand('python3', ['-m', 'pip', 'install', ...flags, ...wants]);
     });
-    const own = { ...process.env, ...env, PYTHONPATH: folder, PYTHONDONTWRITEBYTECODE: '1' };
-    return { command: ['python3', join(programs, `python/with_${name}.py`)], env: own };
+    const pythonEnv = { ...process.env, ...env, PYTHONPATH: folder, PYTHONDONTWRITEBYTECODE: '1' };
+    return { command: ['python3', join(programs, `python/with_${name}.py`)], env: pythonEnv };
   });
 }
 
@@ -57,7 +57,9 @@ export const jetcdVersion = '0.8.7';
 
 export async function jetcdProgram(mainClass: string): Promise<Program> {
   const goals = ['compile', 'dependency:copy-dependencies', '-DoutputDirectory=target/lib'];
-  const folder = await copied('jetcd', 'jetcd', (cwd) => step('mvn', ['--quiet', '--batch-mode', ...goals], { cwd }));
+  const folder = await buildCopy('jetcd', 'jetcd', (cwd) =>
+    runCommand('mvn', ['--quiet', '--batch-mode', ...goals], { cwd }),
+  );
   return { command: ['java', '-cp', `${folder}/target/classes:${folder}/target/lib/*`, mainClass] };
 }
 
@@ -68,7 +70,9 @@ export const libraries: readonly Client[] = [
   library('jetcd', jetcdVersion, () => jetcdProgram('Compat')),
   // As in `Cargo.toml`.
   library('rust-etcd-client', '0.21.1', async () => {
-    const folder = await copied('rust-etcd-client', 'rust', (cwd) => step('cargo', ['build', '--quiet'], { cwd }));
+    const folder = await buildCopy('rust-etcd-client', 'rust', (cwd) =>
+      runCommand('cargo', ['build', '--quiet'], { cwd }),
+    );
     return { command: [join(folder, 'target/debug/compat')] };
   }),
   python('etcd3gw', '2.8.0'),

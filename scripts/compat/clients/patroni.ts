@@ -1,6 +1,6 @@
 /**
- * Patroni, which keeps one of several PostgreSQL servers the primary by a leased key. Two servers go through the death of the store's
- * leader and then of the primary.
+ * Patroni, which elects a PostgreSQL primary with a leased key. Two servers must survive the failure of the store's leader, and then of the
+ * primary.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import {
@@ -17,13 +17,13 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { freePorts } from '../../../cluster/layout.ts';
-import { type Check, type Client, Lacking, type Log } from '../client.ts';
+import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { cachedBuild, runCommand } from '../build-cache.ts';
+import { Checks, until } from '../checks.ts';
+import { killOnExit } from '../child-processes.ts';
+import { type Check, type Client, type Log, MissingPrerequisite } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
-import { type Guarded, password } from '../guard.ts';
-import { owned } from '../owned.ts';
-import { Checks, until } from '../tell.ts';
-import { made, step } from '../workshop.ts';
+import { type Credentials, password } from '../credentials.ts';
 
 const version = '4.1.5';
 
@@ -37,9 +37,9 @@ export const patroni: Client = {
     // The user that runs PostgreSQL may not be able to read this user's Python.
     const python = existsSync('/usr/bin/python3') ? '/usr/bin/python3' : 'python3';
     const wants = [`patroni[etcd3]==${version}`, 'psycopg2-binary'];
-    const folder = await made('patroni', [python, ...wants], async (making) => {
+    const folder = await cachedBuild('patroni', [python, ...wants], async (buildDir) => {
       const pip = ['-m', 'pip', '--python', python, 'install', '--quiet', '--disable-pip-version-check'];
-      await step('python3', [...pip, '--target', join(making, 'packages'), ...wants]);
+      await runCommand('python3', [...pip, '--target', join(buildDir, 'packages'), ...wants]);
     });
     const env = { PATH: process.env['PATH'], PYTHONPATH: join(folder, 'packages'), PYTHONDONTWRITEBYTECODE: '1' };
     return (cluster, log) => serve({ bin, user, python, env }, cluster, log);
@@ -57,14 +57,14 @@ function postgresBin(): string {
   const home = '/usr/lib/postgresql';
   const found = (existsSync(home) ? readdirSync(home) : []).sort().map((version) => join(home, version, 'bin'));
   const bin = found.findLast((each) => existsSync(join(each, 'initdb')));
-  if (bin === undefined) throw new Lacking("there is no PostgreSQL server (Debian's postgresql)");
+  if (bin === undefined) throw new MissingPrerequisite("there is no PostgreSQL server (Debian's postgresql)");
   return bin;
 }
 
 /** PostgreSQL refuses to run as root. */
 async function ordinaryUser(): Promise<Tools['user']> {
   if (process.getuid?.() !== 0) return undefined;
-  const [uid = 0, gid = 0] = (await step('sh', ['-c', 'id -u postgres; id -g postgres']))
+  const [uid = 0, gid = 0] = (await runCommand('sh', ['-c', 'id -u postgres; id -g postgres']))
     .trim()
     .split('\n')
     .map(Number);
@@ -72,7 +72,7 @@ async function ordinaryUser(): Promise<Tools['user']> {
 }
 
 /** Copies the certificate into a folder that PostgreSQL's user may read, and returns the settings for it. */
-function guardedBy({ files }: Guarded, folder: string, { user }: Tools): object {
+function tlsSettings({ files }: Credentials, folder: string, { user }: Tools): object {
   const copied = Object.entries(files).map(([name, file]) => {
     const copy = join(folder, `${name}.pem`);
     copyFileSync(file, copy);
@@ -94,7 +94,7 @@ class Server {
     tools: Tools,
     folder: string,
     ports: readonly [number, number],
-    { endpoints, guarded }: Cluster,
+    { endpoints, credentials }: Cluster,
   ) {
     this.name = name;
     this.#tools = tools;
@@ -106,7 +106,7 @@ class Server {
       scope: 'compat',
       name,
       restapi: { listen: rest, connect_address: rest },
-      etcd3: { hosts: endpoints, ...(guarded === undefined ? {} : guardedBy(guarded, this.#folder, tools)) },
+      etcd3: { hosts: endpoints, ...(credentials === undefined ? {} : tlsSettings(credentials, this.#folder, tools)) },
       bootstrap: { dcs: { ttl: 20, loop_wait: 2, retry_timeout: 5 }, initdb: [{ encoding: 'UTF8' }] },
       postgresql: {
         listen: database,
@@ -127,7 +127,7 @@ class Server {
   start(log: Log): void {
     const { python, env, user } = this.#tools;
     const options = { env: { ...env, HOME: this.#folder }, cwd: this.#folder, ...user, stdio: 'pipe' } as const;
-    const child = owned(spawn(python, ['-m', 'patroni', 'patroni.yml'], options));
+    const child = killOnExit(spawn(python, ['-m', 'patroni', 'patroni.yml'], options));
     for (const stream of [child.stdout, child.stderr])
       stream.on('data', (chunk: Buffer) => log(`${this.name} ${chunk}`));
     child.on('error', (error) => log(`${this.name} ${error.message}\n`));
@@ -137,8 +137,8 @@ class Server {
   /** `primary` and `replica` mean that the server works. */
   async role(): Promise<string> {
     try {
-      const answer = await fetch(`http://127.0.0.1:${this.#port}/patroni`, { signal: AbortSignal.timeout(3_000) });
-      const { role, state } = (await answer.json()) as { readonly role: string; readonly state: string };
+      const response = await fetch(`http://127.0.0.1:${this.#port}/patroni`, { signal: AbortSignal.timeout(3_000) });
+      const { role, state } = (await response.json()) as { readonly role: string; readonly state: string };
       return ['running', 'streaming'].includes(state) ? role : state;
     } catch {
       return 'silent';
@@ -149,9 +149,9 @@ class Server {
   async kill(): Promise<void> {
     const child = this.#process;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    const gone = new Promise((resolve) => child.once('exit', resolve));
+    const exited = new Promise((resolve) => child.once('exit', resolve));
     child.kill('SIGKILL');
-    await gone;
+    await exited;
     const file = join(this.#folder, 'data/postmaster.pid');
     const database = existsSync(file) ? Number(readFileSync(file, 'utf8').split('\n')[0]) : 0;
     // SIGQUIT ends it immediately, with its child processes.
@@ -168,19 +168,19 @@ async function serve(tools: Tools, cluster: Cluster, log: Log): Promise<readonly
     new Server('two', tools, folder, [c, d], cluster),
   ];
   const roles = (): Promise<readonly string[]> => Promise.all(servers.map((server) => server.role()));
-  const are = async (...wanted: readonly string[]): Promise<true | undefined> => {
+  const hasRoles = async (...expected: readonly string[]): Promise<true | undefined> => {
     const seen = await roles();
-    return String([...seen].sort()) === String(wanted) ? true : undefined;
+    return String([...seen].sort()) === String(expected) ? true : undefined;
   };
   const checks = new Checks();
   try {
     for (const server of servers) server.start(log);
     await checks.check('one leads and one follows', () =>
-      until('both serve', () => are('primary', 'replica'), 120_000),
+      until('both serve', () => hasRoles('primary', 'replica'), 120_000),
     );
     const before = await roles();
     await cluster.killLeader();
-    await checks.check('leader killed: the primary stays it for 25 s', async () => {
+    await checks.check('leader killed: the primary is unchanged for 25 s', async () => {
       for (let i = 0; i < 25; i++) {
         const now = await roles();
         if (String(now) !== String(before)) throw new Error(`from ${before} to ${now}`);
@@ -190,7 +190,7 @@ async function serve(tools: Tools, cluster: Cluster, log: Log): Promise<readonly
     await cluster.restartKilled();
     await checks.check('primary killed: the other one takes over', async () => {
       await servers[before.indexOf('primary')]?.kill();
-      return until('it is primary', () => are('primary', 'silent'));
+      return until('it is primary', () => hasRoles('primary', 'silent'));
     });
     return checks.all;
   } finally {

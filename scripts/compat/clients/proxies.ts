@@ -1,12 +1,12 @@
 /** Runs HAProxy and nginx with the configurations of docs/operate/networking.md, replacing only addresses and paths. */
 import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from '../../../cluster/layout.ts';
+import { freePorts } from '../../../cluster/launcher/layout.ts';
 import { root } from '../../steps.ts';
 import { Background } from '../background.ts';
+import { runCommand } from '../build-cache.ts';
 import type { Client } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
-import { step } from '../workshop.ts';
 import { checkProxy } from './proxy-checks.ts';
 
 export const proxies: readonly Client[] = [
@@ -22,10 +22,10 @@ function proxy(name: string, kind: 'haproxy' | 'nginx', heading: string): Client
     name,
     version: 'installed',
     what: `leases and watches through ${heading}; the leader is killed`,
-    guard: 'certificate',
+    security: 'certificate',
     prepare: async () => {
-      await step(program, ['-v']);
-      await step('curl', ['--version']);
+      await runCommand(program, ['-v']);
+      await runCommand('curl', ['--version']);
       return async (cluster, log) => {
         const address = `127.0.0.1:${(await freePorts(1))[0]}`;
         const file = join(cluster.folder, 'proxy.conf');

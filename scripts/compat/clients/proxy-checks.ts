@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from '../../../src/client/client.ts';
-import { cacheHere, findEtcd } from '../../etcd/program.ts';
+import { cacheDir, findEtcd } from '../../etcd/program.ts';
 import { Background } from '../background.ts';
+import { runCommand } from '../build-cache.ts';
+import { Checks, until } from '../checks.ts';
 import type { Check, Log } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
 import { base64 } from '../gateway.ts';
-import { Checks, until } from '../tell.ts';
-import { step } from '../workshop.ts';
 
 const ttlSeconds = 10;
 
@@ -26,24 +26,24 @@ interface Setup {
 }
 
 export async function checkProxy(url: string, cluster: Cluster, log: Log): Promise<readonly Check[]> {
-  const { guarded } = cluster;
-  assert(guarded !== undefined);
-  const { cacert, cert, key } = guarded.files;
-  const etcdctl = join(dirname(findEtcd(process.env, cacheHere).program), 'etcdctl');
+  const { credentials } = cluster;
+  assert(credentials !== undefined);
+  const { cacert, cert, key } = credentials.files;
+  const etcdctl = join(dirname(findEtcd(process.env, cacheDir).program), 'etcdctl');
   const cleanups: (() => Promise<unknown>)[] = [];
   const anonymous = ['curl', '-fsSN', '--noproxy', '*', '--cacert', cacert];
   const setup: Setup = {
     checks: new Checks(),
     cluster,
     curl: (path, ...args) => [...anonymous, '--cert', cert, '--key', key, ...args, url + path],
-    etcdctl: (...args) => [etcdctl, `--endpoints=${url}`, '--dial-timeout=10s', ...guarded.options, ...args],
+    etcdctl: (...args) => [etcdctl, `--endpoints=${url}`, '--dial-timeout=10s', ...credentials.options, ...args],
     start: (command) => {
       const program = new Background(command, log);
       cleanups.push(() => program.stop());
       return program;
     },
     connect: () => {
-      const client = new Client({ endpoints: [url], tls: guarded.certificate.pem, timeout: '30s' });
+      const client = new Client({ endpoints: [url], tls: credentials.certificate.pem, timeout: '30s' });
       cleanups.push(() => client.close());
       return client;
     },
@@ -67,7 +67,7 @@ export async function checkProxy(url: string, cluster: Cluster, log: Log): Promi
 }
 
 function output([program = '', ...args]: Command): Promise<string> {
-  return step(program, args, { limitMs: 30_000 });
+  return runCommand(program, args, { timeoutMs: 30_000 });
 }
 
 async function largeValue(client: Client): Promise<void> {

@@ -1,7 +1,7 @@
 /** gRPC service names kept in the cluster (clientv3's `naming/resolver`). */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freePorts } from '../../../cluster/layout.ts';
+import { freePorts } from '../../../cluster/launcher/layout.ts';
 import type { Client } from '../client.ts';
 import { goPrograms } from '../go-module.ts';
 import { runProgram } from '../program.ts';
@@ -14,7 +14,7 @@ export const resolver: Client = {
   what: 'three services found by name; one signs off, one comes back; through the death of a leader',
   prepare: async () => {
     const folder = await goPrograms('grpc-resolver', {
-      wants: [`go.etcd.io/etcd/client/v3@v${newest.version}`],
+      requires: [`go.etcd.io/etcd/client/v3@v${newest.version}`],
       sources: [source('resolver/main.go'), source('clientv3/report.go')],
       programs: { resolver: '.' },
     });

@@ -6,26 +6,26 @@ import { Etcd3 } from 'etcd3';
 
 const { COMPAT_CACERT: ca, COMPAT_CERT: cert, COMPAT_KEY: key, COMPAT_PASSWORD: password } = process.env;
 const hosts = (process.argv[2] ?? '').split(',').map((each) => `${ca === undefined ? 'http' : 'https'}://${each}`);
-const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+const responses = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const [rootCertificate, certChain, privateKey] = [ca, cert, key].map((file) => file && readFileSync(file));
-const guarded = { credentials: { rootCertificate, certChain, privateKey }, auth: { username: 'app', password } };
-const client = new Etcd3({ hosts, ...(ca === undefined ? {} : guarded) });
+const secureOptions = { credentials: { rootCertificate, certChain, privateKey }, auth: { username: 'app', password } };
+const client = new Etcd3({ hosts, ...(ca === undefined ? {} : secureOptions) });
 
-const tell = (...fields) =>
+const report = (...fields) =>
   process.stdout.write(`${fields.map((each) => String(each).replace(/\s+/g, ' ')).join('\t')}\n`);
 
 async function check(name, run) {
   try {
-    const late = pause(45_000, undefined, { ref: false }).then(() => Promise.reject(new Error('goes on after 45 s')));
-    tell('passed', name, (await Promise.race([run(), late])) ?? '');
+    const late = pause(45_000, undefined, { ref: false }).then(() => Promise.reject(new Error('timed out after 45 s')));
+    report('passed', name, (await Promise.race([run(), late])) ?? '');
   } catch (error) {
-    tell('failed', name, error);
+    report('failed', name, error);
   }
 }
 
-async function ask(what) {
-  tell('ask', what);
-  await answers.next();
+async function requestAction(what) {
+  report('ask', what);
+  await responses.next();
 }
 
 await check('keys and txn', async () => {
@@ -75,7 +75,7 @@ await check('lock and election', async () => {
   return `${refused}, ${leader}`;
 });
 
-// A kept lease must survive the leader's death, and a watch must see each acknowledged put.
+// A renewed lease must survive the leader's failure, and a watch must see every acknowledged put.
 const lease = client.lease(15);
 let lost = false;
 lease.on('lost', () => {
@@ -96,12 +96,12 @@ const put = async (value) => {
     );
 };
 for (let i = 0; i < 50; i++) await put(i);
-await ask('kill the leader');
+await requestAction('kill the leader');
 await check('leader killed: writes go on', async () => {
   const before = acknowledged.length;
   for (let i = 50; acknowledged.length < before + 50; i++) await put(i);
 });
-await ask('start it again');
+await requestAction('start it again');
 await check('leader killed: the watch misses nothing', async () => {
   while (!acknowledged.every((value) => seen.has(value))) await pause(50);
 });

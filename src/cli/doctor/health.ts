@@ -1,7 +1,7 @@
-/** Findings from what members report of the present: disk and link problems, pauses, and their heaviest clients. */
+/** Turns the members' health reports into findings about disks, peer links, pauses and heavy clients. */
 import type { Messages } from '../../client/wire/codec.ts';
-import { describeClients, describeProblems } from '../../why/health.ts';
-import { escaped } from '../go-text.ts';
+import { escapeControls } from '../output/go-format.ts';
+import { describeClients, describeProblems } from '../why/health.ts';
 import type { Finding } from './checks.ts';
 
 type Member = Pick<Messages['MemberLook'], 'id' | 'name' | 'report'>;
@@ -19,7 +19,7 @@ export function healthFindings(members: readonly Member[]): readonly Finding[] {
   const problems = describeProblems(members);
   const found = Object.entries(remedies).flatMap(([check, fix]) => {
     const texts = problems.filter(({ topic }) => topic === check).map(({ text }) => text);
-    return texts.length === 0 ? [] : [{ check, ok: false, says: escaped(texts.join('; ')), fix }];
+    return texts.length === 0 ? [] : [{ check, ok: false, says: escapeControls(texts.join('; ')), fix }];
   });
   return [...found, ...clientFindings(members)];
 }
@@ -33,5 +33,5 @@ function clientFindings(members: readonly Member[]): readonly Finding[] {
     .slice(0, clientsShown)
     .map(({ client, member, load }) => `${client} at ${member} (${load})`);
   const fix = ok ? '' : `reduce that client's concurrency, or look for leaked watchers and streams: ${guide}#overload`;
-  return [{ check: 'clients', ok, says: escaped(`${ok ? 'heaviest' : 'throttled'}: ${texts.join('; ')}`), fix }];
+  return [{ check: 'clients', ok, says: escapeControls(`${ok ? 'heaviest' : 'throttled'}: ${texts.join('; ')}`), fix }];
 }

@@ -2,7 +2,7 @@
 import type { Client, Held, LockOptions } from '../../client/client.ts';
 import { LeaseError } from '../../client/errors.ts';
 import { badArgs, Exit, exitCodes } from '../exit.ts';
-import type { Values } from '../global-flags.ts';
+import type { FlagValues } from '../global-flags.ts';
 
 export interface LockRequest {
   readonly name: string;
@@ -15,13 +15,13 @@ export interface LockRequest {
 /** A shorter wait could time out before the first response, although the lock is free. It becomes a single attempt. */
 const waitMsMin = 100;
 
-export function lockRequest(name: string, values: Values): LockRequest {
+export function parseLockRequest(name: string, values: FlagValues): LockRequest {
   const [noWait, hasWait] = [values.isOn('no-wait'), values.isGiven('wait')];
   if (noWait && hasWait) throw badArgs('--no-wait and --wait cannot be combined; use one of them');
-  return { name, kind: kindOf(values), waitMs: noWait || hasWait ? values.ms('wait') : undefined };
+  return { name, kind: parseKind(values), waitMs: noWait || hasWait ? values.ms('wait') : undefined };
 }
 
-function kindOf(values: Values): LockRequest['kind'] {
+function parseKind(values: FlagValues): LockRequest['kind'] {
   if (!values.isGiven('limit')) return values.isOn('shared') ? 'shared' : 'exclusive';
   if (values.isOn('shared')) throw badArgs('--shared and --limit cannot be combined; use one of them');
   const limit = Number(values.number('limit'));
@@ -29,18 +29,18 @@ function kindOf(values: Values): LockRequest['kind'] {
   return limit;
 }
 
-/** `leftMs` is what remains of a limited wait. Throws an `Exit` with the code `lockBusy` if that is not enough. */
+/** `remainingMs` applies if the wait is limited. Throws an `Exit` with the code `lockBusy` when it runs out. */
 export async function acquire(
   client: Client,
   request: LockRequest,
   options: LockOptions,
-  leftMs: number,
+  remainingMs: number,
 ): Promise<Held> {
   const { name, waitMs } = request;
   if (waitMs === undefined) return await waitFor(client, request, options);
-  const held = await (leftMs < waitMsMin
+  const held = await (remainingMs < waitMsMin
     ? tryOnce(client, request, options)
-    : waitFor(client, request, { ...options, timeout: leftMs }).catch(ignoreTimeout));
+    : waitFor(client, request, { ...options, timeout: remainingMs }).catch(ignoreTimeout));
   if (held !== undefined) return held;
   const problem = waitMs === 0 ? 'is busy' : `was not acquired within ${waitMs / 1_000}s`;
   throw new Exit(

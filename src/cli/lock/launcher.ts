@@ -10,7 +10,7 @@ interface Command {
   readonly env: NodeJS.ProcessEnv;
 }
 
-interface Started {
+interface RunningCommand {
   /** Undefined if the command could not be started. */
   readonly pid: number | undefined;
   readonly ended: Promise<ChildFailure | undefined>;
@@ -23,7 +23,7 @@ type Report =
 export interface Launcher {
   /** The PID of the session leader; undefined if the command runs in leasectl's session. */
   readonly leader: number | undefined;
-  start(command: Command): Promise<Started>;
+  start(command: Command): Promise<RunningCommand>;
   close(): void;
 }
 
@@ -45,7 +45,7 @@ export async function sessionLauncher(): Promise<Launcher> {
   });
   return {
     leader: child.pid,
-    async start(command: Command): Promise<Started> {
+    async start(command: Command): Promise<RunningCommand> {
       // A failed send is followed by the `close` event.
       child.send(command, () => {});
       return { pid: await pid, ended };

@@ -1,13 +1,12 @@
 /** Starts the program that acts as the supervisor or the session leader of a command. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { packageUrl } from '../../platform/package-files.ts';
 import { Exit, exitCodes } from '../exit.ts';
 
 /** Resolves when the process is ready for messages. It runs in a new session. */
 export function startProcess(args: readonly string[], streams: 'ignore' | 'inherit'): Promise<ChildProcess> {
-  const root = dirname(createRequire(import.meta.url).resolve('leasehold/package.json'));
-  const program = join(root, 'dist', 'programs', 'lock-supervisor.cjs');
+  const program = fileURLToPath(packageUrl('dist/programs/lock-supervisor.cjs'));
   const child = spawn(process.execPath, [program, ...args], {
     env: { ...process.env, NODE_OPTIONS: undefined, NODE_EXTRA_CA_CERTS: undefined },
     stdio: [streams, streams, streams, 'ipc'],

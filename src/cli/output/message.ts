@@ -1,15 +1,15 @@
 /**
- * Any answer as JSON or protobuf, from the library's message table. Names, order and omitted empty fields match etcdctl, which prints Go's
- * structs.
+ * Encodes any response as JSON or protobuf, using the client library's schema. Names, order and omitted empty fields match etcdctl, which
+ * prints Go structs.
  */
-import { encode, fieldsOf, type Messages, type Sparse } from '../../client/wire/codec.ts';
+import { encode, type Messages, parseSchemaFields, type Sparse } from '../../client/wire/codec.ts';
 import { type MessageName, schema } from '../../client/wire/schema.ts';
-import type { JsonValue } from '../go-text.ts';
+import type { JsonValue } from './go-format.ts';
 
 type JsonObject = { readonly [name: string]: JsonValue | undefined };
 
-/** Fields with underscores in `proto/`; all others have the same names here. */
-const snake = new Set(
+/** Fields that are snake_case in `proto/`. All other fields have the same name there. */
+const snakeCaseFields = new Set(
   (
     'clusterId memberId createRevision modRevision prevKv prevKvs compactRevision hashRevision rangeEnd ' +
     'responseRange responsePut responseDeleteRange responseTxn'
@@ -18,35 +18,35 @@ const snake = new Set(
 
 /** A field's name in `proto/`. */
 export function protoName(message: MessageName, label: string): string {
-  const underscored = snake.has(label) || (message === 'ResponseHeader' && label === 'raftTerm');
+  const underscored = snakeCaseFields.has(label) || (message === 'ResponseHeader' && label === 'raftTerm');
   return underscored ? label.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`) : label;
 }
 
 /** A message as JSON. `hexIds` prints cluster and member ids as hexadecimal text, even if 0. */
 export function messageJson<N extends MessageName>(name: N, message: Messages[N], hexIds = false): JsonObject {
-  return objectOf(name, message as Readonly<Record<string, unknown>>, hexIds);
+  return toJsonObject(name, message as Readonly<Record<string, unknown>>, hexIds);
 }
 
-function objectOf(name: MessageName, message: Readonly<Record<string, unknown>>, hexIds: boolean): JsonObject {
-  const entries = fieldsOf(name).map(({ label, rule, kind }) => {
+function toJsonObject(name: MessageName, message: Readonly<Record<string, unknown>>, hexIds: boolean): JsonObject {
+  const entries = parseSchemaFields(name).map(({ label, rule, kind }) => {
     const value = message[label];
-    const shown = protoName(name, label);
-    if (hexIds && ['ID', 'clusterId', 'memberId'].includes(label)) return [shown, (value as bigint).toString(16)];
+    const fieldName = protoName(name, label);
+    if (hexIds && ['ID', 'clusterId', 'memberId'].includes(label)) return [fieldName, (value as bigint).toString(16)];
     // Go wraps the field of a oneof in a struct.
-    const inner = (each: unknown): JsonValue | undefined =>
+    const convert = (each: unknown): JsonValue | undefined =>
       kind in schema && each !== null && each !== undefined
-        ? objectOf(kind as MessageName, each as Readonly<Record<string, unknown>>, hexIds)
-        : some(each as JsonValue);
-    if (rule !== '*') return [shown, inner(value)];
-    const list = (value as readonly JsonValue[]).map((each) => (kind in schema ? inner(each) : each) ?? null);
-    return [shown, list.length === 0 ? undefined : list];
+        ? toJsonObject(kind as MessageName, each as Readonly<Record<string, unknown>>, hexIds)
+        : omitEmpty(each as JsonValue);
+    if (rule !== '*') return [fieldName, convert(value)];
+    const list = (value as readonly JsonValue[]).map((each) => (kind in schema ? convert(each) : each) ?? null);
+    return [fieldName, list.length === 0 ? undefined : list];
   });
   const object = Object.fromEntries(entries) as JsonObject;
   return name === 'ResponseOp' ? { Response: object } : object;
 }
 
 /** Go's `omitempty`: undefined for zero, false and empty values. */
-export function some(value: JsonValue | undefined): JsonValue | undefined {
+export function omitEmpty(value: JsonValue | undefined): JsonValue | undefined {
   const isEmpty = value instanceof Uint8Array && value.length === 0;
   return isEmpty || value === 0n || value === 0 || value === false || value === '' || value === null
     ? undefined
@@ -60,9 +60,9 @@ export function messageBytes<N extends MessageName>(name: N, message: Sparse<Mes
 
 function withoutZeros(message: object): object {
   const entries = Object.entries(message).flatMap(([label, value]) => {
-    const kept = some(value as JsonValue);
-    if (kept === undefined || (Array.isArray(kept) && kept.length === 0)) return [];
-    return [[label, strip(kept)]];
+    const nonEmpty = omitEmpty(value as JsonValue);
+    if (nonEmpty === undefined || (Array.isArray(nonEmpty) && nonEmpty.length === 0)) return [];
+    return [[label, strip(nonEmpty)]];
   });
   return Object.fromEntries(entries);
 }

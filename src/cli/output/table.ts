@@ -1,19 +1,19 @@
 /**
- * The table format: framed rows with centred headers, right-aligned cells and long cells wrapped at words, as the tablewriter library draws
- * them in etcdctl up to 3.5.
+ * Formats tables. The `table` format matches the tablewriter library of etcdctl up to 3.5: framed rows, centred headers, right-aligned
+ * cells, and long cells wrapped at spaces.
  */
 
 /** Wider cells are wrapped at spaces. */
 const cellColumnsMax = 30;
 
 /** Draws rows under headers; without rows, only the headers. */
-export function table(headers: readonly string[], rows: readonly (readonly string[])[]): string {
+export function formatTable(headers: readonly string[], rows: readonly (readonly string[])[]): string {
   const cells = rows.map((row) => row.map(wrap));
   const widths = headers.map((header, column) =>
-    cells.reduce((most, row) => Math.max(most, ...(row[column] ?? []).map((line) => line.length)), header.length),
+    cells.reduce((max, row) => Math.max(max, ...(row[column] ?? []).map((line) => line.length)), header.length),
   );
   const rule = `+${widths.map((width) => '-'.repeat(width + 2)).join('+')}+\n`;
-  const head = `|${headers.map((header, i) => ` ${centre(header, widths[i] ?? 0)} `).join('|')}|\n`;
+  const headerLine = `|${headers.map((header, i) => ` ${centre(header, widths[i] ?? 0)} `).join('|')}|\n`;
   const body = cells.map((row) => {
     const height = Math.max(...row.map((lines) => lines.length));
     return Array.from({ length: height }, (_, line) => {
@@ -21,10 +21,10 @@ export function table(headers: readonly string[], rows: readonly (readonly strin
       return `|${texts.join('|')}|\n`;
     }).join('');
   });
-  return `${rule}${head}${rule}${body.join('')}${body.length > 0 ? rule : ''}`;
+  return `${rule}${headerLine}${rule}${body.join('')}${body.length > 0 ? rule : ''}`;
 }
 
-/** An odd column of space goes to the right, as in tablewriter. */
+/** If the padding is odd, the extra space goes to the right, as in tablewriter. */
 function centre(text: string, width: number): string {
   const left = Math.floor((width - text.length) / 2);
   return `${' '.repeat(Math.max(0, left))}${text}`.padEnd(width);
@@ -45,4 +45,17 @@ function wrap(text: string): readonly string[] {
     } else line = longer;
   }
   return [...lines, line];
+}
+
+/** Aligns rows without a frame. The first `left` columns and the last one are left-aligned, and the others right-aligned. */
+export function alignColumns(rows: readonly (readonly string[])[], left: number): readonly string[] {
+  const widths = (rows[0] ?? []).map((_, i) => rows.reduce((max, row) => Math.max(max, row[i]?.length ?? 0), 0));
+  return rows.map((row) =>
+    row
+      .map((cell, i) =>
+        i < left || i === row.length - 1 ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0),
+      )
+      .join('  ')
+      .trimEnd(),
+  );
 }

@@ -1,21 +1,21 @@
 /** Builds lines of output from text and from the bytes of keys and values, which stay unchanged. */
-import { quoteGo } from '../go-text.ts';
+import { quoteGo } from './go-format.ts';
 
 /** A piece of output. */
 export type Piece = string | Uint8Array;
 
 /** Concatenates pieces to bytes. */
-export function joined(pieces: readonly Piece[]): Uint8Array {
+export function concatPieces(pieces: readonly Piece[]): Uint8Array {
   return Buffer.concat(pieces.map((piece) => (typeof piece === 'string' ? Buffer.from(piece) : piece)));
 }
 
 /** An id in the format of etcd's `types.ID`. */
-export function idText(id: bigint): string {
+export function formatId(id: bigint): string {
   return id.toString(16);
 }
 
-/** A whole number for people. */
-export function grouped(number: bigint | number): string {
+/** Formats an integer with thousands separators. */
+export function formatCount(number: bigint | number): string {
   return String(number).replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
@@ -67,7 +67,7 @@ export class FieldLines {
 
   /** A member or cluster id. */
   id(name: string, id: bigint): this {
-    return this.plain(name, this.#hex ? idText(id) : id);
+    return this.plain(name, this.#hex ? formatId(id) : id);
   }
 
   /** A lease id. */
@@ -75,7 +75,7 @@ export class FieldLines {
     return this.plain(name, this.#hex ? id.toString(16).padStart(16, '0') : id);
   }
 
-  /** Only answers about keys and leases have a revision. */
+  /** Only KV and lease responses have a revision. */
   header(header: HeaderLike | null | undefined): this {
     const { clusterId = 0n, memberId = 0n, revision = 0n, raftTerm = 0n } = header ?? {};
     this.id('ClusterID', clusterId).id('MemberID', memberId);

@@ -1,11 +1,11 @@
-/** Conditions of a txn: comparisons of one key, or of every key of a range, with a constant. */
+/** Builds transaction conditions, which compare one key, or every key of a range, with a constant. */
 import {
-  bytesOf,
-  count64,
+  checkNonNegativeInt64,
   type KeyLike,
   type KeyRange,
   type LeaseIdLike,
-  leaseId,
+  parseLeaseId,
+  toBytes,
   type ValueLike,
   wireRange,
 } from '../values.ts';
@@ -62,10 +62,10 @@ export class Compares {
 
   /** Compares every key of a range. */
   range(range: KeyRange): Comparables {
-    const about = wireRange(range, this.#namespace);
+    const keys = wireRange(range, this.#namespace);
     const comparable = <V>(target: number, operand: (value: V) => Sparse<Compare>): Comparable<V> => {
       const compare = (result: number, value: V): Guard => ({
-        compare: [{ ...about, target, result, ...operand(value) }],
+        compare: [{ ...keys, target, result, ...operand(value) }],
       });
       return {
         eq: (value) => compare(equal, value),
@@ -74,13 +74,15 @@ export class Compares {
         lt: (value) => compare(less, value),
       };
     };
-    const version = comparable<bigint>(0, (value) => ({ version: count64(value, 'version') }));
+    const version = comparable<bigint>(0, (value) => ({ version: checkNonNegativeInt64(value, 'version') }));
     return {
       version,
-      createRevision: comparable<bigint>(1, (value) => ({ createRevision: count64(value, 'createRevision') })),
-      modRevision: comparable<bigint>(2, (value) => ({ modRevision: count64(value, 'modRevision') })),
-      value: comparable<ValueLike>(3, (value) => ({ value: bytesOf(value) })),
-      lease: comparable<LeaseIdLike>(4, (value) => ({ lease: leaseId(value) })),
+      createRevision: comparable<bigint>(1, (value) => ({
+        createRevision: checkNonNegativeInt64(value, 'createRevision'),
+      })),
+      modRevision: comparable<bigint>(2, (value) => ({ modRevision: checkNonNegativeInt64(value, 'modRevision') })),
+      value: comparable<ValueLike>(3, (value) => ({ value: toBytes(value) })),
+      lease: comparable<LeaseIdLike>(4, (value) => ({ lease: parseLeaseId(value) })),
       exists: () => version.gt(0n),
       missing: () => version.eq(0n),
     };

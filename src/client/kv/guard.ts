@@ -1,11 +1,8 @@
-/**
- * A condition that something is still held. Locks, terms and leases make it; `client.txn().if(guard)` uses it. This file has the shape
- * alone, so that its makers need not import txns.
- */
+/** The type of transaction conditions. It has its own file so that locks, terms and leases can create guards without importing `Txn`. */
 import type { Sparse } from '../wire/codec.ts';
 import type { Compare } from '../wire/messages.ts';
 
-/** Holds while every comparison does. Its keys include the client's namespace. */
+/** A condition for `client.txn().if(guard)`, true if all its comparisons are. Its keys include the client's namespace. */
 export interface Guard {
   readonly compare: readonly Sparse<Compare>[];
 }

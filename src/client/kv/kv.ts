@@ -1,15 +1,15 @@
 /**
- * Reading and writing keys. Reads are retried until their timeout. Writes are retried only if they were certainly not applied; else the
- * error has `mayHaveApplied`.
+ * Reads and writes keys. Reads are retried until their timeout. Writes are retried only if they are known not to have been applied;
+ * otherwise the error has `mayHaveApplied`.
  */
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import type { LeasedTxns } from '../lease/leased-txn.ts';
 import type { CallPlan, CallSettings } from '../transport/calls.ts';
-import { count64, type Duration, type KeyLike, type KeyRange, type ValueLike } from '../values.ts';
+import { checkNonNegativeInt64, type Duration, type KeyLike, type KeyRange, type ValueLike } from '../values.ts';
 import { type DeleteOptions, type ListOptions, Operations, type PutOptions, type ReadOptions } from './operations.ts';
 import { listPages, type ScanOptions } from './pages.ts';
-import type { Deleted, KeyValue, Listing, Written } from './views.ts';
+import type { Deleted, KeyValue, Listing, Written } from './results.ts';
 
 export interface CompactOptions extends CallSettings {
   /** Wait until the space is freed too. */
@@ -18,8 +18,8 @@ export interface CompactOptions extends CallSettings {
 
 export interface PutSettings extends CallSettings {
   /**
-   * The key expires after this time, unless it is put again. It is not renewed; use `claim` or `register` for that. From 100 ms with
-   * leasehold, whole seconds from 2 s with etcd.
+   * The key expires after this time unless it is put again. It is not renewed; use `claim` or `register` for that. The minimum is 100 ms
+   * with leasehold; etcd supports whole seconds, from 2 s.
    */
   readonly ttl?: Duration | undefined;
 }
@@ -59,11 +59,11 @@ export class Kv {
     const { ttl } = options;
     if (ttl !== undefined) {
       if (options.lease !== undefined || options.ignoreLease === true)
-        throw new LeaseError('invalid_argument', 'ttl makes a lease for the key: give no other one');
-      const txnWith = (lease: bigint) => ({ success: [{ requestPut: { ...request, lease } }] });
-      const { answer } = await this.#leasedTxns.run(ttl, txnWith, options);
-      const written = answer.responses[0]?.responsePut;
-      return read({ header: answer.header, prevKv: written?.prevKv });
+        throw new LeaseError('invalid_argument', 'ttl cannot be combined with lease or ignoreLease');
+      const buildTxn = (lease: bigint) => ({ success: [{ requestPut: { ...request, lease } }] });
+      const { response } = await this.#leasedTxns.run(ttl, buildTxn, options);
+      const putResponse = response.responses[0]?.responsePut;
+      return read({ header: response.header, prevKv: putResponse?.prevKv });
     }
     return read(await this.#core.calls.call('put', request, { kind: 'once' }, options));
   }
@@ -78,7 +78,7 @@ export class Kv {
     let attempts = 0;
     const plan = { kind: 'repeatable', onAttempt: () => attempts++ } as const;
     try {
-      const request = { revision: count64(revision, 'revision'), physical };
+      const request = { revision: checkNonNegativeInt64(revision, 'revision'), physical };
       await this.#core.calls.call('compact', request, plan, settings);
     } catch (error) {
       if (!(error instanceof LeaseError) || error.code !== 'compacted' || attempts < 2) throw error;

@@ -1,18 +1,18 @@
-/** The four operations on keys: each has a request and a function that reads its answer. Plain calls and txns share them. */
+/** Builds key-value operations, each a request and a function that converts its response. Single calls and transactions share them. */
 import { LeaseError } from '../errors.ts';
 import {
-  bytesOf,
   type Codec,
-  count64,
+  checkNonNegativeInt64,
   type KeyLike,
   type KeyRange,
   type LeaseIdLike,
-  leaseId,
+  parseLeaseId,
+  toBytes,
   type ValueLike,
   wireKey,
   wireRange,
 } from '../values.ts';
-import { headerOf, type Sparse } from '../wire/codec.ts';
+import { getHeader, type Sparse } from '../wire/codec.ts';
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -21,12 +21,12 @@ import type {
   RangeRequest,
   RangeResponse,
 } from '../wire/messages.ts';
-import { codecOf, type Deleted, KeyValue, type Listing, type Written } from './views.ts';
+import { codecOrRaw, type Deleted, KeyValue, type Listing, type Written } from './results.ts';
 
-/** A request, and the function that reads its answer. */
-export interface Operation<Request, Answer, Result> {
+/** A request, and the function that converts its response to a result. */
+export interface Operation<Request, Response, Result> {
   readonly request: Request;
-  read(answer: Answer): Result;
+  read(response: Response): Result;
 }
 
 /** A lease id, or an object that has one. */
@@ -36,9 +36,9 @@ export type LeaseLike = LeaseIdLike | { readonly id: bigint };
 export interface ReadOptions<T = Uint8Array> {
   /** Decodes values; by default they are bytes. */
   readonly codec?: Codec<T> | undefined;
-  /** Read at this revision; by default, or if 0, at the newest. Fails with `compacted` or `future_revision` if it is not available. */
+  /** Read at this revision; by default, or if 0, at the latest. Fails with `compacted` or `future_revision` if it is not available. */
   readonly revision?: bigint | undefined;
-  /** Read from the member's own state without asking the leader. Faster, but may be stale. */
+  /** Read from the member's local state without contacting the leader. This is faster, but the result may be stale. */
   readonly serializable?: boolean | undefined;
 }
 
@@ -65,7 +65,7 @@ export interface ListOptions<T = Uint8Array> extends ReadOptions<T> {
 export interface PutOptions<T = Uint8Array> {
   /** Encodes the value, and decodes the previous one. */
   readonly codec?: Codec<T> | undefined;
-  /** The key is deleted when this lease ends. Without it, the key has no lease. */
+  /** Attaches the key to this lease, so that it is deleted when the lease expires or is revoked. By default the key has no lease. */
   readonly lease?: LeaseLike | undefined;
   /** Return the previous key and value. */
   readonly prevKv?: boolean | undefined;
@@ -96,29 +96,29 @@ export class Operations {
   }
 
   get<T>(key: KeyLike, options: ReadOptions<T>): Range<KeyValue<T> | undefined> {
-    const reading = this.#reading(options.codec);
+    const decoding = this.#decodeOptions(options.codec);
     const request = { key: wireKey(key, this.#namespace), ...readFields(options) };
-    return { request, read: ({ kvs: [kv] }) => (kv === undefined ? undefined : new KeyValue(kv, reading)) };
+    return { request, read: ({ kvs: [kv] }) => (kv === undefined ? undefined : new KeyValue(kv, decoding)) };
   }
 
   list<T>(range: KeyRange, options: ListOptions<T>): Range<Listing<T>> {
-    const reading = this.#reading(options.codec);
+    const decoding = this.#decodeOptions(options.codec);
     const { limit = 0n, sort, keysOnly = false } = options;
     const request = {
       ...wireRange(range, this.#namespace),
       ...readFields(options),
-      ...boundsOf(options),
-      limit: count64(Number.isSafeInteger(limit) ? BigInt(limit) : (limit as bigint), 'limit'),
+      ...revisionBoundFields(options),
+      limit: checkNonNegativeInt64(Number.isSafeInteger(limit) ? BigInt(limit) : (limit as bigint), 'limit'),
       keysOnly,
-      ...(sort === undefined ? {} : sortOf(sort)),
+      ...(sort === undefined ? {} : sortFields(sort)),
     };
     return {
       request,
-      read: (answer) => ({
-        items: answer.kvs.map((kv) => new KeyValue(kv, reading)),
-        more: answer.more,
-        count: Number(answer.count),
-        revision: headerOf(answer).revision,
+      read: (response) => ({
+        items: response.kvs.map((kv) => new KeyValue(kv, decoding)),
+        more: response.more,
+        count: Number(response.count),
+        revision: getHeader(response).revision,
       }),
     };
   }
@@ -133,19 +133,19 @@ export class Operations {
     value: T | ValueLike,
     options: PutOptions<T>,
   ): Operation<Sparse<PutRequest>, PutResponse, Written<T>> {
-    const reading = this.#reading(options.codec);
+    const decoding = this.#decodeOptions(options.codec);
     const { codec, lease, prevKv = false, ignoreValue = false, ignoreLease = false } = options;
     const request = {
       key: wireKey(key, this.#namespace),
-      value: bytesOf(codec === undefined ? (value as ValueLike) : codec.encode(value as T)),
-      ...(lease === undefined ? {} : { lease: leaseId(typeof lease === 'object' ? lease.id : lease) }),
+      value: toBytes(codec === undefined ? (value as ValueLike) : codec.encode(value as T)),
+      ...(lease === undefined ? {} : { lease: parseLeaseId(typeof lease === 'object' ? lease.id : lease) }),
       ...{ prevKv, ignoreValue, ignoreLease },
     };
     return {
       request,
-      read: (answer) => ({
-        revision: headerOf(answer).revision,
-        prev: answer.prevKv ? new KeyValue(answer.prevKv, reading) : undefined,
+      read: (response) => ({
+        revision: getHeader(response).revision,
+        prev: response.prevKv ? new KeyValue(response.prevKv, decoding) : undefined,
       }),
     };
   }
@@ -154,36 +154,38 @@ export class Operations {
     range: KeyRange,
     options: DeleteOptions<T>,
   ): Operation<Sparse<DeleteRangeRequest>, DeleteRangeResponse, Deleted<T>> {
-    const reading = this.#reading(options.codec);
+    const decoding = this.#decodeOptions(options.codec);
     const request = { ...wireRange(range, this.#namespace), prevKv: options.prevKv === true };
     return {
       request,
-      read: (answer) => ({
-        revision: headerOf(answer).revision,
-        deleted: Number(answer.deleted),
-        prev: answer.prevKvs.map((kv) => new KeyValue(kv, reading)),
+      read: (response) => ({
+        revision: getHeader(response).revision,
+        deleted: Number(response.deleted),
+        prev: response.prevKvs.map((kv) => new KeyValue(kv, decoding)),
       }),
     };
   }
 
-  #reading<T>(codec: Codec<T> | undefined) {
-    return { namespace: this.#namespace, codec: codecOf(codec) };
+  #decodeOptions<T>(codec: Codec<T> | undefined) {
+    return { namespace: this.#namespace, codec: codecOrRaw(codec) };
   }
 }
 
 function readFields({ revision = 0n, serializable = false }: ReadOptions<unknown>) {
-  return { revision: count64(revision, 'revision'), serializable };
+  return { revision: checkNonNegativeInt64(revision, 'revision'), serializable };
 }
 
 const bounds = ['minModRevision', 'maxModRevision', 'minCreateRevision', 'maxCreateRevision'] as const;
 
-function boundsOf(options: ListOptions<unknown>): Sparse<RangeRequest> {
-  const given = bounds.flatMap((name) => (options[name] === undefined ? [] : [[name, count64(options[name], name)]]));
-  return Object.fromEntries(given);
+function revisionBoundFields(options: ListOptions<unknown>): Sparse<RangeRequest> {
+  const entries = bounds.flatMap((name) =>
+    options[name] === undefined ? [] : [[name, checkNonNegativeInt64(options[name], name)]],
+  );
+  return Object.fromEntries(entries);
 }
 
-function sortOf({ by, order }: NonNullable<ListOptions['sort']>): Sparse<RangeRequest> {
+function sortFields({ by, order }: NonNullable<ListOptions['sort']>): Sparse<RangeRequest> {
   const sortTarget = sortTargets.indexOf(by);
-  if (sortTarget < 0) throw new LeaseError('invalid_argument', `sort.by is none of ${sortTargets.join(', ')}`);
+  if (sortTarget < 0) throw new LeaseError('invalid_argument', `sort.by must be one of ${sortTargets.join(', ')}`);
   return { sortTarget, sortOrder: order === 'descending' ? 2 : 1 };
 }

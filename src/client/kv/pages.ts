@@ -5,10 +5,10 @@
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { count64, joined, type KeyRange, wireRange } from '../values.ts';
-import { headerOf } from '../wire/codec.ts';
+import { checkNonNegativeInt64, concatBytes, type KeyRange, wireRange } from '../values.ts';
+import { getHeader } from '../wire/codec.ts';
 import type { ReadOptions } from './operations.ts';
-import { codecOf, KeyValue } from './views.ts';
+import { codecOrRaw, KeyValue } from './results.ts';
 
 export interface ScanOptions<T = Uint8Array> extends CallSettings, Omit<ReadOptions<T>, 'serializable'> {
   /** Keys per request; 1,000 by default. */
@@ -31,21 +31,32 @@ const zero = Uint8Array.of(0);
 export async function* listPages<T>(
   { calls, namespace }: Core,
   range: KeyRange,
-  { pageSize = pageSizeDefault, revision: asked = 0n, codec, keysOnly = false, ...settings }: ScanOptions<T>,
+  {
+    pageSize = pageSizeDefault,
+    revision: requestedRevision = 0n,
+    codec,
+    keysOnly = false,
+    ...settings
+  }: ScanOptions<T>,
 ): AsyncGenerator<Page<T>, void, undefined> {
   if (!Number.isSafeInteger(pageSize) || pageSize < 1)
-    throw new LeaseError('invalid_argument', `pageSize ${pageSize} is not a positive whole number`);
-  const reading = { namespace, codec: codecOf(codec) };
+    throw new LeaseError('invalid_argument', `pageSize ${pageSize} is not a positive integer`);
+  const decoding = { namespace, codec: codecOrRaw(codec) };
   const limit = BigInt(pageSize);
   let { key, rangeEnd } = wireRange(range, namespace);
-  let revision = count64(asked, 'revision');
+  let revision = checkNonNegativeInt64(requestedRevision, 'revision');
   for (;;) {
-    const answer = await calls.call('range', { key, rangeEnd, limit, revision, keysOnly }, { kind: 'read' }, settings);
-    if (revision === 0n) revision = headerOf(answer).revision;
-    yield { items: answer.kvs.map((kv) => new KeyValue(kv, reading)), revision };
-    const last = answer.kvs.at(-1);
-    if (!answer.more || last === undefined) return;
-    key = joined(last.key, zero);
+    const response = await calls.call(
+      'range',
+      { key, rangeEnd, limit, revision, keysOnly },
+      { kind: 'read' },
+      settings,
+    );
+    if (revision === 0n) revision = getHeader(response).revision;
+    yield { items: response.kvs.map((kv) => new KeyValue(kv, decoding)), revision };
+    const last = response.kvs.at(-1);
+    if (!response.more || last === undefined) return;
+    key = concatBytes(last.key, zero);
   }
 }
 

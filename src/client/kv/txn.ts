@@ -1,11 +1,12 @@
 /**
- * A txn: conditions, then one of two branches, at one revision. A txn that writes is sent once; one that only reads is retried as any read.
+ * The transaction builder. A transaction evaluates its conditions and runs one of two branches, atomically. One that writes is sent once; a
+ * read-only one is retried like any read.
  */
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Codec, KeyLike, KeyRange, ValueLike } from '../values.ts';
-import { headerOf, type Sparse } from '../wire/codec.ts';
+import { getHeader, type Sparse } from '../wire/codec.ts';
 import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from '../wire/messages.ts';
 import { Compares } from './compare.ts';
 import type { Guard } from './guard.ts';
@@ -17,9 +18,9 @@ import {
   type PutOptions,
   type ReadOptions,
 } from './operations.ts';
-import type { Deleted, KeyValue, Listing, Written } from './views.ts';
+import type { Deleted, KeyValue, Listing, Written } from './results.ts';
 
-/** One operation, whose result has type `R`. Made by `TxnOperations`. */
+/** A transaction operation with a result of type `R`. Created by `TxnOperations`. */
 export interface TxnOperation<R> {
   /** @internal */
   readonly request: Sparse<RequestOp>;
@@ -61,7 +62,7 @@ export interface CompiledTxn<S extends AnyOperations, F extends AnyOperations>
   readonly readOnly: boolean;
 }
 
-interface Parts {
+interface Clauses {
   readonly compare: readonly Sparse<Compare>[];
   readonly success: AnyOperations | undefined;
   readonly failure: AnyOperations | undefined;
@@ -81,55 +82,57 @@ interface Parts {
  */
 export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations = readonly []> {
   readonly #core: Core;
-  readonly #parts: Parts;
+  readonly #clauses: Clauses;
   #committed = false;
 
-  constructor(core: Core, parts: Parts = { compare: [], success: undefined, failure: undefined }) {
+  constructor(core: Core, clauses: Clauses = { compare: [], success: undefined, failure: undefined }) {
     this.#core = core;
-    this.#parts = parts;
+    this.#clauses = clauses;
   }
 
-  /** Adds conditions; all of them must hold, from every call of `if`. Without conditions, `then` runs. */
+  /** Adds conditions. All conditions from every call of `if` must hold. Without conditions, the `then` branch runs. */
   if(...conditions: readonly Condition[]): Txn<S, F> {
     const compares = new Compares(this.#core.namespace);
     const guards = conditions.flatMap((condition) =>
       typeof condition === 'function' ? condition(compares) : condition,
     );
-    const compare = [...this.#parts.compare, ...guards.flatMap((guard) => guard.compare)];
-    return new Txn(this.#core, { ...this.#parts, compare });
+    const compare = [...this.#clauses.compare, ...guards.flatMap((guard) => guard.compare)];
+    return new Txn(this.#core, { ...this.#clauses, compare });
   }
 
   /** Operations to run if the conditions hold. */
-  // biome-ignore lint/suspicious/noThenProperty: etcd's word for it; that a txn is awaited by mistake is found out.
+  // biome-ignore lint/suspicious/noThenProperty: etcd's name; awaiting a txn by accident is detected below.
   then<const M extends Made>(build: Branch<M>): Txn<OperationsOf<M>, F>;
   // biome-ignore lint/suspicious/noThenProperty: as above.
   then(build: Branch<Made>, reject?: unknown): Txn<AnyOperations, F> {
     if (typeof reject === 'function') {
-      reject(refused('a txn is no promise: await its commit()'));
+      reject(invalidArgument('a txn is not a promise: await its commit()'));
       return this;
     }
-    if (this.#parts.success !== undefined) throw refused('then was said already');
-    return new Txn(this.#core, { ...this.#parts, success: this.#operations(build) });
+    if (this.#clauses.success !== undefined) throw invalidArgument('then was already called');
+    return new Txn(this.#core, { ...this.#clauses, success: this.#operations(build) });
   }
 
   /** Operations to run if a condition does not hold. */
   else<const M extends Made>(build: Branch<M>): Txn<S, OperationsOf<M>>;
   else(build: Branch<Made>): Txn<S, AnyOperations> {
-    if (this.#parts.failure !== undefined) throw refused('else was said already');
-    return new Txn(this.#core, { ...this.#parts, failure: this.#operations(build) });
+    if (this.#clauses.failure !== undefined) throw invalidArgument('else was already called');
+    return new Txn(this.#core, { ...this.#clauses, failure: this.#operations(build) });
   }
 
-  /** Sends the txn. Rejects with a `LeaseError`, whose `mayHaveApplied` says whether its writes may have happened all the same. */
+  /**
+   * Sends the transaction. Rejects with a `LeaseError`, whose `mayHaveApplied` indicates whether its writes may still have taken effect.
+   */
   async commit(settings: CallSettings = {}): Promise<TxnResult<S, F>> {
-    if (this.#committed) throw refused('the txn was committed already; write it down anew');
+    if (this.#committed) throw invalidArgument('the txn was already committed; build a new one');
     this.#committed = true;
     const { request, readOnly, read } = this.compiled();
     return read(await this.#core.calls.call('txn', request, { kind: readOnly ? 'read' : 'once' }, settings));
   }
 
-  /** @internal Request and reader, also for a txn inside another one. */
+  /** @internal Returns the request and its response reader. Also used for nested transactions. */
   compiled(): CompiledTxn<S, F> {
-    const { compare, success = [], failure = [] } = this.#parts;
+    const { compare, success = [], failure = [] } = this.#clauses;
     return {
       request: {
         compare,
@@ -137,50 +140,50 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
         failure: failure.map(({ request }) => request),
       },
       readOnly: [...success, ...failure].every(({ readOnly }) => readOnly),
-      read: (answer) => {
-        const branch = answer.succeeded ? success : failure;
-        const responses = branch.map((operation, i) => operation.read(answer.responses[i]));
-        return { succeeded: answer.succeeded, revision: headerOf(answer).revision, responses } as TxnResult<S, F>;
+      read: (response) => {
+        const branch = response.succeeded ? success : failure;
+        const responses = branch.map((operation, i) => operation.read(response.responses[i]));
+        return { succeeded: response.succeeded, revision: getHeader(response).revision, responses } as TxnResult<S, F>;
       },
     };
   }
 
   #operations(build: Branch<Made>): AnyOperations {
-    const made = build(new TxnOperations(new Operations(this.#core.namespace), () => new Txn(this.#core)));
-    return 'request' in made ? [made] : made;
+    const operations = build(new TxnOperations(new Operations(this.#core.namespace), () => new Txn(this.#core)));
+    return 'request' in operations ? [operations] : operations;
   }
 }
 
-function refused(text: string): LeaseError {
+function invalidArgument(text: string): LeaseError {
   return new LeaseError('invalid_argument', text);
 }
 
 /** Builds operations for `then` and `else` of a txn. The options are those of the client's methods of the same names. */
 export class TxnOperations {
   readonly #operations: Operations;
-  readonly #inner: () => Txn;
+  readonly #createNested: () => Txn;
 
   constructor(operations: Operations, inner: () => Txn) {
     this.#operations = operations;
-    this.#inner = inner;
+    this.#createNested = inner;
   }
 
   /** See `client.get`. */
   get<T = Uint8Array>(key: KeyLike, options: ReadOptions<T> = {}): TxnOperation<KeyValue<T> | undefined> {
     const { request, read } = this.#operations.get(key, options);
-    return ranged(request, read);
+    return rangeOperation(request, read);
   }
 
   /** See `client.list`. */
   list<T = Uint8Array>(range: KeyRange, options: ListOptions<T> = {}): TxnOperation<Listing<T>> {
     const { request, read } = this.#operations.list(range, options);
-    return ranged(request, read);
+    return rangeOperation(request, read);
   }
 
   /** See `client.count`. */
   count(range: KeyRange, options: ReadOptions = {}): TxnOperation<number> {
     const { request, read } = this.#operations.count(range, options);
-    return ranged(request, read);
+    return rangeOperation(request, read);
   }
 
   /** See `client.put`. */
@@ -191,7 +194,7 @@ export class TxnOperations {
     return {
       request: { requestPut: request },
       readOnly: false,
-      read: (response) => read(present(response?.responsePut)),
+      read: (response) => read(requireResponse(response?.responsePut)),
     };
   }
 
@@ -201,7 +204,7 @@ export class TxnOperations {
     return {
       request: { requestDeleteRange: request },
       readOnly: false,
-      read: (response) => read(present(response?.responseDeleteRange)),
+      read: (response) => read(requireResponse(response?.responseDeleteRange)),
     };
   }
 
@@ -212,28 +215,28 @@ export class TxnOperations {
   txn<S extends AnyOperations, F extends AnyOperations>(
     build: (inner: Txn) => Txn<S, F>,
   ): TxnOperation<TxnResult<S, F>> {
-    const { request, readOnly, read } = build(this.#inner()).compiled();
+    const { request, readOnly, read } = build(this.#createNested()).compiled();
     return {
       request: { requestTxn: request },
       readOnly,
-      read: (response) => read(present(response?.responseTxn)),
+      read: (response) => read(requireResponse(response?.responseTxn)),
     };
   }
 }
 
-function ranged<R>(
+function rangeOperation<R>(
   request: Sparse<RequestOp>['requestRange'],
-  read: (answer: NonNullable<ResponseOp['responseRange']>) => R,
+  read: (response: NonNullable<ResponseOp['responseRange']>) => R,
 ): TxnOperation<R> {
   return {
     request: { requestRange: request },
     readOnly: true,
-    read: (response) => read(present(response?.responseRange)),
+    read: (response) => read(requireResponse(response?.responseRange)),
   };
 }
 
-/** Servers answer each operation of a txn; throws if this answer is missing. */
-function present<A>(answer: A | null | undefined): A {
-  if (answer !== null && answer !== undefined) return answer;
-  throw new LeaseError('internal', 'the answer of the txn does not fit its operations', { mayHaveApplied: true });
+/** Servers return a response for each operation of a transaction. Throws if this one is missing. */
+function requireResponse<A>(response: A | null | undefined): A {
+  if (response !== null && response !== undefined) return response;
+  throw new LeaseError('internal', 'the txn response does not match its operations', { mayHaveApplied: true });
 }

@@ -1,58 +1,64 @@
-/**
- * etcd's KeepAlive and KeepAliveOnce: renewing a lease by its id alone, for as long as a caller listens. A slow listener gets the newest
- * answer; older ones are dropped.
- */
+/** The equivalents of etcd's KeepAlive and KeepAliveOnce, which renew a lease by id. A slow consumer receives only the latest response. */
 import { onAbort } from '../abort.ts';
 import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { cancelledError, closedError, LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { durationMs, type LeaseIdLike, leaseId } from '../values.ts';
-import { type Burst, type Keeper, type Kept, type LeaseEnd, lostError, nameOf, type Renewed } from './kept.ts';
+import { durationMs, type LeaseIdLike, parseLeaseId } from '../values.ts';
 import type { Renewer } from './renewer.ts';
+import {
+  formatLeaseName,
+  type LeaseListener,
+  type LeaseLoss,
+  leaseLostError,
+  type RenewalBatch,
+  type Renewed,
+  type TrackedLease,
+} from './tracked-lease.ts';
 
-/** Minimum wait for the first answer, if the caller sets no timeout. */
-const patienceMsMin = 5_000;
+/** Minimum time to wait for the first response if the caller sets no timeout. */
+const firstResponseTimeoutMsMin = 5_000;
 
-/** Keeps the lease alive from the first `next()` until the loop ends. Each loop is a listener of its own. */
+/** Keeps the lease alive from the first `next()` until the loop ends. Each loop gets its own iterator. */
 export function keepAlive(
   core: Core,
   renewer: Renewer,
   id: LeaseIdLike,
   { signal, timeout }: CallSettings,
 ): AsyncIterable<Renewed> {
-  const lease = leaseId(id);
-  const patienceMs = timeout === undefined ? Math.max(patienceMsMin, core.timeoutMs) : durationMs(timeout, 'timeout');
-  return { [Symbol.asyncIterator]: () => new Listener(core, renewer, lease, patienceMs, signal) };
+  const lease = parseLeaseId(id);
+  const timeoutMs =
+    timeout === undefined ? Math.max(firstResponseTimeoutMsMin, core.timeoutMs) : durationMs(timeout, 'timeout');
+  return { [Symbol.asyncIterator]: () => new KeepAliveIterator(core, renewer, lease, timeoutMs, signal) };
 }
 
-interface Waiting {
+interface PendingNext {
   resolve(result: IteratorResult<Renewed, undefined>): void;
   reject(error: LeaseError): void;
 }
 
 const done = { done: true, value: undefined } as const;
 
-class Listener implements AsyncIterableIterator<Renewed, undefined>, Keeper {
+class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, LeaseListener {
   readonly #core: Core;
   readonly #renewer: Renewer;
   readonly #id: bigint;
-  readonly #patienceMs: number;
+  readonly #timeoutMs: number;
   readonly #signal: AbortSignal | undefined;
   /** Stops listening to the caller's signal. */
-  #deaf: () => void = () => undefined;
-  #kept: Kept | undefined;
-  #newest: Renewed | undefined;
-  #answered = false;
+  #unsubscribe: () => void = () => undefined;
+  #tracked: TrackedLease | undefined;
+  #latest: Renewed | undefined;
+  #hasResponse = false;
   /** Set when the loop ends. An error is thrown once; undefined means a normal end. */
   #end: { error: LeaseError | undefined } | undefined;
-  #waiting: Waiting[] = [];
+  #pending: PendingNext[] = [];
 
-  constructor(core: Core, renewer: Renewer, id: bigint, patienceMs: number, signal: AbortSignal | undefined) {
+  constructor(core: Core, renewer: Renewer, id: bigint, timeoutMs: number, signal: AbortSignal | undefined) {
     this.#core = core;
     this.#renewer = renewer;
     this.#id = id;
-    this.#patienceMs = patienceMs;
+    this.#timeoutMs = timeoutMs;
     this.#signal = signal;
   }
 
@@ -62,70 +68,70 @@ class Listener implements AsyncIterableIterator<Renewed, undefined>, Keeper {
 
   next(): Promise<IteratorResult<Renewed, undefined>> {
     this.#start();
-    if (this.#kept !== undefined) this.#renewer.held(this.#kept);
+    if (this.#tracked !== undefined) this.#renewer.held(this.#tracked);
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ resolve, reject });
+      this.#pending.push({ resolve, reject });
       this.#settle();
     });
   }
 
   return(): Promise<IteratorResult<Renewed, undefined>> {
-    this.#newest = undefined;
-    this.#over(undefined);
+    this.#latest = undefined;
+    this.#finish(undefined);
     return Promise.resolve(done);
   }
 
-  renewed(answer: Renewed): void {
-    this.#answered = true;
-    this.#newest = answer;
+  onRenewed(response: Renewed): void {
+    this.#hasResponse = true;
+    this.#latest = response;
     this.#settle();
   }
 
-  ended({ reason, cause }: LeaseEnd): void {
-    const name = nameOf(this.#id);
-    if (reason === 'closed') this.#over(closedError('the client'));
+  onLost({ reason, cause }: LeaseLoss): void {
+    const name = formatLeaseName(this.#id);
+    if (reason === 'closed') this.#finish(closedError('the client'));
     else if (reason !== 'unreachable')
-      this.#over(this.#answered ? undefined : new LeaseError('lease_not_found', `there is no ${name}`));
-    else if (cause?.retryable === false) this.#over(cause);
-    else if (this.#answered) this.#over(lostError(name, { reason, cause }));
-    else this.#over(timedOut(this.#core, `no member answered in ${this.#patienceMs} ms for ${name}`, cause));
+      this.#finish(this.#hasResponse ? undefined : new LeaseError('lease_not_found', `${name} not found`));
+    else if (cause?.retryable === false) this.#finish(cause);
+    else if (this.#hasResponse) this.#finish(leaseLostError(name, { reason, cause }));
+    else this.#finish(timeoutError(this.#core, `no member responded within ${this.#timeoutMs} ms for ${name}`, cause));
   }
 
   #start(): void {
-    if (this.#kept !== undefined || this.#end !== undefined) return;
+    if (this.#tracked !== undefined || this.#end !== undefined) return;
     if (this.#signal?.aborted === true) {
-      this.#over(cancelledError(this.#signal));
+      this.#finish(cancelledError(this.#signal));
       return;
     }
-    if (this.#signal !== undefined) this.#deaf = onAbort(this.#signal, () => this.#cancelled());
-    const kept = this.#renewer.keep(this.#id, this, { patienceMs: this.#patienceMs });
-    this.#kept = kept;
+    if (this.#signal !== undefined) this.#unsubscribe = onAbort(this.#signal, () => this.#cancel());
+    const tracked = this.#renewer.track(this.#id, this, { timeoutMs: this.#timeoutMs });
+    this.#tracked = tracked;
     if (this.#end !== undefined) return;
-    const { answer } = kept;
-    if (answer !== undefined) this.renewed(answer);
+    const { response } = tracked;
+    if (response !== undefined) this.onRenewed(response);
   }
 
-  #cancelled(): void {
-    this.#newest = undefined;
-    this.#over(cancelledError(this.#signal as AbortSignal));
+  #cancel(): void {
+    this.#latest = undefined;
+    this.#finish(cancelledError(this.#signal as AbortSignal));
   }
 
-  #over(error: LeaseError | undefined): void {
+  #finish(error: LeaseError | undefined): void {
     if (this.#end !== undefined) return;
     this.#end = { error };
-    this.#deaf();
-    if (this.#kept !== undefined) this.#renewer.drop(this.#kept, this);
+    this.#unsubscribe();
+    if (this.#tracked !== undefined) this.#renewer.untrack(this.#tracked, this);
     this.#settle();
   }
 
-  /** Answers pending `next()` calls. */
+  /** Settles pending `next()` calls. */
   #settle(): void {
-    while (this.#waiting.length > 0) {
-      if (this.#newest === undefined && this.#end === undefined) return;
-      const { resolve, reject } = this.#waiting.shift() as Waiting;
-      if (this.#newest !== undefined) {
-        resolve({ done: false, value: this.#newest });
-        this.#newest = undefined;
+    while (this.#pending.length > 0) {
+      if (this.#latest === undefined && this.#end === undefined) return;
+      const { resolve, reject } = this.#pending.shift() as PendingNext;
+      if (this.#latest !== undefined) {
+        resolve({ done: false, value: this.#latest });
+        this.#latest = undefined;
       } else if (this.#end?.error !== undefined) {
         reject(this.#end.error);
         this.#end.error = undefined;
@@ -141,53 +147,53 @@ export async function keepAliveOnce(
   id: LeaseIdLike,
   { signal, timeout }: CallSettings,
 ): Promise<Renewed> {
-  const lease = leaseId(id);
+  const lease = parseLeaseId(id);
   const timeoutMs = timeout === undefined ? core.timeoutMs : durationMs(timeout, 'timeout');
   if (signal?.aborted === true) throw cancelledError(signal);
-  const timeoutText = `${nameOf(lease)} was not renewed in ${timeoutMs} ms`;
+  const timeoutText = `${formatLeaseName(lease)} was not renewed in ${timeoutMs} ms`;
   return await new Promise((resolve, reject) => {
-    const fromBurst = renewer.bursts + 1;
+    const firstBatch = renewer.batchCount + 1;
     let timer: Timer | undefined;
-    let deaf = (): void => undefined;
+    let unsubscribe = (): void => undefined;
     let settled = false;
     const settle = (): boolean => {
       if (settled) return false;
       settled = true;
       timer?.cancel();
-      deaf();
+      unsubscribe();
       return true;
     };
-    const over = (error: LeaseError): void => {
+    const fail = (error: LeaseError): void => {
       if (settle()) reject(error);
     };
-    const keeper: Keeper = {
-      renewed(answer: Renewed, burst: Burst): void {
-        if (burst.number < fromBurst || !settle()) return;
-        renewer.drop(kept, keeper);
-        resolve(answer);
+    const listener: LeaseListener = {
+      onRenewed(response: Renewed, batch: RenewalBatch): void {
+        if (batch.number < firstBatch || !settle()) return;
+        renewer.untrack(tracked, listener);
+        resolve(response);
       },
-      ended({ reason, cause }: LeaseEnd): void {
-        if (reason === 'closed') over(closedError('the client'));
-        else if (reason === 'unreachable') over(timedOut(core, timeoutText, cause));
-        else over(new LeaseError('lease_not_found', `there is no ${nameOf(lease)}`));
+      onLost({ reason, cause }: LeaseLoss): void {
+        if (reason === 'closed') fail(closedError('the client'));
+        else if (reason === 'unreachable') fail(timeoutError(core, timeoutText, cause));
+        else fail(new LeaseError('lease_not_found', `${formatLeaseName(lease)} not found`));
       },
     };
-    const cancelled = (): void => {
-      over(cancelledError(signal as AbortSignal, true));
-      renewer.drop(kept, keeper);
+    const cancel = (): void => {
+      fail(cancelledError(signal as AbortSignal, true));
+      renewer.untrack(tracked, listener);
     };
-    const kept = renewer.keep(lease, keeper, { patienceMs: timeoutMs });
+    const tracked = renewer.track(lease, listener, { timeoutMs });
     if (settled) return;
-    if (signal !== undefined) deaf = onAbort(signal, cancelled);
+    if (signal !== undefined) unsubscribe = onAbort(signal, cancel);
     timer = core.clock.after(timeoutMs, () => {
-      over(timedOut(core, timeoutText, renewer.cause));
-      renewer.drop(kept, keeper);
+      fail(timeoutError(core, timeoutText, renewer.lastError));
+      renewer.untrack(tracked, listener);
     });
-    renewer.renew(kept);
+    renewer.renew(tracked);
   });
 }
 
-function timedOut(core: Core, message: string, cause: LeaseError | undefined): LeaseError {
+function timeoutError(core: Core, message: string, cause: LeaseError | undefined): LeaseError {
   if (cause?.retryable === false) return cause;
   const text = cause === undefined ? core.explain(message) : `${message}: ${cause.message}`;
   return new LeaseError('timeout', text, { retryable: true, mayHaveApplied: true, cause });

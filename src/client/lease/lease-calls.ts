@@ -1,25 +1,28 @@
 /**
- * Unary calls about leases. The client chooses the id of a new lease, so that a grant whose answer was lost can be retried without making a
- * second lease (etcd's own client leaves one behind for every lost answer).
+ * The unary lease RPCs. The client chooses the id of a new lease, so a grant whose response was lost can be retried without creating a
+ * second lease. (etcd's client leaks one lease per lost response.)
  */
-import { type Instant, instantOf } from '../clock.ts';
+import { type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallPlan, CallSettings } from '../transport/calls.ts';
 import {
   type Duration,
   durationMs,
-  isWithin,
+  hasPrefix,
   type LeaseIdLike,
-  leaseId,
+  parseLeaseId,
   ttlSeconds,
   withoutNamespace,
 } from '../values.ts';
 
 export interface GrantOptions extends CallSettings {
-  /** Random by default. Fails with `lease_exists` if the given id is taken. */
+  /** The lease id; random by default. Fails with `lease_exists` if the id is in use. */
   readonly id?: LeaseIdLike | undefined;
-  /** Grants the TTL to the millisecond, from 100 ms on. Otherwise, and by etcd, it is rounded up to whole seconds, 2 at least. */
+  /**
+   * Grants the TTL with millisecond precision, at least 100 ms. Otherwise, and always on etcd, it is rounded up to whole seconds, at least
+   * 2.
+   */
   readonly exact?: boolean | undefined;
 }
 
@@ -37,11 +40,11 @@ export interface Granted {
 /** State of a lease in the cluster. */
 export interface TimeToLive {
   readonly id: bigint;
-  /** Seconds left; -1 if the lease does not exist. */
+  /** Remaining TTL in seconds; -1 if the lease does not exist. */
   readonly ttl: bigint;
   /** Granted TTL in seconds; 0 if the lease does not exist. */
   readonly grantedTtl: bigint;
-  /** Keys of the lease, if requested: those in the client's namespace, without it, in the server's order. */
+  /** The attached keys, if requested, in the server's order. Only keys in the client's namespace are listed, with the prefix removed. */
   readonly keys: readonly Uint8Array[];
 }
 
@@ -54,60 +57,60 @@ export class LeaseCalls {
 
   async grant(ttl: Duration, { id, exact, ...settings }: GrantOptions = {}): Promise<Granted> {
     const { calls } = this.#core;
-    const chosen = id === undefined ? this.newId() : leaseId(id);
+    const newId = id === undefined ? this.newId() : parseLeaseId(id);
     const seconds = ttlSeconds(ttl);
     const exactMs = Math.ceil(durationMs(ttl, 'ttl'));
-    const asked = { id: chosen, isOurs: id === undefined };
+    const identity = { id: newId, isGeneratedId: id === undefined };
     if (exact === true) {
-      const request = { id: chosen, ttlMs: BigInt(exactMs) };
+      const request = { id: newId, ttlMs: BigInt(exactMs) };
       try {
-        return await this.#granted({ ...asked, ttlMs: exactMs }, async (plan) =>
+        return await this.#sendGrant({ ...identity, ttlMs: exactMs }, async (plan) =>
           Number((await calls.call('grant', request, plan, settings)).ttlMs),
         );
       } catch (error) {
         if (!(error instanceof LeaseError) || error.code !== 'unimplemented' || error.mayHaveApplied) throw error;
       }
     }
-    const request = { TTL: seconds, ID: chosen };
-    return this.#granted({ ...asked, ttlMs: Number(seconds) * 1_000 }, async (plan) => {
+    const request = { TTL: seconds, ID: newId };
+    return this.#sendGrant({ ...identity, ttlMs: Number(seconds) * 1_000 }, async (plan) => {
       return Number((await calls.call('leaseGrant', request, plan, settings)).TTL) * 1_000;
     });
   }
 
-  /** Grants by a `call` that returns the granted TTL. */
-  async #granted(
-    { id, isOurs, ttlMs }: { readonly id: bigint; readonly isOurs: boolean; readonly ttlMs: number },
+  /** Runs `call`, which returns the granted TTL. For a generated id, `lease_exists` on a retry means that an earlier attempt succeeded. */
+  async #sendGrant(
+    { id, isGeneratedId, ttlMs }: { readonly id: bigint; readonly isGeneratedId: boolean; readonly ttlMs: number },
     call: (plan: CallPlan) => Promise<number>,
   ): Promise<Granted> {
     let sent: Instant | undefined;
     let inDoubt = false;
-    const onAttempt = (isRepeated: boolean): void => {
+    const onAttempt = (mayHaveApplied: boolean): void => {
       // The TTL counts from the earliest attempt that may have been applied.
-      if (!isRepeated) sent = instantOf(this.#core.clock);
-      inDoubt = isRepeated;
+      if (!mayHaveApplied) sent = readClocks(this.#core.clock);
+      inDoubt = mayHaveApplied;
     };
-    const granted = (itsMs: number): Granted => {
-      const ttl = BigInt(Math.floor(itsMs / 1_000));
-      return { id, ttl, ttlMs: itsMs, sent: sent ?? instantOf(this.#core.clock) };
+    const toResult = (grantedMs: number): Granted => {
+      const ttl = BigInt(Math.floor(grantedMs / 1_000));
+      return { id, ttl, ttlMs: grantedMs, sent: sent ?? readClocks(this.#core.clock) };
     };
     try {
-      return granted(await call({ kind: 'repeatable', onAttempt }));
+      return toResult(await call({ kind: 'repeatable', onAttempt }));
     } catch (error) {
-      const ours = isOurs && inDoubt && error instanceof LeaseError && error.code === 'lease_exists';
-      if (!ours || sent === undefined) throw error;
-      return granted(ttlMs);
+      const isOwnGrant = isGeneratedId && inDoubt && error instanceof LeaseError && error.code === 'lease_exists';
+      if (!isOwnGrant || sent === undefined) throw error;
+      return toResult(ttlMs);
     }
   }
 
-  /** Ends a lease and deletes its keys. Ignores `lease_not_found` on a retry, as an earlier attempt may have ended it. */
+  /** Revokes a lease and deletes its keys. Ignores `lease_not_found` on a retry, since an earlier attempt may have succeeded. */
   async revoke(id: LeaseIdLike, settings: CallSettings = {}): Promise<void> {
     let inDoubt = false;
-    const onAttempt = (isRepeated: boolean): void => {
-      inDoubt = isRepeated;
+    const onAttempt = (mayHaveApplied: boolean): void => {
+      inDoubt = mayHaveApplied;
     };
     const plan = { kind: 'repeatable', onAttempt } as const;
     try {
-      await this.#core.calls.call('leaseRevoke', { ID: leaseId(id) }, plan, settings);
+      await this.#core.calls.call('leaseRevoke', { ID: parseLeaseId(id) }, plan, settings);
     } catch (error) {
       if (!(error instanceof LeaseError) || error.code !== 'lease_not_found' || !inDoubt) throw error;
     }
@@ -116,27 +119,26 @@ export class LeaseCalls {
   async timeToLive(id: LeaseIdLike, options: CallSettings & { readonly keys?: boolean } = {}): Promise<TimeToLive> {
     const { keys = false, ...settings } = options;
     const { namespace } = this.#core;
-    const request = { ID: leaseId(id), keys };
-    const answer = await this.#core.calls.call('leaseTimeToLive', request, { kind: 'read' }, settings);
+    const request = { ID: parseLeaseId(id), keys };
+    const response = await this.#core.calls.call('leaseTimeToLive', request, { kind: 'read' }, settings);
     return {
-      id: answer.ID,
-      ttl: answer.TTL,
-      grantedTtl: answer.grantedTTL,
-      keys: answer.keys.filter((key) => isWithin(key, namespace)).map((key) => withoutNamespace(key, namespace)),
+      id: response.ID,
+      ttl: response.TTL,
+      grantedTtl: response.grantedTTL,
+      keys: response.keys.filter((key) => hasPrefix(key, namespace)).map((key) => withoutNamespace(key, namespace)),
     };
   }
 
   /** Ids of all leases in the cluster. */
   async leases(settings: CallSettings = {}): Promise<readonly bigint[]> {
-    const answer = await this.#core.calls.call('leaseLeases', {}, { kind: 'read' }, settings);
-    return answer.leases.map(({ ID }) => ID);
+    const response = await this.#core.calls.call('leaseLeases', {}, { kind: 'read' }, settings);
+    return response.leases.map(({ ID }) => ID);
   }
 
-  /** Random, positive, 63 bits: two clients practically never choose the same. */
-  /** @internal An id that no other lease has. */
+  /** @internal Returns a random positive 63-bit id. Collisions between clients are negligible. */
   newId(): bigint {
     const { clock } = this.#core;
-    const part = (bits: number): bigint => BigInt(Math.floor(clock.random() * 2 ** bits));
-    return (part(31) << 32n) | part(32) || 1n;
+    const randomBits = (bits: number): bigint => BigInt(Math.floor(clock.random() * 2 ** bits));
+    return (randomBits(31) << 32n) | randomBits(32) || 1n;
   }
 }

@@ -1,24 +1,24 @@
-/** The calls of a client that concern leases. */
+/** The base class of `Client`. */
 import type { Core } from '../core.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Duration, KeyLike, LeaseIdLike, ValueLike } from '../values.ts';
-import { Lanes } from '../watch/lanes.ts';
+import { WatchStreamPool } from '../watch/stream-pool.ts';
 import { type ClaimOptions, claimKey } from './claim.ts';
 import { keepAlive, keepAliveOnce } from './keep-alive.ts';
-import type { Renewed } from './kept.ts';
-import { type Lease, type LeaseOptions, type LeaseParts, makeLease } from './lease.ts';
+import { createLease, type Lease, type LeaseContext, type LeaseOptions } from './lease.ts';
 import { type Granted, type GrantOptions, LeaseCalls, type TimeToLive } from './lease-calls.ts';
 import { LeasedTxns } from './leased-txn.ts';
 import { Renewer } from './renewer.ts';
 import { type LeaseInfo, type ScanLeasesOptions, scanLeases } from './scan.ts';
+import type { Renewed } from './tracked-lease.ts';
 
-/** What `Client` has for leases. */
+/** The lease methods of `Client`. */
 export class LeaseClient {
   /** @internal */ readonly core: Core;
   readonly #calls: LeaseCalls;
   readonly #renewer: Renewer;
   /** @internal */ readonly leasedTxns: LeasedTxns;
-  /** @internal */ readonly lanes: Lanes;
+  /** @internal */ readonly lanes: WatchStreamPool;
 
   /** @internal */
   constructor(core: Core) {
@@ -26,17 +26,17 @@ export class LeaseClient {
     this.#calls = new LeaseCalls(core);
     this.#renewer = new Renewer(core);
     this.leasedTxns = new LeasedTxns(core, this.#calls);
-    this.lanes = new Lanes(core);
+    this.lanes = new WatchStreamPool(core);
   }
 
   /** @internal */
-  get leaseParts(): LeaseParts {
+  get leaseParts(): LeaseContext {
     return { core: this.core, calls: this.#calls, renewer: this.#renewer };
   }
 
   /** Grants a lease and keeps it alive until it is closed, revoked, detached or lost; see `Lease`. */
   lease(options: LeaseOptions): Promise<Lease> {
-    return makeLease(this.leaseParts, options);
+    return createLease(this.leaseParts, options);
   }
 
   /**
@@ -56,10 +56,10 @@ export class LeaseClient {
   }
 
   /**
-   * Keeps a lease alive while you loop over the answers. Loops over the same id share its renewals, and a slow loop gets only the newest
-   * answer. The loop ends when a member reports that the lease is gone. It throws `lease_not_found` if there was no such lease, `timeout`
-   * if there is no first answer in time, `lease_lost` if later ones fail to come, `cancelled` or `closed`. `timeout` is by default the
-   * client's, but at least 5 s.
+   * Keeps a lease alive while you iterate over the renewal responses. Loops over the same id share renewals, and a slow loop receives only
+   * the latest response. The loop ends when a member reports that the lease is gone. It throws `lease_not_found` if the lease did not
+   * exist, `timeout` if the first response is late, `lease_lost` if later responses stop, `cancelled` or `closed`. `timeout` defaults to
+   * the client's, but at least 5 s.
    *
    * ```ts
    * for await (const { ttlMs } of client.keepAlive(id, { signal })) log.debug({ ttlMs });
@@ -74,27 +74,27 @@ export class LeaseClient {
     return keepAliveOnce(this.core, this.#renewer, id, settings);
   }
 
-  /** Ends a lease and deletes its keys. */
+  /** Revokes a lease and deletes its keys. */
   revoke(id: LeaseIdLike, settings?: CallSettings): Promise<void> {
     return this.#calls.revoke(id, settings);
   }
 
-  /** Remaining TTL of a lease, and its keys if `keys` is true. A lease that is gone has a `ttl` of -1 and causes no error. */
+  /** Returns the remaining TTL of a lease, and its keys if `keys` is true. A missing lease is not an error: its `ttl` is -1. */
   timeToLive(id: LeaseIdLike, options?: CallSettings & { readonly keys?: boolean }): Promise<TimeToLive> {
     return this.#calls.timeToLive(id, options);
   }
 
-  /** Ids of all leases in the cluster, of all clients. */
+  /** Lists the ids of all leases in the cluster, including those of other clients. */
   leases(settings?: CallSettings): Promise<readonly bigint[]> {
     return this.#calls.leases(settings);
   }
 
   /**
-   * All leases with their times and keys, read page by page, in the order of their ids as hexadecimal digits. A lease that lives from the
-   * first page to the last is there once. With a server that has no such list (etcd), it is made of a call for each lease.
+   * Iterates over all leases with their TTLs and keys, page by page, in order of unsigned id. A lease that exists throughout the scan
+   * appears exactly once. On a server without the List RPC, such as etcd, this makes one request per lease.
    * @example
    * for await (const { id, remaining, keys } of client.scanLeases({ prefix: 'workers/', leftBelow: '5s' }))
-   *   log.warn({ id, remaining, keys: keys.map(String) }, 'ends soon');
+   *   log.warn({ id, remaining, keys: keys.map(String) }, 'expires soon');
    */
   scanLeases(options: ScanLeasesOptions = {}): AsyncGenerator<LeaseInfo, void, undefined> {
     return scanLeases(this.core, options);

@@ -1,41 +1,48 @@
 /**
- * A lease that is kept alive, with a signal that aborts before a member can end it. `held()`, `signal`, `remaining`, `lost` and every call
- * check the clocks first, so that a process that was paused too long learns of the loss before it sends anything more (F7).
+ * A lease that is kept alive, with a signal that aborts before the cluster can expire it. `held()`, `signal`, `remaining`, `lost` and every
+ * call check the clocks first, so a process that was paused too long detects the loss before it sends anything else (F7).
  */
-import { budgetOf } from '../budget.ts';
+import { createBudget } from '../budget.ts';
 import { elapsedMs } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import {
-  bytesOf,
   type Codec,
   type Duration,
   type KeyLike,
   type LeaseIdLike,
+  toBytes,
   type ValueLike,
   wireKey,
 } from '../values.ts';
-import { headerOf } from '../wire/codec.ts';
-import { type Keeper, type Kept, type LeaseEnd, type LostReason, lostError, nameOf } from './kept.ts';
+import { getHeader } from '../wire/codec.ts';
+import { explainLease, type LeaseStory, type RenewalTiming } from './explain.ts';
 import type { Granted, LeaseCalls } from './lease-calls.ts';
 import type { Renewer } from './renewer.ts';
-import { type LeaseStory, type Seen, storyOf } from './story.ts';
+import {
+  formatLeaseName,
+  type LeaseListener,
+  type LeaseLoss,
+  type LostReason,
+  leaseLostError,
+  type TrackedLease,
+} from './tracked-lease.ts';
 
-/** `signal` and `timeout` apply to the call that grants the lease; the lease itself lasts until it is given up or lost. */
+/** Options of `client.lease`. `signal` and `timeout` apply only to the grant; the lease lasts until it is released or lost. */
 export interface LeaseOptions extends CallSettings {
-  /** Rounded up to whole seconds, 2 at least, unless it is `exact`. */
+  /** The TTL. Unless `exact` is set, it is rounded up to whole seconds, at least 2. */
   readonly ttl: Duration;
-  /** Grants the TTL to the millisecond, from 100 ms on. etcd cannot. */
+  /** Grants the TTL with millisecond precision, at least 100 ms. Not supported by etcd. */
   readonly exact?: boolean | undefined;
-  /** Random by default. */
+  /** The lease id; random by default. */
   readonly id?: LeaseIdLike | undefined;
-  /** Name for error texts, beside the id. */
+  /** A name that error messages show next to the id. */
   readonly label?: string | undefined;
 }
 
-/** Dispatched once, when the lease is lost or given up. */
+/** Dispatched once, when the lease is lost or released. */
 export class LeaseLostEvent extends Event {
   readonly reason: LostReason;
 
@@ -48,23 +55,23 @@ export class LeaseLostEvent extends Event {
 type ListenOptions = Parameters<EventTarget['addEventListener']>[2];
 
 /** The parts of a client that a lease needs. */
-export interface LeaseParts {
+export interface LeaseContext {
   readonly core: Core;
   readonly calls: LeaseCalls;
   readonly renewer: Renewer;
 }
 
 /** Grants a lease and keeps it alive. */
-export async function makeLease(parts: LeaseParts, { ttl, label, ...options }: LeaseOptions): Promise<Lease> {
-  const budget = budgetOf(parts.core, options);
-  const lease = new Lease(parts, await parts.calls.grant(ttl, options), label);
+export async function createLease(context: LeaseContext, { ttl, label, ...options }: LeaseOptions): Promise<Lease> {
+  const budget = createBudget(context.core, options);
+  const lease = new Lease(context, await context.calls.grant(ttl, options), label);
   if (lease.lost !== 'unreachable' || options.id !== undefined || budget().timeout === 0) return lease;
   // The TTL counts from the first unanswered attempt, so an outage can use it up before the grant succeeds.
-  return new Lease(parts, await parts.calls.grant(ttl, { ...options, ...budget() }), label);
+  return new Lease(context, await context.calls.grant(ttl, { ...options, ...budget() }), label);
 }
 
 /**
- * A lease that is kept alive until it is given up or lost.
+ * A lease that is kept alive until it is released or lost.
  *
  * ```ts
  * await using lease = await client.lease({ ttl: '10s' });
@@ -76,107 +83,113 @@ export class Lease extends EventTarget implements AsyncDisposable {
   readonly id: bigint;
   /** Granted TTL in milliseconds. */
   readonly ttl: number;
-  readonly #parts: LeaseParts;
+  readonly #context: LeaseContext;
   readonly #name: string;
-  readonly #keeper: Keeper = { renewed: () => undefined, ended: (end) => this.#ended(end) };
-  readonly #kept: Kept;
-  #end: LeaseEnd | undefined;
-  /** As of the end. */
-  #seen: Seen | undefined;
+  readonly #listener: LeaseListener = { onRenewed: () => undefined, onLost: (loss) => this.#onLost(loss) };
+  readonly #tracked: TrackedLease;
+  #loss: LeaseLoss | undefined;
+  /** Captured when the lease is lost, for `explain`. */
+  #timingAtLoss: RenewalTiming | undefined;
   #abort: AbortController | undefined;
 
   /** Use `client.lease`. */
-  constructor(parts: LeaseParts, { id, ttlMs, sent }: Granted, label?: string) {
+  constructor(context: LeaseContext, { id, ttlMs, sent }: Granted, label?: string) {
     super();
     this.id = id;
     this.ttl = ttlMs;
-    this.#parts = parts;
-    this.#name = nameOf(id, label);
-    this.#kept = parts.renewer.keep(id, this.#keeper, { known: { sent, ttlMs: this.ttl }, patienceMs: this.ttl });
+    this.#context = context;
+    this.#name = formatLeaseName(id, label);
+    this.#tracked = context.renewer.track(id, this.#listener, {
+      confirmation: { sent, ttlMs: this.ttl },
+      timeoutMs: this.ttl,
+    });
   }
 
-  /** True while the lease certainly exists, checked on both clocks right now. */
+  /** Whether the lease is still held. Checks both clocks and sends no request. */
   held(): boolean {
-    return this.#end === undefined && this.#parts.renewer.held(this.#kept);
+    return this.#loss === undefined && this.#context.renewer.held(this.#tracked);
   }
 
   /**
-   * Aborts when the lease is lost or given up, with a `LeaseError` (`lease_lost`) as its reason: at the latest shortly before the TTL runs
-   * out, counted from the sending of the last successful renewal. Reading this property checks the clocks; a signal read before the process
-   * was paused aborts a moment after the pause.
+   * Aborts with a `LeaseError` (`lease_lost`) when the lease is lost or released. At the latest, that is shortly before the TTL elapses,
+   * measured from when the last successful renewal was sent. Reading this property checks the clocks; a signal obtained before a process
+   * pause aborts shortly after the pause.
    */
   get signal(): AbortSignal {
     this.held();
     if (this.#abort === undefined) {
       this.#abort = new AbortController();
-      if (this.#end !== undefined) this.#abort.abort(this.#error());
+      if (this.#loss !== undefined) this.#abort.abort(this.#error());
     }
     return this.#abort.signal;
   }
 
   /** Milliseconds until `signal` aborts if no further renewal succeeds; 0 once it has. */
   get remaining(): number {
-    return this.held() ? this.#kept.leftMs(this.#parts.core.clock) : 0;
+    return this.held() ? this.#tracked.remainingMs(this.#context.core.clock) : 0;
   }
 
   /** Why the lease is no longer held; undefined while it is. */
   get lost(): LostReason | undefined {
-    return this.held() ? undefined : this.#end?.reason;
+    return this.held() ? undefined : this.#loss?.reason;
   }
 
   /** Reports when the lease was last renewed, and whether this process was paused. `leasectl why` gives the members' view. */
   explain(): LeaseStory {
     this.held();
-    return storyOf(this.#name, this.#end, this.#seen ?? this.#look());
+    return explainLease(this.#name, this.#loss, this.#timingAtLoss ?? this.#measureTiming());
   }
 
-  /** Writes a key that ends with the lease. If the lease is gone, rejects with `lease_lost` or `lease_not_found` and writes nothing. */
+  /** Writes a key attached to this lease. If the lease is gone, rejects with `lease_lost` or `lease_not_found` and writes nothing. */
   put(key: KeyLike, value: ValueLike, settings?: CallSettings): Promise<{ readonly revision: bigint }>;
   put<T>(key: KeyLike, value: T, codec: Codec<T>, settings?: CallSettings): Promise<{ readonly revision: bigint }>;
   async put(
     key: KeyLike,
     value: unknown,
-    how: Codec<unknown> | CallSettings = {},
+    codecOrSettings: Codec<unknown> | CallSettings = {},
     settings: CallSettings = {},
   ): Promise<{ readonly revision: bigint }> {
-    const coded = 'encode' in how;
-    const { core } = this.#parts;
+    const hasCodec = 'encode' in codecOrSettings;
+    const { core } = this.#context;
     const request = {
       key: wireKey(key, core.namespace),
-      value: bytesOf(coded ? how.encode(value) : (value as ValueLike)),
+      value: toBytes(hasCodec ? codecOrSettings.encode(value) : (value as ValueLike)),
       lease: this.id,
     };
-    const plan = { kind: 'once', onAttempt: () => this.#mustHold() } as const;
+    const plan = { kind: 'once', onAttempt: () => this.#assertHeld() } as const;
     try {
-      const answer = await core.calls.call('put', request, plan, coded ? settings : how);
-      return { revision: headerOf(answer).revision };
+      const response = await core.calls.call('put', request, plan, hasCodec ? settings : codecOrSettings);
+      return { revision: getHeader(response).revision };
     } catch (error) {
-      if (error instanceof LeaseError && error.code === 'lease_not_found') this.#parts.renewer.gone(this.#kept);
+      if (error instanceof LeaseError && error.code === 'lease_not_found')
+        this.#context.renewer.reportNotFound(this.#tracked);
       throw error;
     }
   }
 
-  /** Deletes a key if it belongs to this lease; `deleted` says whether it did. */
+  /** Deletes a key if it is attached to this lease. `deleted` reports whether it was. */
   async delete(
     key: KeyLike,
     settings: CallSettings = {},
   ): Promise<{ readonly deleted: boolean; readonly revision: bigint }> {
-    const { core } = this.#parts;
+    const { core } = this.#context;
     const request = {
       compare: this.guard(key).compare,
       success: [{ requestDeleteRange: { key: wireKey(key, core.namespace) } }],
     };
-    const plan = { kind: 'once', onAttempt: () => this.#mustHold() } as const;
-    const answer = await core.calls.call('txn', request, plan, settings);
-    return { deleted: answer.succeeded, revision: headerOf(answer).revision };
+    const plan = { kind: 'once', onAttempt: () => this.#assertHeld() } as const;
+    const response = await core.calls.call('txn', request, plan, settings);
+    return { deleted: response.succeeded, revision: getHeader(response).revision };
   }
 
-  /** A txn condition: the key exists and belongs to this lease. Throws `lease_lost` if the lease is no longer held. */
+  /**
+   * Returns a transaction condition that the key exists and is attached to this lease. Throws `lease_lost` if the lease is no longer held.
+   */
   guard(key: KeyLike): Guard {
-    this.#mustHold();
+    this.#assertHeld();
     const target = compareLease;
     return {
-      compare: [{ key: wireKey(key, this.#parts.core.namespace), result: compareEqual, target, lease: this.id }],
+      compare: [{ key: wireKey(key, this.#context.core.namespace), result: compareEqual, target, lease: this.id }],
     };
   }
 
@@ -185,24 +198,26 @@ export class Lease extends EventTarget implements AsyncDisposable {
     this.#release('closed');
   }
 
-  /** Ends the lease and deletes its keys. Succeeds if the lease is already gone. */
+  /** Revokes the lease and deletes its keys. Succeeds if the lease is already gone. */
   async revoke(settings: CallSettings = {}): Promise<void> {
     this.#release('revoked');
     try {
-      await this.#parts.calls.revoke(this.id, settings);
+      await this.#context.calls.revoke(this.id, settings);
     } catch (error) {
       if (!(error instanceof LeaseError) || error.code !== 'lease_not_found') throw error;
     }
   }
 
-  /** Like `revoke`, but never rejects: if no member answers, the TTL ends the lease. Does nothing if it is already lost. */
+  /**
+   * Like `revoke`, but never rejects: if no member responds, the lease expires after its TTL. Does nothing if the lease is already lost.
+   */
   async close(): Promise<void> {
     if (!this.held()) return;
     this.#release('closed');
     try {
-      await this.#parts.calls.revoke(this.id);
+      await this.#context.calls.revoke(this.id);
     } catch {
-      // The TTL ends it.
+      // The lease will expire instead.
     }
   }
 
@@ -211,43 +226,43 @@ export class Lease extends EventTarget implements AsyncDisposable {
   }
 
   override addEventListener(type: 'lost', listener: (event: LeaseLostEvent) => void, options?: ListenOptions): void;
-  override addEventListener(...listening: Parameters<EventTarget['addEventListener']>): void;
+  override addEventListener(...args: Parameters<EventTarget['addEventListener']>): void;
   override addEventListener(type: string, listener: unknown, options?: ListenOptions): void {
     super.addEventListener(type, listener as (event: Event) => void, options);
   }
 
   override removeEventListener(type: 'lost', listener: (event: LeaseLostEvent) => void): void;
-  override removeEventListener(...listening: Parameters<EventTarget['removeEventListener']>): void;
+  override removeEventListener(...args: Parameters<EventTarget['removeEventListener']>): void;
   override removeEventListener(type: string, listener: unknown): void {
     super.removeEventListener(type, listener as (event: Event) => void);
   }
 
   #release(reason: LostReason): void {
-    this.#parts.renewer.drop(this.#kept, this.#keeper);
-    this.#ended({ reason });
+    this.#context.renewer.untrack(this.#tracked, this.#listener);
+    this.#onLost({ reason });
   }
 
-  #ended(end: LeaseEnd): void {
-    if (this.#end !== undefined) return;
-    // A client that is closed may end it before it is kept.
-    if (end.reason !== 'closed') this.#seen = this.#look();
-    this.#end = end;
+  #onLost(loss: LeaseLoss): void {
+    if (this.#loss !== undefined) return;
+    // On a closed client this runs inside the constructor, before `#tracked` is set.
+    if (loss.reason !== 'closed') this.#timingAtLoss = this.#measureTiming();
+    this.#loss = loss;
     this.#abort?.abort(this.#error());
-    this.dispatchEvent(new LeaseLostEvent(end.reason));
+    this.dispatchEvent(new LeaseLostEvent(loss.reason));
   }
 
-  #look(): Seen {
-    const { core, renewer } = this.#parts;
-    const renewedAgo = elapsedMs(core.clock, this.#kept.sent ?? this.#kept.since);
-    return { ttl: this.ttl, renewedAgo, stoodStill: renewer.stoodStillMs(this.#kept) };
+  #measureTiming(): RenewalTiming {
+    const { core, renewer } = this.#context;
+    const renewedAgo = elapsedMs(core.clock, this.#tracked.sent ?? this.#tracked.since);
+    return { ttl: this.ttl, renewedAgo, stoodStill: renewer.pausedMs(this.#tracked) };
   }
 
-  #mustHold(): void {
+  #assertHeld(): void {
     if (!this.held()) throw this.#error();
   }
 
   #error(): LeaseError {
-    return lostError(this.#name, this.#end ?? { reason: 'closed' });
+    return leaseLostError(this.#name, this.#loss ?? { reason: 'closed' });
   }
 }
 

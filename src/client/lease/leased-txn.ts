@@ -1,9 +1,9 @@
 /**
- * Txns that put keys under a lease of their own. leasehold makes the lease in the same call, and ends it with its last key. With etcd, or
- * beside members of an older release, it is granted first, and revoked if nothing was put.
+ * Runs transactions that put keys under a new lease. leasehold creates the lease in the same request and removes it with its last key. On
+ * etcd, or while members run an older release, the lease is granted first and revoked if nothing was put.
  */
-import { type Budget, budgetOf } from '../budget.ts';
-import { type Instant, instantOf } from '../clock.ts';
+import { type Budget, createBudget } from '../budget.ts';
+import { type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { LeaseError, withFlags } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -13,65 +13,73 @@ import type { TxnRequest, TxnResponse } from '../wire/messages.ts';
 import type { Granted, LeaseCalls } from './lease-calls.ts';
 
 export interface LeasedTxn {
-  readonly answer: TxnResponse;
-  /** Of use if the txn succeeded. */
+  readonly response: TxnResponse;
+  /** Valid only if the transaction succeeded. */
   readonly granted: Granted;
 }
 
 export class LeasedTxns {
   readonly #core: Core;
   readonly #calls: LeaseCalls;
-  /** The servers have no such call, or not all of them. */
-  #lacking = false;
+  /** True once the cluster has rejected the combined RPC as unimplemented. */
+  #unsupported = false;
 
   constructor(core: Core, calls: LeaseCalls) {
     this.#core = core;
     this.#calls = calls;
   }
 
-  /** `txnWith`: the txn, whose `success` puts name the lease. Sent once, as any write. */
-  async run(ttl: Duration, txnWith: (lease: bigint) => Sparse<TxnRequest>, settings: CallSettings): Promise<LeasedTxn> {
-    const budget = budgetOf(this.#core, settings);
-    if (!this.#lacking) {
+  /** `buildTxn` returns the transaction, whose `success` puts use the given lease. Like any write, it is sent only once. */
+  async run(
+    ttl: Duration,
+    buildTxn: (lease: bigint) => Sparse<TxnRequest>,
+    settings: CallSettings,
+  ): Promise<LeasedTxn> {
+    const budget = createBudget(this.#core, settings);
+    if (!this.#unsupported) {
       try {
-        return await this.#runAtOnce(ttl, txnWith, settings);
+        return await this.#runCombined(ttl, buildTxn, settings);
       } catch (error) {
         if (!(error instanceof LeaseError) || error.code !== 'unimplemented' || error.mayHaveApplied) throw error;
-        this.#lacking = true;
+        this.#unsupported = true;
       }
     }
-    return await this.#runInSteps(ttl, txnWith, budget);
+    return await this.#grantThenRun(ttl, buildTxn, budget);
   }
 
-  async #runAtOnce(
+  async #runCombined(
     ttl: Duration,
-    txnWith: (lease: bigint) => Sparse<TxnRequest>,
+    buildTxn: (lease: bigint) => Sparse<TxnRequest>,
     settings: CallSettings,
   ): Promise<LeasedTxn> {
     const { calls, clock } = this.#core;
     const seconds = ttlSeconds(ttl);
     const ttlMs = Math.ceil(durationMs(ttl, 'ttl'));
     const id = this.#calls.newId();
-    let sent: Instant = instantOf(clock);
+    let sent: Instant = readClocks(clock);
     const onAttempt = (): void => {
-      sent = instantOf(clock);
+      sent = readClocks(clock);
     };
-    const request = { txn: txnWith(id), leases: [{ id, ttlMs: BigInt(ttlMs) }] };
-    const answer = await calls.call('leasedTxn', request, { kind: 'once', onAttempt }, settings);
-    return { answer, granted: { id, ttl: seconds, ttlMs, sent } };
+    const request = { txn: buildTxn(id), leases: [{ id, ttlMs: BigInt(ttlMs) }] };
+    const response = await calls.call('leasedTxn', request, { kind: 'once', onAttempt }, settings);
+    return { response, granted: { id, ttl: seconds, ttlMs, sent } };
   }
 
-  async #runInSteps(ttl: Duration, txnWith: (lease: bigint) => Sparse<TxnRequest>, budget: Budget): Promise<LeasedTxn> {
+  async #grantThenRun(
+    ttl: Duration,
+    buildTxn: (lease: bigint) => Sparse<TxnRequest>,
+    budget: Budget,
+  ): Promise<LeasedTxn> {
     const granted = await this.#calls.grant(ttl, budget()).catch((error: unknown) => {
-      // Whatever became of the lease, no key was written.
+      // The grant may have been applied, but no key was written.
       throw error instanceof LeaseError ? withFlags(error, { mayHaveApplied: false }) : error;
     });
     // A lease that cannot be revoked in time expires.
     const revoke = (): Promise<void> => this.#calls.revoke(granted.id, budget()).catch(() => undefined);
     try {
-      const answer = await this.#core.calls.call('txn', txnWith(granted.id), { kind: 'once' }, budget());
-      if (!answer.succeeded) await revoke();
-      return { answer, granted };
+      const response = await this.#core.calls.call('txn', buildTxn(granted.id), { kind: 'once' }, budget());
+      if (!response.succeeded) await revoke();
+      return { response, granted };
     } catch (error) {
       if (!(error instanceof LeaseError) || !error.mayHaveApplied) await revoke();
       throw error;

@@ -1,33 +1,33 @@
 /**
- * The client's single stream for renewals. Reopens it, on another member, after it breaks or falls silent, and uses the batch protocol
- * where the member has it. An id has at most one unanswered renewal, so each answer belongs to exactly one burst. Decides nothing about
- * leases.
+ * The client's single keep-alive stream. It is reopened on another member if it breaks or stops responding, and uses the batch protocol if
+ * the member supports it. Each id has at most one renewal in flight, so each response belongs to exactly one batch. Lease state is managed
+ * by `Renewer`.
  */
 import { onAbort } from '../abort.ts';
-import { type Clock, instantOf, sleep } from '../clock.ts';
+import { type Clock, readClocks, sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { LeaseError, leaseError } from '../errors.ts';
+import { LeaseError, toLeaseError } from '../errors.ts';
 import type { Channel } from '../transport/channel.ts';
 import type { OpenStream } from '../transport/streams.ts';
-import { batchDialect, etcdDialect, type RenewalDialect } from '../wire/keep-alive.ts';
-import type { Burst } from './kept.ts';
-import { retryMs, silenceMs } from './timing.ts';
+import { batchProtocol, etcdProtocol, type RenewalProtocol } from '../wire/keep-alive.ts';
+import { reconnectBackoffMs, responseTimeoutMs } from './timing.ts';
+import type { RenewalBatch } from './tracked-lease.ts';
 
-/** The user of the stream. Its methods must not throw. */
-export interface StreamUser {
-  /** A new stream is open; no renewal is unanswered on it. */
-  opened(): void;
+/** Receives the stream's events. Its methods must not throw. */
+export interface RenewalStreamListener {
+  /** A new stream is open, with no renewals in flight. */
+  onOpen(): void;
   /** The stream can take renewals again. */
-  writable(): void;
-  answered(id: bigint, ttlMs: number, burst: Burst): void;
-  /** The stream broke, and these renewals will not be answered. Another stream follows. */
-  broken(unanswered: Iterable<bigint>, error: LeaseError): void;
+  onWritable(): void;
+  onResponse(id: bigint, ttlMs: number, batch: RenewalBatch): void;
+  /** The stream broke, and these renewals will get no response. A new stream is opened next. */
+  onBroken(unanswered: Iterable<bigint>, error: LeaseError): void;
   /** The shortest TTL of all leases. */
   shortestTtlMs(): number;
 }
 
-interface Open extends OpenStream {
-  readonly dialect: RenewalDialect;
+interface ActiveStream extends OpenStream {
+  readonly protocol: RenewalProtocol;
   /** Ends the stream, once. */
   readonly end: (error: LeaseError) => void;
   /** Ends the stream to open one on a preferred member. */
@@ -35,39 +35,38 @@ interface Open extends OpenStream {
 }
 
 /** How a stream ended. */
-interface Over {
+interface StreamEnd {
   readonly error: LeaseError;
   /** Retry with etcd's protocol, as the member lacks the batch protocol. */
-  readonly otherDialect: boolean;
-  /** Left for a preferred member, with no answer outstanding. */
+  readonly shouldFallBack: boolean;
+  /** The stream was closed to move to a preferred member, with no renewals in flight. */
   readonly moved: boolean;
 }
 
 export class RenewalStream {
   readonly #core: Core;
   readonly #clock: Clock;
-  readonly #user: StreamUser;
+  readonly #listener: RenewalStreamListener;
   /** Members without the batch protocol, until their connection breaks. */
   readonly #withoutBatch = new WeakSet<Channel>();
-  #asked = new Map<bigint, Burst>();
-  /** Number of the last burst. */
-  #bursts = 0;
+  #inFlight = new Map<bigint, RenewalBatch>();
+  /** The number of the last batch. */
+  #batchCount = 0;
   #stop: AbortController | undefined;
-  #open: Open | undefined;
+  #active: ActiveStream | undefined;
   #failures = 0;
   #full = false;
-  /** Since when the stream has been silent with renewals unanswered; monotonic ms. */
-  #quietSinceMs = 0;
+  /** When the current wait for a response began, in monotonic ms. */
+  #waitingSinceMs = 0;
 
-  constructor(core: Core, user: StreamUser) {
+  constructor(core: Core, listener: RenewalStreamListener) {
     this.#core = core;
     this.#clock = core.clock;
-    this.#user = user;
+    this.#listener = listener;
   }
 
-  /** Number of bursts so far. */
-  get bursts(): number {
-    return this.#bursts;
+  get batchCount(): number {
+    return this.#batchCount;
   }
 
   get started(): boolean {
@@ -75,23 +74,23 @@ export class RenewalStream {
   }
 
   /**
-   * Number of renewals that can be sent at once. 0 while there is no stream, it is full, too many answers are outstanding, or another
-   * member is preferred: the stream then moves there after the last answer.
+   * Returns how many renewals can be sent now. This is 0 while there is no stream, its buffer is full, too many renewals are in flight, or
+   * another member is preferred. In the last case the stream moves there after the final response.
    */
-  room(): number {
-    const open = this.#open;
-    if (open === undefined || this.#full) return 0;
-    if (this.#core.streams.hasBetter(open.channel)) {
-      if (this.#asked.size === 0) open.move();
+  capacity(): number {
+    const active = this.#active;
+    if (active === undefined || this.#full) return 0;
+    if (this.#core.streams.shouldMove(active.channel)) {
+      if (this.#inFlight.size === 0) active.move();
       return 0;
     }
-    const { burstMax, unansweredMax } = open.dialect;
-    return Math.max(0, Math.min(burstMax, unansweredMax - this.#asked.size));
+    const { batchSizeMax, inFlightMax } = active.protocol;
+    return Math.max(0, Math.min(batchSizeMax, inFlightMax - this.#inFlight.size));
   }
 
-  /** The burst of an id's unanswered renewal. */
-  asked(id: bigint): Burst | undefined {
-    return this.#asked.get(id);
+  /** Returns the batch of this id's in-flight renewal, if any. */
+  inFlightBatch(id: bigint): RenewalBatch | undefined {
+    return this.#inFlight.get(id);
   }
 
   start(): void {
@@ -100,138 +99,138 @@ export class RenewalStream {
     void this.#run(this.#stop.signal);
   }
 
-  /** Ends the stream without calling the user; `start` opens a new one. */
+  /** Closes the stream without notifying the listener. `start` opens a new one. */
   stop(): void {
     this.#stop?.abort();
     this.#stop = undefined;
-    this.#asked = new Map();
-    this.#open = undefined;
+    this.#inFlight = new Map();
+    this.#active = undefined;
   }
 
-  /** Sends one burst: at most `room()` ids, none of them unanswered. */
-  ask(ids: readonly bigint[]): void {
-    const open = this.#open;
-    if (open === undefined) return;
-    const sent = instantOf(this.#clock);
-    const burst: Burst = { number: ++this.#bursts, sent };
-    if (this.#asked.size === 0) this.#quietSinceMs = sent.monotonicMs;
-    for (const id of ids) this.#asked.set(id, burst);
+  /** Sends one batch of at most `capacity()` ids, none of which may be in flight. */
+  send(ids: readonly bigint[]): void {
+    const active = this.#active;
+    if (active === undefined) return;
+    const sent = readClocks(this.#clock);
+    const batch: RenewalBatch = { number: ++this.#batchCount, sent };
+    if (this.#inFlight.size === 0) this.#waitingSinceMs = sent.monotonicMs;
+    for (const id of ids) this.#inFlight.set(id, batch);
     let full = false;
-    for (const message of open.dialect.encode(ids)) full = !open.call.write(message);
+    for (const message of active.protocol.encode(ids)) full = !active.call.write(message);
     if (!full) return;
     this.#full = true;
-    void open.call.whenWritable().then(() => {
-      if (this.#open !== open) return;
+    void active.call.whenWritable().then(() => {
+      if (this.#active !== active) return;
       this.#full = false;
-      this.#user.writable();
+      this.#listener.onWritable();
     });
   }
 
-  /** When the stream counts as dead if it stays silent; undefined if no renewal is unanswered. */
-  silentAtMs(): number | undefined {
-    if (this.#open === undefined || this.#asked.size === 0) return undefined;
-    return this.#quietSinceMs + silenceMs(this.#user.shortestTtlMs());
+  /** Returns when the stream is considered dead unless a response arrives; undefined if no renewal is in flight. */
+  responseDeadlineMs(): number | undefined {
+    if (this.#active === undefined || this.#inFlight.size === 0) return undefined;
+    return this.#waitingSinceMs + responseTimeoutMs(this.#listener.shortestTtlMs());
   }
 
-  /** Excludes a pause of this process from the member's silence. */
-  excuse(stalledMs: number): void {
-    this.#quietSinceMs += stalledMs;
+  /** Extends the response deadline by a pause of this process, which is not the member's fault. */
+  extendDeadline(stalledMs: number): void {
+    this.#waitingSinceMs += stalledMs;
   }
 
-  /** Gives the stream up and opens another. */
+  /** Abandons the stream and opens another. */
   fail(text: string): void {
-    this.#open?.end(new LeaseError('unavailable', text, { retryable: true }));
+    this.#active?.end(new LeaseError('unavailable', text, { retryable: true }));
   }
 
   async #run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      const { error, otherDialect, moved } = await this.#live(signal);
+      const { error, shouldFallBack, moved } = await this.#runStream(signal);
       if (signal.aborted) return;
       if (moved) continue;
-      const unanswered = this.#asked.keys();
-      this.#asked = new Map();
-      this.#user.broken(unanswered, error);
-      if (otherDialect) continue;
-      const pauseMs = retryMs(this.#failures++, this.#user.shortestTtlMs(), this.#clock.random());
-      await sleep(this.#clock, pauseMs, signal);
+      const unanswered = this.#inFlight.keys();
+      this.#inFlight = new Map();
+      this.#listener.onBroken(unanswered, error);
+      if (shouldFallBack) continue;
+      const backoffMs = reconnectBackoffMs(this.#failures++, this.#listener.shortestTtlMs(), this.#clock.random());
+      await sleep(this.#clock, backoffMs, signal);
     }
   }
 
   /** Opens a stream, and resolves with the reason when it ends. */
-  async #live(signal: AbortSignal): Promise<Over> {
+  async #runStream(signal: AbortSignal): Promise<StreamEnd> {
     let moved = false;
-    let over: LeaseError | undefined;
+    let endError: LeaseError | undefined;
     let resolve: (error: LeaseError) => void = () => undefined;
     const ended = new Promise<LeaseError>((settle) => {
       resolve = settle;
     });
     const end = (error: LeaseError): void => {
-      over ??= error;
-      if (this.#open?.end === end) this.#open = undefined;
-      resolve(over);
+      endError ??= error;
+      if (this.#active?.end === end) this.#active = undefined;
+      resolve(endError);
     };
-    let dialect: RenewalDialect = etcdDialect;
-    const pathOn = (chosen: Channel): string => {
-      dialect = this.#withoutBatch.has(chosen) ? etcdDialect : batchDialect;
-      return dialect.path;
+    let protocol: RenewalProtocol = etcdProtocol;
+    const selectPath = (channel: Channel): string => {
+      protocol = this.#withoutBatch.has(channel) ? etcdProtocol : batchProtocol;
+      return protocol.path;
     };
     const sink = {
       message: (bytes: Uint8Array): void => {
-        if (over === undefined && !signal.aborted) this.#message(bytes, dialect, end);
+        if (endError === undefined && !signal.aborted) this.#onMessage(bytes, protocol, end);
       },
-      end: (failure: Parameters<typeof leaseError>[0] | undefined): void =>
-        end(failure === undefined ? endedByMember() : leaseError(failure, 'write')),
+      end: (failure: Parameters<typeof toLeaseError>[0] | undefined): void =>
+        end(failure === undefined ? streamEndedError() : toLeaseError(failure, 'write')),
     };
     let stream: OpenStream;
     try {
-      stream = await this.#core.streams.openPath(pathOn, sink, { timeoutMs: openMs, signal });
+      stream = await this.#core.streams.openPath(selectPath, sink, { timeoutMs: openTimeoutMs, signal });
     } catch (error) {
-      return { error: error as LeaseError, otherDialect: false, moved };
+      return { error: error as LeaseError, shouldFallBack: false, moved };
     }
-    const undo = onAbort(signal, () => end(endedByMember()));
-    if (over === undefined) {
+    const unsubscribe = onAbort(signal, () => end(streamEndedError()));
+    if (endError === undefined) {
       const move = (): void => {
         moved = true;
-        end(endedByMember());
+        end(streamEndedError());
       };
-      this.#open = { ...stream, dialect, end, move };
+      this.#active = { ...stream, protocol, end, move };
       this.#full = false;
-      this.#user.opened();
+      this.#listener.onOpen();
     }
     const error = await ended;
-    undo();
+    unsubscribe();
     stream.call.cancel();
-    if (signal.aborted || moved) return { error, otherDialect: false, moved };
-    const otherDialect = error.code === 'unimplemented' && dialect === batchDialect;
-    if (otherDialect) this.#withoutBatch.add(stream.channel);
+    if (signal.aborted || moved) return { error, shouldFallBack: false, moved };
+    const shouldFallBack = error.code === 'unimplemented' && protocol === batchProtocol;
+    if (shouldFallBack) this.#withoutBatch.add(stream.channel);
     else {
       this.#withoutBatch.delete(stream.channel);
-      this.#core.streams.failed(stream.channel, error);
+      this.#core.streams.reportFailure(stream.channel, error);
     }
-    return { error, otherDialect, moved };
+    return { error, shouldFallBack, moved };
   }
 
-  #message(bytes: Uint8Array, dialect: RenewalDialect, end: (error: LeaseError) => void): void {
+  #onMessage(bytes: Uint8Array, protocol: RenewalProtocol, end: (error: LeaseError) => void): void {
     try {
-      dialect.decode(bytes, (id, ttlMs) => {
-        const burst = this.#asked.get(id);
-        if (burst === undefined) return;
-        this.#asked.delete(id);
-        this.#user.answered(id, ttlMs, burst);
+      protocol.decode(bytes, (id, ttlMs) => {
+        const batch = this.#inFlight.get(id);
+        if (batch === undefined) return;
+        this.#inFlight.delete(id);
+        this.#listener.onResponse(id, ttlMs, batch);
       });
-      if (this.#failures > 0 && this.#open !== undefined) this.#core.streams.worked(this.#open.channel);
+      if (this.#failures > 0 && this.#active !== undefined) this.#core.streams.reportSuccess(this.#active.channel);
       this.#failures = 0;
-      this.#quietSinceMs = this.#clock.monotonicMs();
-      if (this.#asked.size <= dialect.unansweredMax / 2) this.#user.writable();
+      this.#waitingSinceMs = this.#clock.monotonicMs();
+      if (this.#inFlight.size <= protocol.inFlightMax / 2) this.#listener.onWritable();
     } catch (error) {
-      end(leaseError(error as Parameters<typeof leaseError>[0], 'write'));
+      end(toLeaseError(error as Parameters<typeof toLeaseError>[0], 'write'));
     }
   }
 }
 
-/** Time to find a member, per attempt. */
-const openMs = 3_000;
+/** The timeout of each attempt to reach a member. */
+const openTimeoutMs = 3_000;
 
-function endedByMember(): LeaseError {
-  return new LeaseError('unavailable', 'the member ended the stream of renewals', { retryable: true });
+function streamEndedError(): LeaseError {
+  return new LeaseError('unavailable', 'the member closed the keep-alive stream', { retryable: true });
 }

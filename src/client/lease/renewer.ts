@@ -1,192 +1,204 @@
 /**
- * Keeps all leases of a client alive on one stream with one timer. A lease is renewed every third of its TTL, and renewals due close
- * together are sent together; after a broken stream they are spread, urgent ones first. A lease whose safe deadline passes, or that a
- * member reports gone, ends for all its keepers and is never renewed again.
+ * Keeps all leases of a client alive, using one stream and one timer. Each lease is renewed every third of its TTL, and renewals due at
+ * about the same time are batched. After a broken stream, missed renewals are spread out, urgent ones first. If a lease's safe deadline
+ * passes or a member reports it missing, its listeners are notified and it is never renewed again.
  */
 import { onAbort } from '../abort.ts';
-import { elapsedMs, type Instant, instantOf } from '../clock.ts';
+import { type Clock, elapsedMs, type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
 import type { LeaseError } from '../errors.ts';
-import { Alarm, stallMs } from './alarm.ts';
-import { catchUp } from './catch-up.ts';
-import { type Burst, type Keeper, Kept, type LeaseEnd, type LostReason } from './kept.ts';
-import { Ready } from './ready.ts';
-import { RenewalStream, type StreamUser } from './renewal-stream.ts';
+import { ReadyQueue } from './ready-queue.ts';
+import { RenewalStream, type RenewalStreamListener } from './renewal-stream.ts';
 import { Schedule } from './schedule.ts';
 import { ShortestTtl } from './shortest-ttl.ts';
-import { firstDueMs, nextDueMs, periodMs } from './timing.ts';
+import { catchUpMs, firstDueMs, nextDueMs, periodMs } from './timing.ts';
+import {
+  type LeaseListener,
+  type LeaseLoss,
+  type LostReason,
+  type RenewalBatch,
+  TrackedLease,
+} from './tracked-lease.ts';
+import { stallMs, WakeTimer } from './wake-timer.ts';
 
-/** What is known of a lease when a keeper starts. */
-export interface Keeping {
+export interface TrackOptions {
   /** The lease's grant, or an earlier renewal. */
-  readonly known?: { readonly sent: Instant; readonly ttlMs: number } | undefined;
-  /** Maximum wait for the first answer if nothing is known. */
-  readonly patienceMs: number;
+  readonly confirmation?: { readonly sent: Instant; readonly ttlMs: number } | undefined;
+  /** How long to wait for the first response if there is no `confirmation`. */
+  readonly timeoutMs: number;
 }
 
 export class Renewer {
   readonly #core: Core;
   readonly #stream: RenewalStream;
-  readonly #leases = new Map<bigint, Kept>();
+  readonly #leases = new Map<bigint, TrackedLease>();
   readonly #schedule: Schedule;
-  readonly #ready: Ready;
+  readonly #ready: ReadyQueue;
   readonly #shortest = new ShortestTtl();
-  readonly #alarm: Alarm;
+  readonly #timer: WakeTimer;
   #flushing = false;
   /** Wall clock minus monotonic clock, when last read. */
   #wallAheadMs: number;
   #idleSinceMs = 0;
-  /** The last alarm was late, and its work was postponed. */
+  /** The timer last fired late, and its work was postponed. */
   #stalled = false;
   #closed = false;
-  /** The stream's last error, until a renewal is answered. */
-  #cause: LeaseError | undefined;
+  #lastError: LeaseError | undefined;
 
   constructor(core: Core) {
     this.#core = core;
-    this.#stream = new RenewalStream(core, this.#streamUser());
+    this.#stream = new RenewalStream(core, this.#createStreamListener());
     this.#schedule = new Schedule(core.clock);
-    this.#ready = new Ready(core.clock);
-    this.#alarm = new Alarm(core.clock, (lateMs) => this.#tick(lateMs));
-    const { monotonicMs, wallMs } = instantOf(core.clock);
+    this.#ready = new ReadyQueue(core.clock);
+    this.#timer = new WakeTimer(core.clock, (lateMs) => this.#tick(lateMs));
+    const { monotonicMs, wallMs } = readClocks(core.clock);
     this.#wallAheadMs = wallMs - monotonicMs;
     onAbort(core.closed, () => this.#close());
   }
 
-  /** Number of bursts so far. Only answers to later bursts count for a caller that asks now. */
-  get bursts(): number {
-    return this.#stream.bursts;
+  /** The number of batches sent. A renewal requested now is satisfied only by the response to a later batch. */
+  get batchCount(): number {
+    return this.#stream.batchCount;
   }
 
-  /** The stream's last error, if no renewal has been answered since. */
-  get cause(): LeaseError | undefined {
-    return this.#cause;
+  /** The stream's last error, if no response has arrived since. */
+  get lastError(): LeaseError | undefined {
+    return this.#lastError;
   }
 
-  /** Keeps a lease for one more keeper, until `drop`. Ends it at once if the client is closed. */
-  keep(id: bigint, keeper: Keeper, { known, patienceMs }: Keeping): Kept {
+  /** Adds a listener and keeps the lease alive until `untrack`. Reports the lease lost immediately if the client is closed. */
+  track(id: bigint, listener: LeaseListener, { confirmation, timeoutMs }: TrackOptions): TrackedLease {
     const { clock } = this.#core;
-    let before = this.#leases.get(id);
-    if (before !== undefined && known !== undefined && before.since.monotonicMs < known.sent.monotonicMs) {
-      // The id could be granted again only because the former lease had ended.
-      this.#end(before, this.#goneReason(before));
-      before = undefined;
+    let existing = this.#leases.get(id);
+    if (
+      existing !== undefined &&
+      confirmation !== undefined &&
+      existing.since.monotonicMs < confirmation.sent.monotonicMs
+    ) {
+      // The id was granted again, so the previous lease must have expired or been revoked.
+      this.#markLost(existing, this.#notFoundReason(existing));
+      existing = undefined;
     }
-    const kept = before ?? new Kept(id, instantOf(clock), patienceMs, this.#stream.bursts + 1);
-    kept.keepers.push(keeper);
+    const lease = existing ?? new TrackedLease(id, readClocks(clock), timeoutMs, this.#stream.batchCount + 1);
+    lease.listeners.push(listener);
     if (this.#closed) {
-      this.#end(kept, 'closed');
-      return kept;
+      this.#markLost(lease, 'closed');
+      return lease;
     }
-    if (before === undefined) this.#leases.set(id, kept);
+    if (existing === undefined) this.#leases.set(id, lease);
     this.#stream.start();
-    if (known !== undefined) this.#raise(kept, known.sent, known.ttlMs);
-    else if (before === undefined) this.#askSoon(kept);
-    else kept.patienceMs = Math.max(kept.patienceMs, patienceMs + elapsedMs(clock, kept.since));
-    if (kept.deadlineSlot === undefined) this.#schedule.watchDeadline(kept);
+    if (confirmation !== undefined) this.#extend(lease, confirmation.sent, confirmation.ttlMs);
+    else if (existing === undefined) this.#enqueue(lease);
+    else
+      lease.firstResponseTimeoutMs = Math.max(lease.firstResponseTimeoutMs, timeoutMs + elapsedMs(clock, lease.since));
+    if (lease.deadlineSlot === undefined) this.#schedule.scheduleDeadlineCheck(lease);
     this.#arm();
-    return kept;
+    return lease;
   }
 
-  /** Removes a keeper, which gets no further calls. After the last one, the lease lives on until its TTL runs out. */
-  drop(kept: Kept, keeper: Keeper): void {
-    const at = kept.keepers.indexOf(keeper);
-    if (at >= 0) kept.keepers.splice(at, 1);
-    if (kept.keepers.length === 0) this.#forget(kept);
+  /** Removes a listener, which gets no further calls. After the last one, the lease is no longer renewed and will expire. */
+  untrack(lease: TrackedLease, listener: LeaseListener): void {
+    const index = lease.listeners.indexOf(listener);
+    if (index >= 0) lease.listeners.splice(index, 1);
+    if (lease.listeners.length === 0) this.#remove(lease);
   }
 
-  /** Returns whether the lease is held. Checks both clocks, and ends the lease if its safe deadline has passed. */
-  held(kept: Kept): boolean {
-    if (!kept.over && kept.leftMs(this.#core.clock) <= 0) this.#end(kept, 'unreachable');
-    return !kept.over;
+  /** Returns whether the lease is held. Checks both clocks, and marks the lease lost if its safe deadline has passed. */
+  held(lease: TrackedLease): boolean {
+    if (!lease.removed && lease.remainingMs(this.#core.clock) <= 0) this.#markLost(lease, 'unreachable');
+    return !lease.removed;
   }
 
-  /** How long this process stood still since the last renewal; 0 if it did not. */
-  stoodStillMs({ sent, since }: Kept): number {
-    return this.#alarm.lateSinceMs((sent ?? since).monotonicMs);
+  /** Returns how long this process was paused since the last renewal, or 0. */
+  pausedMs({ sent, since }: TrackedLease): number {
+    return this.#timer.stallSinceMs((sent ?? since).monotonicMs);
   }
 
-  /** Requests a renewal that is sent after this call; requests of one turn are sent together. */
-  renew(kept: Kept): void {
-    if (kept.over) return;
-    kept.wantedFrom = this.#stream.bursts + 1;
-    this.#askSoon(kept);
+  /** Requests a new renewal. Requests made before the next microtask are sent together. */
+  renew(lease: TrackedLease): void {
+    if (lease.removed) return;
+    lease.awaitedBatch = this.#stream.batchCount + 1;
+    this.#enqueue(lease);
   }
 
-  /** Ends a lease that a member reported missing on another call. */
-  gone(kept: Kept): void {
-    if (!kept.over) this.#end(kept, this.#goneReason(kept));
+  /** Marks a lease lost because another RPC returned `lease_not_found`. */
+  reportNotFound(lease: TrackedLease): void {
+    if (!lease.removed) this.#markLost(lease, this.#notFoundReason(lease));
   }
 
-  #streamUser(): StreamUser {
+  #createStreamListener(): RenewalStreamListener {
     return {
-      opened: () => {
-        catchUp(this.#ready, this.#schedule, this.#core.clock);
+      onOpen: () => {
+        spreadMissedRenewals(this.#ready, this.#schedule, this.#core.clock);
         this.#flush();
         this.#arm();
       },
-      writable: () => this.#flush(),
-      answered: (id, ttlMs, burst) => this.#answered(id, ttlMs, burst),
-      broken: (unanswered, error) => this.#broken(unanswered, error),
+      onWritable: () => this.#flush(),
+      onResponse: (id, ttlMs, batch) => this.#onResponse(id, ttlMs, batch),
+      onBroken: (unanswered, error) => this.#onBroken(unanswered, error),
       shortestTtlMs: () => this.#shortest.ttlMs,
     };
   }
 
-  #answered(id: bigint, ttlMs: number, burst: Burst): void {
-    const kept = this.#leases.get(id);
-    if (kept === undefined) return;
-    this.#cause = undefined;
-    if (kept.wantedFrom > burst.number) this.#askSoon(kept);
-    else kept.wantedFrom = 0;
-    if (burst.number < kept.fromBurst) return;
+  #onResponse(id: bigint, ttlMs: number, batch: RenewalBatch): void {
+    const lease = this.#leases.get(id);
+    if (lease === undefined) return;
+    this.#lastError = undefined;
+    if (lease.awaitedBatch > batch.number) this.#enqueue(lease);
+    else lease.awaitedBatch = 0;
+    if (batch.number < lease.firstBatch) return;
     if (ttlMs <= 0) {
-      this.#end(kept, this.#goneReason(kept));
+      this.#markLost(lease, this.#notFoundReason(lease));
       return;
     }
-    this.#raise(kept, burst.sent, ttlMs);
-    if (!this.held(kept)) return;
-    for (const keeper of [...kept.keepers]) keeper.renewed({ id, ttlMs }, burst);
+    this.#extend(lease, batch.sent, ttlMs);
+    if (!this.held(lease)) return;
+    for (const listener of [...lease.listeners]) listener.onRenewed({ id, ttlMs }, batch);
   }
 
   /** A lease that is gone before its safe deadline must have been revoked. */
-  #goneReason(kept: Kept): LostReason {
-    return kept.known && kept.leftMs(this.#core.clock) > 0 ? 'revoked' : 'expired';
+  #notFoundReason(lease: TrackedLease): LostReason {
+    return lease.confirmed && lease.remainingMs(this.#core.clock) > 0 ? 'revoked' : 'expired';
   }
 
-  #broken(unanswered: Iterable<bigint>, error: LeaseError): void {
-    this.#cause = error;
+  #onBroken(unanswered: Iterable<bigint>, error: LeaseError): void {
+    this.#lastError = error;
     for (const id of unanswered) {
-      const kept = this.#leases.get(id);
-      if (kept === undefined) continue;
-      this.#schedule.doNotRenew(kept);
-      this.#ready.add(kept);
+      const lease = this.#leases.get(id);
+      if (lease === undefined) continue;
+      this.#schedule.cancelRenewal(lease);
+      this.#ready.add(lease);
     }
-    // A member that denies access will not say whether the lease exists, either.
+    // If access is denied, unconfirmed leases will never be confirmed.
     if (error.code !== 'auth_failed' && error.code !== 'permission_denied') return;
-    for (const kept of [...this.#ready]) if (!kept.known) this.#end(kept, 'unreachable');
+    for (const lease of [...this.#ready]) if (!lease.confirmed) this.#markLost(lease, 'unreachable');
   }
 
   /** Sends ready renewals, as many as the stream takes. */
   #flush(): void {
     if (this.#closed) return;
-    for (let room = this.#stream.room(); room > 0 && this.#ready.size > 0; room = this.#stream.room()) {
+    for (
+      let capacity = this.#stream.capacity();
+      capacity > 0 && this.#ready.size > 0;
+      capacity = this.#stream.capacity()
+    ) {
       const ids: bigint[] = [];
       const sentMs = this.#core.clock.monotonicMs();
-      for (let kept = this.#ready.take(); kept !== undefined; kept = this.#ready.take()) {
-        // An expired lease is not renewed: a late success could contradict the loss that its keepers were told.
-        if (!this.held(kept)) continue;
-        if (this.#stream.asked(kept.id) === undefined) ids.push(kept.id);
-        else kept.wantedFrom = this.#stream.bursts + 1;
-        if (kept.known) this.#renewAt(kept, nextDueMs(kept.dueMs, sentMs, kept.ttlMs));
-        if (ids.length === room) break;
+      for (let lease = this.#ready.take(); lease !== undefined; lease = this.#ready.take()) {
+        // A lost lease is not renewed: a late success would contradict the loss reported to its listeners.
+        if (!this.held(lease)) continue;
+        if (this.#stream.inFlightBatch(lease.id) === undefined) ids.push(lease.id);
+        else lease.awaitedBatch = this.#stream.batchCount + 1;
+        if (lease.confirmed) this.#renewAt(lease, nextDueMs(lease.dueMs, sentMs, lease.ttlMs));
+        if (ids.length === capacity) break;
       }
-      if (ids.length > 0) this.#stream.ask(ids);
+      if (ids.length > 0) this.#stream.send(ids);
     }
     this.#arm();
   }
 
-  #askSoon(kept: Kept): void {
-    this.#ready.add(kept);
+  #enqueue(lease: TrackedLease): void {
+    this.#ready.add(lease);
     if (this.#flushing) return;
     this.#flushing = true;
     queueMicrotask(() => {
@@ -195,103 +207,129 @@ export class Renewer {
     });
   }
 
-  #raise(kept: Kept, sent: Instant, ttlMs: number): void {
-    const before = kept.ttlMs;
-    kept.raise(sent, ttlMs);
-    if (before === ttlMs) return;
-    this.#shortest.change(before, ttlMs);
-    this.#schedule.watchDeadline(kept);
-    if (this.#ready.has(kept)) kept.dueMs = sent.monotonicMs;
-    else this.#renewAt(kept, firstDueMs(sent.monotonicMs, ttlMs, this.#core.clock.random()));
+  #extend(lease: TrackedLease, sent: Instant, ttlMs: number): void {
+    const previousTtlMs = lease.ttlMs;
+    lease.extend(sent, ttlMs);
+    if (previousTtlMs === ttlMs) return;
+    this.#shortest.change(previousTtlMs, ttlMs);
+    this.#schedule.scheduleDeadlineCheck(lease);
+    if (this.#ready.has(lease)) lease.dueMs = sent.monotonicMs;
+    else this.#renewAt(lease, firstDueMs(sent.monotonicMs, ttlMs, this.#core.clock.random()));
     this.#arm();
   }
 
-  /** Schedules the next renewal; `dueMs` becomes a point of the lease's phase. */
-  #renewAt(kept: Kept, dueMs: number): void {
-    kept.dueMs = dueMs;
-    this.#schedule.renewAt(kept, dueMs);
+  /** Schedules the next renewal. Later ones follow at whole periods from `dueMs`. */
+  #renewAt(lease: TrackedLease, dueMs: number): void {
+    lease.dueMs = dueMs;
+    this.#schedule.renewAt(lease, dueMs);
   }
 
-  #renewalDue(kept: Kept, nowMs: number): void {
-    this.#ready.add(kept);
-    const askedMs = this.#stream.asked(kept.id)?.sent.monotonicMs ?? nowMs;
-    if (nowMs - askedMs > 0.75 * periodMs(kept.ttlMs)) this.#stream.fail('a renewal was not answered in time');
+  #onRenewalDue(lease: TrackedLease, nowMs: number): void {
+    this.#ready.add(lease);
+    const sentMs = this.#stream.inFlightBatch(lease.id)?.sent.monotonicMs ?? nowMs;
+    if (nowMs - sentMs > 0.75 * periodMs(lease.ttlMs)) this.#stream.fail('a renewal timed out');
   }
 
   #tick(lateMs: number): void {
-    const { monotonicMs: nowMs, wallMs } = instantOf(this.#core.clock);
-    this.#watchWall(wallMs - nowMs);
-    this.#schedule.takeOver(nowMs, (kept) => this.#end(kept, 'unreachable'));
+    const { monotonicMs: nowMs, wallMs } = readClocks(this.#core.clock);
+    this.#checkWallClock(wallMs - nowMs);
+    this.#schedule.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
     const stalled = lateMs > stallMs && !this.#stalled;
     this.#stalled = stalled;
     if (stalled) {
-      // Answers may already be in the socket: read them first. Only once in a row, as this process may be slow for good.
-      this.#stream.excuse(lateMs);
-      this.#alarm.at(nowMs + graceMs);
+      // Responses may be waiting in the socket, so read them first. This is not done twice in a row, since the process may always be slow.
+      this.#stream.extendDeadline(lateMs);
+      this.#timer.schedule(nowMs + graceMs);
       return;
     }
-    const silentAtMs = this.#stream.silentAtMs();
-    if (silentAtMs !== undefined && silentAtMs <= nowMs) this.#stream.fail('the member fell silent');
-    this.#schedule.takeRenewals(nowMs, (kept) => this.#renewalDue(kept, nowMs));
+    const responseDeadlineMs = this.#stream.responseDeadlineMs();
+    if (responseDeadlineMs !== undefined && responseDeadlineMs <= nowMs)
+      this.#stream.fail('the member stopped responding');
+    this.#schedule.takeRenewals(nowMs, (lease) => this.#onRenewalDue(lease, nowMs));
     this.#flush();
-    if (this.#leases.size === 0 && nowMs - this.#idleSinceMs >= idleMs) this.#stream.stop();
+    if (this.#leases.size === 0 && nowMs - this.#idleSinceMs >= idleTimeoutMs) this.#stream.stop();
     this.#arm();
   }
 
-  /** If the wall clock jumped ahead of the monotonic one, every deadline has come nearer. */
-  #watchWall(aheadMs: number): void {
+  /** Reschedules all deadline checks if the wall clock has jumped ahead of the monotonic clock. */
+  #checkWallClock(aheadMs: number): void {
     const jumpedMs = aheadMs - this.#wallAheadMs;
-    if (jumpedMs > 0 && jumpedMs <= jumpMs) return;
+    if (jumpedMs > 0 && jumpedMs <= clockJumpThresholdMs) return;
     this.#wallAheadMs = aheadMs;
     if (jumpedMs <= 0) return;
-    for (const kept of [...this.#leases.values()]) if (this.held(kept)) this.#schedule.watchDeadline(kept);
+    for (const lease of [...this.#leases.values()]) if (this.held(lease)) this.#schedule.scheduleDeadlineCheck(lease);
   }
 
-  /** Sets the alarm for the next task. */
+  /** Sets the timer for the next task. */
   #arm(): void {
     if (this.#closed) return;
     if (this.#leases.size === 0) {
-      if (this.#stream.started) this.#alarm.at(this.#idleSinceMs + idleMs);
+      if (this.#stream.started) this.#timer.schedule(this.#idleSinceMs + idleTimeoutMs);
       return;
     }
-    const nextMs = Math.min(this.#schedule.nextMs(), this.#stream.silentAtMs() ?? Number.POSITIVE_INFINITY);
+    const nextMs = Math.min(this.#schedule.nextMs(), this.#stream.responseDeadlineMs() ?? Number.POSITIVE_INFINITY);
     const nowMs = this.#core.clock.monotonicMs();
-    this.#alarm.at(Math.min(nextMs, nowMs + lookMs));
+    this.#timer.schedule(Math.min(nextMs, nowMs + clockCheckIntervalMs));
   }
 
-  #end(kept: Kept, reason: LostReason): void {
-    const end: LeaseEnd = { reason, cause: reason === 'unreachable' ? this.#cause : undefined };
-    const keepers = kept.keepers.splice(0);
-    this.#forget(kept);
-    for (const keeper of keepers) keeper.ended(end);
+  #markLost(lease: TrackedLease, reason: LostReason): void {
+    const loss: LeaseLoss = { reason, cause: reason === 'unreachable' ? this.#lastError : undefined };
+    const listeners = lease.listeners.splice(0);
+    this.#remove(lease);
+    for (const listener of listeners) listener.onLost(loss);
   }
 
-  #forget(kept: Kept): void {
-    if (kept.over) return;
-    kept.over = true;
-    if (this.#leases.get(kept.id) === kept) this.#leases.delete(kept.id);
-    this.#ready.delete(kept);
-    this.#schedule.forget(kept);
-    this.#shortest.change(kept.ttlMs, 0);
+  #remove(lease: TrackedLease): void {
+    if (lease.removed) return;
+    lease.removed = true;
+    if (this.#leases.get(lease.id) === lease) this.#leases.delete(lease.id);
+    this.#ready.delete(lease);
+    this.#schedule.remove(lease);
+    this.#shortest.change(lease.ttlMs, 0);
     if (this.#leases.size > 0 || this.#closed) return;
     this.#idleSinceMs = this.#core.clock.monotonicMs();
-    this.#alarm.cancel();
+    this.#timer.cancel();
     this.#arm();
   }
 
   #close(): void {
     this.#closed = true;
     this.#stream.stop();
-    this.#alarm.cancel();
-    for (const kept of [...this.#leases.values()]) this.#end(kept, 'closed');
+    this.#timer.cancel();
+    for (const lease of [...this.#leases.values()]) this.#markLost(lease, 'closed');
   }
 }
 
-/** How often the two clocks are compared at least, as no timer fires when a machine wakes from sleep. */
-const lookMs = 1_000;
+/** The maximum interval between comparisons of the two clocks. No timer fires when a machine resumes from suspension. */
+const clockCheckIntervalMs = 1_000;
 /** The wall clock jumped if it gained more than this on the monotonic clock. */
-const jumpMs = 20;
-/** Time to read answers that arrived during a pause. */
+const clockJumpThresholdMs = 20;
+/** The time allowed for reading responses that arrived during a pause. */
 const graceMs = 20;
 /** How long a stream without leases stays open for new ones. */
-const idleMs = 1_000;
+const idleTimeoutMs = 1_000;
+
+/**
+ * Spreads missed renewals over time after a new stream opens. Leases that are urgent, awaited or unconfirmed stay in `ready`, as does the
+ * one nearest to its deadline, which tests whether the member responds. The rest are rescheduled.
+ */
+export function spreadMissedRenewals(ready: ReadyQueue, schedule: Schedule, clock: Clock): void {
+  const nowMs = clock.monotonicMs();
+  let mostUrgent: TrackedLease | undefined;
+  let leastRemainingMs = Number.POSITIVE_INFINITY;
+  for (const lease of ready) {
+    if (!lease.confirmed || lease.awaitedBatch > 0) continue;
+    const remainingMs = lease.remainingMs(clock);
+    const atMs = catchUpMs(lease.dueMs, nowMs, remainingMs, lease.ttlMs);
+    if (remainingMs < leastRemainingMs) {
+      leastRemainingMs = remainingMs;
+      mostUrgent = lease;
+    }
+    if (atMs <= nowMs) continue;
+    ready.delete(lease);
+    schedule.renewAt(lease, atMs);
+  }
+  if (mostUrgent === undefined) return;
+  schedule.cancelRenewal(mostUrgent);
+  ready.add(mostUrgent);
+}

@@ -1,17 +1,17 @@
 /**
- * All leases with their times and keys, page by page. A server without leasehold's own list is asked for all ids, and then for each lease,
- * several at a time.
+ * Lists all leases with their TTLs and keys, page by page. On a server without leasehold's List RPC, it fetches all ids and then queries
+ * the leases individually, several at a time.
  */
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import {
-  bytesOf,
+  concatBytes,
   type Duration,
   durationMs,
-  isWithin,
-  joined,
+  hasPrefix,
   type KeyLike,
+  toBytes,
   wireRange,
   withoutNamespace,
 } from '../values.ts';
@@ -21,11 +21,11 @@ import type { ListResponse, LeaseInfo as WireLease } from '../wire/messages.ts';
 export interface ScanLeasesOptions extends CallSettings {
   /** Only leases that have a key with this prefix. */
   readonly prefix?: KeyLike | undefined;
-  /** Only leases with less time left. */
+  /** Only leases whose remaining TTL is below this. */
   readonly leftBelow?: Duration | undefined;
   /** Only leases without keys. */
   readonly withoutKeys?: boolean | undefined;
-  /** Keys to list of each lease, up to 100; 10 by default. */
+  /** The maximum number of keys to list per lease, up to 100; 10 by default. */
   readonly keysMax?: number | undefined;
 }
 
@@ -34,19 +34,19 @@ export interface LeaseInfo {
   readonly id: bigint;
   /** Granted TTL in milliseconds. */
   readonly ttl: number;
-  /** Milliseconds left, unless it is renewed. */
+  /** Remaining TTL in milliseconds. */
   readonly remaining: number;
   readonly keyCount: number;
   /** Some of its keys that match the prefix, sorted, without the client's namespace. */
   readonly keys: readonly Uint8Array[];
-  /** It ends with its last key: `put` with `ttl`, `claim` or `tryLock` made it. Never on etcd. */
+  /** True if the lease is removed with its last key, as when created by `put` with `ttl`, `claim` or `tryLock`. Always false on etcd. */
   readonly withItsKeys: boolean;
 }
 
-const pageLeases = 10_000n;
-/** Leases asked for at a time, where there is no list. */
-const atOnce = 32;
-const none = new Uint8Array();
+const pageSize = 10_000n;
+/** The number of concurrent TimeToLive requests on servers without the List RPC. */
+const fallbackConcurrency = 32;
+const empty = new Uint8Array();
 
 export async function* scanLeases(
   core: Core,
@@ -54,10 +54,10 @@ export async function* scanLeases(
 ): AsyncGenerator<LeaseInfo, void, undefined> {
   const { namespace } = core;
   if (!Number.isSafeInteger(keysMax) || keysMax < 1)
-    throw new LeaseError('invalid_argument', `keysMax ${keysMax} is not a positive whole number`);
+    throw new LeaseError('invalid_argument', `keysMax ${keysMax} is not a positive integer`);
   const leftBelowMs = leftBelow === undefined ? 0n : BigInt(Math.ceil(durationMs(leftBelow, 'leftBelow')));
-  const range = prefix === undefined ? { key: none, rangeEnd: none } : wireRange({ prefix }, namespace);
-  const request = { ...range, leftBelowMs, withoutKeys, keysMax: BigInt(keysMax), limit: pageLeases };
+  const range = prefix === undefined ? { key: empty, rangeEnd: empty } : wireRange({ prefix }, namespace);
+  const request = { ...range, leftBelowMs, withoutKeys, keysMax: BigInt(keysMax), limit: pageSize };
   let after = 0n;
   do {
     let page: Pick<ListResponse, 'leases' | 'next'>;
@@ -65,56 +65,59 @@ export async function* scanLeases(
       page = await core.calls.call('leaseList', { ...request, after }, { kind: 'read' }, settings);
     } catch (error) {
       if (!(error instanceof LeaseError) || error.code !== 'unimplemented') throw error;
-      const start = prefix === undefined ? undefined : joined(namespace, bytesOf(prefix));
-      return yield* leasesOneByOne(core, after, { start, ...request }, settings);
+      const keyPrefix = prefix === undefined ? undefined : concatBytes(namespace, toBytes(prefix));
+      return yield* scanIndividually(core, after, { keyPrefix, ...request }, settings);
     }
-    for (const lease of page.leases) yield infoOf(lease, namespace);
+    for (const lease of page.leases) yield toLeaseInfo(lease, namespace);
     after = page.next;
   } while (after !== 0n);
 }
 
-function infoOf({ id, grantedMs, leftMs, keyCount, keys, withItsKeys }: WireLease, namespace: Uint8Array): LeaseInfo {
+function toLeaseInfo(
+  { id, grantedMs, leftMs, keyCount, keys, withItsKeys }: WireLease,
+  namespace: Uint8Array,
+): LeaseInfo {
   return {
     id,
     ttl: Number(grantedMs),
     remaining: Number(leftMs),
     keyCount: Number(keyCount),
-    keys: keys.filter((key) => isWithin(key, namespace)).map((key) => withoutNamespace(key, namespace)),
+    keys: keys.filter((key) => hasPrefix(key, namespace)).map((key) => withoutNamespace(key, namespace)),
     withItsKeys,
   };
 }
 
-interface Wanted {
-  /** How a key of the lease begins; undefined: it needs none. */
-  readonly start: Uint8Array | undefined;
+interface LeaseFilter {
+  /** If set, the lease must have a key with this prefix. */
+  readonly keyPrefix: Uint8Array | undefined;
   readonly leftBelowMs: bigint;
   readonly withoutKeys: boolean;
   readonly keysMax: bigint;
 }
 
-/** The same list as a server without it can give it: in whole seconds. */
-async function* leasesOneByOne(
+/** The fallback for servers without the List RPC. TTLs are in whole seconds. */
+async function* scanIndividually(
   core: Core,
   after: bigint,
-  { start, leftBelowMs, withoutKeys, keysMax }: Wanted,
+  { keyPrefix, leftBelowMs, withoutKeys, keysMax }: LeaseFilter,
   settings: CallSettings,
 ): AsyncGenerator<LeaseInfo, void, undefined> {
   const { leases } = await core.calls.call('leaseLeases', {}, { kind: 'read' }, settings);
   const ids = BigUint64Array.from(leases, ({ ID }) => BigInt.asUintN(64, ID)).sort();
-  const left = ids.filter((id) => id > BigInt.asUintN(64, after));
-  for (let from = 0; from < left.length; from += atOnce) {
-    const some = Array.from(left.subarray(from, from + atOnce), (id) => BigInt.asIntN(64, id));
-    for (const told of await Promise.all(some.map((id) => askedFor(core, id, settings)))) {
-      if (told === undefined || (leftBelowMs > 0n && told.leftMs >= leftBelowMs)) continue;
-      const keys = start === undefined ? told.keys : told.keys.filter((key) => isWithin(key, start));
-      if (withoutKeys ? told.keys.length > 0 : start !== undefined && keys.length === 0) continue;
-      yield infoOf({ ...told, keys: keys.slice(0, Number(keysMax)) }, core.namespace);
+  const remainingIds = ids.filter((id) => id > BigInt.asUintN(64, after));
+  for (let from = 0; from < remainingIds.length; from += fallbackConcurrency) {
+    const batch = Array.from(remainingIds.subarray(from, from + fallbackConcurrency), (id) => BigInt.asIntN(64, id));
+    for (const lease of await Promise.all(batch.map((id) => fetchLease(core, id, settings)))) {
+      if (lease === undefined || (leftBelowMs > 0n && lease.leftMs >= leftBelowMs)) continue;
+      const keys = keyPrefix === undefined ? lease.keys : lease.keys.filter((key) => hasPrefix(key, keyPrefix));
+      if (withoutKeys ? lease.keys.length > 0 : keyPrefix !== undefined && keys.length === 0) continue;
+      yield toLeaseInfo({ ...lease, keys: keys.slice(0, Number(keysMax)) }, core.namespace);
     }
   }
 }
 
 /** Undefined if the lease is gone, or has a key that the user may not read. */
-async function askedFor({ calls }: Core, id: bigint, settings: CallSettings): Promise<WireLease | undefined> {
+async function fetchLease({ calls }: Core, id: bigint, settings: CallSettings): Promise<WireLease | undefined> {
   try {
     const { TTL, grantedTTL, keys } = await calls.call(
       'leaseTimeToLive',
@@ -139,6 +142,6 @@ async function askedFor({ calls }: Core, id: bigint, settings: CallSettings): Pr
 }
 
 function compareBytes(a: Uint8Array, b: Uint8Array): number {
-  const at = a.findIndex((byte, i) => byte !== b[i]);
-  return at < 0 ? a.length - b.length : (a[at] as number) - (b[at] ?? -1);
+  const index = a.findIndex((byte, i) => byte !== b[i]);
+  return index < 0 ? a.length - b.length : (a[index] as number) - (b[index] ?? -1);
 }

@@ -1,16 +1,16 @@
 /**
- * When each lease is renewed, and when its safe deadline is checked. Each renewal moves the deadline, but its slot is corrected only when
- * it comes up: once per TTL, however often the lease is renewed.
+ * Schedules each lease's renewals and deadline checks. Every renewal moves the deadline, but the check is rescheduled only when it falls
+ * due, which is about once per TTL.
  */
 import type { Clock } from '../clock.ts';
-import type { Kept } from './kept.ts';
-import { Slots } from './slots.ts';
-import { deadlineGrainMs, renewalGrainMs } from './timing.ts';
+import { TimerQueue } from './timer-queue.ts';
+import { deadlineResolutionMs, renewalResolutionMs } from './timing.ts';
+import type { TrackedLease } from './tracked-lease.ts';
 
 export class Schedule {
   readonly #clock: Clock;
-  readonly #renewals = new Slots<Kept>();
-  readonly #deadlines = new Slots<Kept>();
+  readonly #renewals = new TimerQueue<TrackedLease>();
+  readonly #deadlines = new TimerQueue<TrackedLease>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -22,49 +22,49 @@ export class Schedule {
     return Math.min(this.#renewals.nextMs() ?? never, this.#deadlines.nextMs() ?? never);
   }
 
-  /** Schedules a lease's next renewal, to within one grain; replaces an earlier schedule. */
-  renewAt(kept: Kept, atMs: number): void {
-    this.doNotRenew(kept);
-    kept.renewalSlot = this.#renewals.add(kept, atMs, renewalGrainMs(kept.ttlMs));
+  /** Schedules a lease's next renewal, replacing any earlier entry. The time is rounded down to the slot resolution. */
+  renewAt(lease: TrackedLease, atMs: number): void {
+    this.cancelRenewal(lease);
+    lease.renewalSlot = this.#renewals.add(lease, atMs, renewalResolutionMs(lease.ttlMs));
   }
 
-  doNotRenew(kept: Kept): void {
-    if (kept.renewalSlot !== undefined) this.#renewals.remove(kept, kept.renewalSlot);
-    kept.renewalSlot = undefined;
+  cancelRenewal(lease: TrackedLease): void {
+    if (lease.renewalSlot !== undefined) this.#renewals.remove(lease, lease.renewalSlot);
+    lease.renewalSlot = undefined;
   }
 
-  /** Schedules the check of a lease's deadline. Call it again only if the deadline may have come nearer. */
-  watchDeadline(kept: Kept): void {
-    if (kept.deadlineSlot !== undefined) this.#deadlines.remove(kept, kept.deadlineSlot);
-    const atMs = this.#clock.monotonicMs() + kept.leftMs(this.#clock);
-    kept.deadlineSlot = this.#deadlines.add(kept, atMs, deadlineGrain(kept));
+  /** Schedules the check of a lease's deadline. Call it again only if the deadline may have moved earlier. */
+  scheduleDeadlineCheck(lease: TrackedLease): void {
+    if (lease.deadlineSlot !== undefined) this.#deadlines.remove(lease, lease.deadlineSlot);
+    const atMs = this.#clock.monotonicMs() + lease.remainingMs(this.#clock);
+    lease.deadlineSlot = this.#deadlines.add(lease, atMs, checkResolutionMs(lease));
   }
 
-  forget(kept: Kept): void {
-    this.doNotRenew(kept);
-    if (kept.deadlineSlot !== undefined) this.#deadlines.remove(kept, kept.deadlineSlot);
-    kept.deadlineSlot = undefined;
+  remove(lease: TrackedLease): void {
+    this.cancelRenewal(lease);
+    if (lease.deadlineSlot !== undefined) this.#deadlines.remove(lease, lease.deadlineSlot);
+    lease.deadlineSlot = undefined;
   }
 
   /** Reports leases whose safe deadline has passed, or will pass before the next check. */
-  takeOver(nowMs: number, over: (kept: Kept) => void): void {
-    this.#deadlines.takeDue(nowMs, (kept) => {
-      if (kept.over) return;
-      kept.deadlineSlot = undefined;
-      if (kept.leftMs(this.#clock) <= deadlineGrain(kept)) over(kept);
-      else this.watchDeadline(kept);
+  takeExpired(nowMs: number, onExpired: (lease: TrackedLease) => void): void {
+    this.#deadlines.takeDue(nowMs, (lease) => {
+      if (lease.removed) return;
+      lease.deadlineSlot = undefined;
+      if (lease.remainingMs(this.#clock) <= checkResolutionMs(lease)) onExpired(lease);
+      else this.scheduleDeadlineCheck(lease);
     });
   }
 
-  takeRenewals(nowMs: number, due: (kept: Kept) => void): void {
-    this.#renewals.takeDue(nowMs, (kept) => {
-      if (kept.over) return;
-      kept.renewalSlot = undefined;
-      due(kept);
+  takeRenewals(nowMs: number, onDue: (lease: TrackedLease) => void): void {
+    this.#renewals.takeDue(nowMs, (lease) => {
+      if (lease.removed) return;
+      lease.renewalSlot = undefined;
+      onDue(lease);
     });
   }
 }
 
-function deadlineGrain(kept: Kept): number {
-  return deadlineGrainMs(kept.known ? kept.ttlMs : kept.patienceMs);
+function checkResolutionMs(lease: TrackedLease): number {
+  return deadlineResolutionMs(lease.confirmed ? lease.ttlMs : lease.firstResponseTimeoutMs);
 }

@@ -2,14 +2,14 @@
  * Deletes queue keys that are no longer needed: those of cancelled waits, and of released locks and terms. A failed deletion is retried in
  * the background. If the request that creates a key got no response, the key may still appear, so its deletion is repeated for a while.
  */
-import { budgetOf } from '../budget.ts';
+import { createBudget } from '../budget.ts';
 import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings, Calls } from '../transport/calls.ts';
-import { pauseAfter } from '../watch/lanes.ts';
-import { leaveTxn } from './queue-wire.ts';
-import type { SessionUse } from './session.ts';
+import { retryBackoffMs } from '../watch/stream-pool.ts';
+import { leaveTxn } from './queue-txns.ts';
+import type { SessionHandle } from './session.ts';
 
 /** A key to delete. */
 export interface Removal {
@@ -17,15 +17,15 @@ export interface Removal {
   /** Create revision of the key; undefined if it may not exist. */
   readonly token: bigint | undefined;
   /** An unanswered request to create the key may still arrive. */
-  readonly unsettled: boolean;
-  /** Ended once the key is deleted, or left to expire. */
-  readonly use: SessionUse;
+  readonly createInDoubt: boolean;
+  /** Released once the key is deleted or left to expire. */
+  readonly handle: SessionHandle;
 }
 
 /** Delays between checks for a late key: 1 s, 2 s and so on, 17 minutes in all. */
 const recheckMs = 1_000;
 const rechecksMax = 10;
-/** The same for a key that nobody renews, half a minute in all. One that arrives later expires. */
+/** The same limit for a key whose lease is not renewed: half a minute in total. A key that arrives later expires. */
 const strayRechecksMax = 5;
 /** Retries after the session is lost. The cluster may restart the lease's TTL after an outage, and the key would block others that long. */
 const retriesWithoutSessionMax = 16;
@@ -54,11 +54,13 @@ export class Cleanup {
     this.#tracked.delete(key);
   }
 
-  /** Resolves when the key is gone; to false if it was deleted before. If the request fails, rejects and continues in the background. */
+  /**
+   * Resolves when the key is gone, to false if it had already been deleted. If the request fails, rejects and retries in the background.
+   */
   async remove(removal: Removal, settings: CallSettings = {}): Promise<boolean> {
     this.track(removal.key);
     try {
-      const remaining = budgetOf(this.#core, settings);
+      const remaining = createBudget(this.#core, settings);
       const found = await this.delete(removal, settings);
       await this.#finish(removal, remaining());
       return found;
@@ -80,11 +82,11 @@ export class Cleanup {
     this.untrack(key);
   }
 
-  /** One call that deletes the key. Resolves to false if it was deleted before. */
+  /** Deletes the key with one call. Resolves to false if it had already been deleted. */
   async delete({ key, token }: Pick<Removal, 'key' | 'token'>, settings: CallSettings): Promise<boolean> {
     let inDoubt = false;
-    const onAttempt = (isRepeated: boolean): void => {
-      inDoubt = isRepeated;
+    const onAttempt = (mayHaveApplied: boolean): void => {
+      inDoubt = mayHaveApplied;
     };
     const plan = { kind: 'repeatable', onAttempt } as const;
     const response = await this.#core.calls.call('txn', leaveTxn(key, token), plan, settings);
@@ -92,12 +94,16 @@ export class Cleanup {
     return inDoubt || (response.responses[0]?.responseDeleteRange?.deleted ?? 0n) > 0n;
   }
 
-  /** After a permanent error, the key is left to end with its session. */
+  /** After a permanent error, the key is left to expire with its session. */
   async #retry(removal: Removal, failure: unknown): Promise<void> {
     const { clock, closed } = this.#core;
-    for (let failures = 1, left = retriesWithoutSessionMax; isTransient(failure) && left > 0; failures++) {
-      if (!removal.use.session.held()) left--;
-      await sleep(clock, pauseAfter(this.#core, failures), closed);
+    for (
+      let failures = 1, retriesLeft = retriesWithoutSessionMax;
+      isTransient(failure) && retriesLeft > 0;
+      failures++
+    ) {
+      if (!removal.handle.session.held()) retriesLeft--;
+      await sleep(clock, retryBackoffMs(this.#core, failures), closed);
       try {
         await this.delete(removal, {});
         break;
@@ -110,11 +116,11 @@ export class Cleanup {
 
   async #finish(removal: Removal, settings: CallSettings): Promise<void> {
     this.untrack(removal.key);
-    if (removal.unsettled) void this.#recheck(removal);
-    await removal.use.giveBack(settings);
+    if (removal.createInDoubt) void this.#recheck(removal);
+    await removal.handle.release(settings);
   }
 
-  async #recheck({ key, use: { session } }: Removal): Promise<void> {
+  async #recheck({ key, handle: { session } }: Removal): Promise<void> {
     for (let check = 0; check < rechecksMax; check++) {
       await sleep(this.#core.clock, recheckMs * 2 ** check, session.signal);
       if (!session.held()) return;

@@ -1,86 +1,88 @@
-/** Elections: candidates queue as for a lock. The first in the queue leads, and its key's value is its proclamation. */
+/**
+ * Leader election. Candidates queue as they do for a lock. The first in the queue is the leader, and its key holds the proclaimed value.
+ */
 import { withAnySignal } from '../abort.ts';
 import { sleep } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { bytesOf, type Duration, type KeyLike, type ValueLike, type WireRange } from '../values.ts';
-import { type Leader, leaders, oldest } from './leaders.ts';
+import { type Duration, type KeyLike, toBytes, type ValueLike, type WireRange } from '../values.ts';
 import { exclusive } from './mode.ts';
-import { Candidate, type QueueParts } from './queue.ts';
-import { queueRange } from './queue-wire.ts';
+import { type Leader, observeLeaders, readLeader } from './observe.ts';
+import { Candidate, type QueueContext } from './queue.ts';
+import { queueRange } from './queue-txns.ts';
 import type { Session, Sessions } from './session.ts';
 import { Term } from './term.ts';
 import { Wait } from './wait.ts';
 
 export interface ElectionOptions {
-  /** Session for the terms. By default one of the client's own, replaced after each loss. */
+  /** The session for the terms. By default the client creates one, and replaces it after each loss. */
   readonly session?: Session | undefined;
-  /** TTL of the client's own session; 15 s by default. */
+  /** The TTL of the session that the client creates; 15 s by default. */
   readonly ttl?: Duration | undefined;
 }
 
 export interface CampaignOptions {
-  /** Ends the campaign, and its loop without an error. The `signal` of a term fires too. */
+  /** Stops the campaign; its loop ends without an error. The current term's `signal` aborts too. */
   readonly signal?: AbortSignal | undefined;
 }
 
-const pauseMsMin = 100;
-const pauseMsMax = 5_000;
+const backoffMsMin = 100;
+const backoffMsMax = 5_000;
 
-/** One election, by its name. Made by `client.election()`; sends nothing until it is used. */
+/** A named election. Created by `client.election()`; sends no request until it is used. */
 export class Election {
-  readonly #parts: QueueParts;
+  readonly #context: QueueContext;
   readonly #sessions: Sessions;
   readonly #queue: WireRange;
   readonly #options: ElectionOptions;
 
-  constructor(parts: QueueParts, sessions: Sessions, name: KeyLike, options: ElectionOptions) {
-    this.#parts = parts;
+  constructor(context: QueueContext, sessions: Sessions, name: KeyLike, options: ElectionOptions) {
+    this.#context = context;
     this.#sessions = sessions;
-    this.#queue = queueRange(name, parts.core.namespace);
+    this.#queue = queueRange(name, context.core.namespace);
     this.#options = options;
   }
 
   /**
-   * Campaigns for leadership. Each turn of the loop is one term; leaving the turn resigns. If the term is lost, its `signal` aborts, and
-   * the next turn begins when this candidate has won again. The loop ends without an error when `signal` fires. It throws if the given
-   * session is lost, the client is closed, or the cluster refuses for good.
+   * Campaigns for leadership. Each iteration is one term, and finishing it resigns. If the term is lost, its `signal` aborts, and
+   * the next one begins when this candidate has won again. The loop ends without an error when `signal` fires. It throws if the given
+   * session is lost, the client is closed, or the cluster returns a permanent error.
    * @example
    * for await (const term of client.election('scheduler').campaign('host-7', { signal: stop })) {
    *   await runScheduler({ signal: term.signal, fence: term.token });
    * }
    */
   campaign(value: ValueLike, { signal }: CampaignOptions = {}): Stoppable<Term> {
-    const bytes = bytesOf(value);
+    const bytes = toBytes(value);
     return stoppable(signal, (stop) => this.#terms(bytes, stop));
   }
 
   /**
-   * Follows the leader: yields the present one, then every change of leader or value, and undefined while there is none. Changes are
-   * skipped only if the reader is far behind or the cluster compacted meanwhile. Ends without an error when `signal` fires.
+   * Yields the current leader, then every change of leader or value, and undefined while there is no leader. Changes are skipped only if
+   * the consumer is far behind or the history was compacted. Ends without an error when `signal` aborts.
    */
   observe({ signal }: CampaignOptions = {}): Stoppable<Leader | undefined> {
-    return stoppable(signal, (stop) => leaders(this.#parts, this.#queue, stop));
+    return stoppable(signal, (stop) => observeLeaders(this.#context, this.#queue, stop));
   }
 
-  /** The present leader; undefined if there is none. */
+  /** Returns the current leader, or undefined if there is none. */
   leader(settings: CallSettings = {}): Promise<Leader | undefined> {
-    return oldest(this.#parts.core, this.#queue, settings);
+    return readLeader(this.#context.core, this.#queue, settings);
   }
 
   async *#terms(value: Uint8Array, stop: AbortSignal): AsyncGenerator<Term, void, undefined> {
-    const { clock, closed } = this.#parts.core;
+    const { clock, closed } = this.#context.core;
     for (let failures = 0; !stop.aborted; ) {
       let term: Term;
       try {
-        term = await this.#term(value, stop);
+        term = await this.#acquireTerm(value, stop);
         failures = 0;
       } catch (error) {
         if (stop.aborted) return;
-        if (!this.#mayPass(error)) throw error;
-        const pauseMs = Math.min(pauseMsMax, pauseMsMin * 2 ** failures++) * (0.5 + clock.random());
-        await withAnySignal([stop, closed], (signal) => sleep(clock, pauseMs, signal));
+        if (!this.#shouldRetry(error)) throw error;
+        const backoffMs = Math.min(backoffMsMax, backoffMsMin * 2 ** failures++) * (0.5 + clock.random());
+        await withAnySignal([stop, closed], (signal) => sleep(clock, backoffMs, signal));
         continue;
       }
       try {
@@ -91,18 +93,18 @@ export class Election {
     }
   }
 
-  #term(value: Uint8Array, stop: AbortSignal): Promise<Term> {
-    const parts = this.#parts;
+  #acquireTerm(value: Uint8Array, stop: AbortSignal): Promise<Term> {
+    const context = this.#context;
     const options = { signal: stop, timeoutMs: Number.POSITIVE_INFINITY, subject: 'the election' };
-    return Wait.run(parts.core, options, async (wait) => {
-      const use = await this.#sessions.use(this.#options.session, this.#options.ttl, wait.signal);
-      const candidate = new Candidate(parts, { queue: this.#queue, mode: exclusive, use, value }, wait);
-      return new Term(parts, await candidate.acquire(), stop);
+    return Wait.run(context.core, options, async (wait) => {
+      const handle = await this.#sessions.acquire(this.#options.session, this.#options.ttl, wait.signal);
+      const candidate = new Candidate(context, { queue: this.#queue, mode: exclusive, handle, value }, wait);
+      return new Term(context, await candidate.acquire(), stop);
     });
   }
 
   /** Whether to campaign again after this error. */
-  #mayPass(error: unknown): boolean {
+  #shouldRetry(error: unknown): boolean {
     if (!(error instanceof LeaseError)) return false;
     const { session } = this.#options;
     return error.retryable || (error.code === 'lease_lost' && (session === undefined || session.held()));

@@ -1,21 +1,21 @@
 /**
- * A lock or term that is held. It is held until it is released, its session's lease ends, or its key is deleted. Every query checks the
- * clocks instead of trusting a timer, so the first one after a pause of the process is right.
+ * An acquired lock or term. It is held until it is released, its session's lease is lost, or its key is deleted. Every query checks the
+ * clocks instead of relying on a timer, so the result is correct immediately after a process pause.
  */
 import { onAbort } from '../abort.ts';
-import { elapsedMs, instantOf } from '../clock.ts';
+import { elapsedMs, readClocks } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { withoutNamespace } from '../values.ts';
 import { Watch } from '../watch/watch.ts';
-import type { Place, QueueParts } from './queue.ts';
-import { heldCompares } from './queue-wire.ts';
+import type { AcquiredKey, QueueContext } from './queue.ts';
+import { heldCompares } from './queue-txns.ts';
 import { lostError } from './wait.ts';
 
-/** A lock that is held; terms of elections extend it. */
+/** An acquired lock. An election's `Term` extends it. */
 export class Held implements AsyncDisposable {
-  /** Its key, without the client's namespace. */
+  /** The lock's key, without the client's namespace. */
   readonly key: Uint8Array;
   /**
    * Fencing token: unique, and increasing in queue order. That of an exclusive lock is greater than that of every earlier holder: send it
@@ -23,23 +23,23 @@ export class Held implements AsyncDisposable {
    */
   readonly token: bigint;
   /** @internal */
-  protected readonly parts: QueueParts;
+  protected readonly parts: QueueContext;
   /** @internal */
-  protected readonly place: Place;
+  protected readonly place: AcquiredKey;
   readonly #lost = new AbortController();
-  readonly #undo: (() => void)[] = [];
+  readonly #unsubscribes: (() => void)[] = [];
   #released: Promise<void> | undefined;
   /** The last request to delete the key failed. */
   #releaseFailed = false;
 
   /** Internal: created for an admitted key. */
-  constructor(parts: QueueParts, place: Place) {
+  constructor(parts: QueueContext, place: AcquiredKey) {
     this.parts = parts;
     this.place = place;
     this.key = withoutNamespace(place.key, parts.core.namespace);
     this.token = place.token;
-    const { session } = place.use;
-    this.#undo.push(onAbort(session.signal, () => this.end(lostError(session.signal))));
+    const { session } = place.handle;
+    this.#unsubscribes.push(onAbort(session.signal, () => this.end(lostError(session.signal))));
     void this.#watchKey();
   }
 
@@ -56,14 +56,14 @@ export class Held implements AsyncDisposable {
     return this.place.revision;
   }
 
-  /** Whether it is still held. Checks the clocks and sends nothing. */
+  /** Whether the lock is still held. Checks the clocks and sends no request. */
   held(): boolean {
-    return !this.lost().aborted && this.place.use.session.held();
+    return !this.lost().aborted && this.place.handle.session.held();
   }
 
   /**
-   * A condition for `client.txn().if(held.guard)`: the txn takes effect only while the cluster sees this as held. Throws `lease_lost` or
-   * `not_held` if it is certainly lost, both when read and when put into a txn.
+   * A condition for `client.txn().if(held.guard)`: the transaction succeeds only while the cluster considers the lock held. If the lock is
+   * known to be lost, both reading the guard and passing it to `if` throw `lease_lost` or `not_held`.
    */
   get guard(): Guard {
     const { place } = this;
@@ -72,23 +72,23 @@ export class Held implements AsyncDisposable {
     return {
       get compare(): Guard['compare'] {
         check();
-        return heldCompares(place.key, place.token, place.use.session.id);
+        return heldCompares(place.key, place.token, place.handle.session.id);
       },
     };
   }
 
   /**
-   * Releases it by deleting its key; a newer holder's key is never touched. Rejects with `lease_lost` or `not_held` if it was lost before.
-   * If the request fails, rejects with its error and retries in the background; calling it again then sends a new request. Otherwise
-   * further calls return the first one's result.
+   * Releases the lock by deleting its key; a newer holder's key is never affected. Rejects with `lease_lost` or `not_held` if the lock was
+   * already lost. If the request fails, rejects with its error and retries in the background; calling `release` again then sends a new
+   * request. Otherwise further calls return the first result.
    */
   release(settings: CallSettings = {}): Promise<void> {
-    if (this.#releaseFailed) this.#released = this.#releaseAgain(settings);
+    if (this.#releaseFailed) this.#released = this.#retryRelease(settings);
     this.#released ??= this.#release(settings);
     return this.#released;
   }
 
-  /** Like `release`, but never rejects, so that it hides no error of the block it ends. */
+  /** Like `release`, but never rejects, so that it cannot mask an error from the enclosing block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await (this.#released ?? this.release()).catch(() => {});
   }
@@ -110,46 +110,46 @@ export class Held implements AsyncDisposable {
     return result;
   }
 
-  /** Throws if it is no longer held. */
+  /** Throws if the lock is no longer held. */
   protected check(): void {
     if (!this.held()) throw lostError(this.lost());
   }
 
-  /** Fires when it is no longer held. */
+  /** Returns the signal that aborts when the lock is no longer held. */
   protected lost(): AbortSignal {
-    // Reading this signal may fire it, which ends ours too; the next line does so if our listener has not run yet.
-    const { signal } = this.place.use.session;
+    // Reading the session's signal may abort it, which aborts ours. The next line covers the case where our listener has not run yet.
+    const { signal } = this.place.handle.session;
     if (signal.aborted && !this.#lost.signal.aborted) this.end(lostError(signal));
     return this.#lost.signal;
   }
 
-  /** Marks it as no longer held. */
+  /** Marks the lock as no longer held. */
   protected end(reason: LeaseError): void {
-    for (const undo of this.#undo.splice(0)) undo();
+    for (const unsubscribe of this.#unsubscribes.splice(0)) unsubscribe();
     this.#lost.abort(reason);
   }
 
   async #release(settings: CallSettings): Promise<void> {
     const lost = this.held() ? undefined : lostError(this.lost());
     const { core, cleanup } = this.parts;
-    const began = instantOf(core.clock);
-    const { remaining } = this.place.use.session.lease;
-    this.end(new LeaseError('not_held', 'it was released'));
+    const start = readClocks(core.clock);
+    const { remaining } = this.place.handle.session.lease;
+    this.end(new LeaseError('not_held', 'the lock was released'));
     if (lost !== undefined) {
       cleanup.remove(this.place).catch(() => {});
       throw lost;
     }
-    const found = await cleanup.remove(this.place, settings).catch((error) => this.#failed(error));
+    const found = await cleanup.remove(this.place, settings).catch((error) => this.#failRelease(error));
     // The key may expire during a slow release. That does not mean that it was lost before the release.
-    if (!found && elapsedMs(core.clock, began) < remaining) throw gone();
+    if (!found && elapsedMs(core.clock, start) < remaining) throw keyDeletedError();
   }
 
-  async #releaseAgain(settings: CallSettings): Promise<void> {
+  async #retryRelease(settings: CallSettings): Promise<void> {
     this.#releaseFailed = false;
-    await this.parts.cleanup.delete(this.place, settings).catch((error) => this.#failed(error));
+    await this.parts.cleanup.delete(this.place, settings).catch((error) => this.#failRelease(error));
   }
 
-  #failed(error: unknown): never {
+  #failRelease(error: unknown): never {
     this.#releaseFailed = true;
     throw error;
   }
@@ -159,16 +159,16 @@ export class Held implements AsyncDisposable {
     const options = { from: this.place.revision + 1n, only: 'delete', signal: this.#lost.signal } as const;
     try {
       for await (const event of new Watch(this.parts.lanes, this.key, options)) {
-        const stays =
+        const stillExists =
           event.type === 'resync' && event.items.some(({ createRevision }) => createRevision === this.token);
-        if (!stays && event.type !== 'progress') this.end(gone());
+        if (!stillExists && event.type !== 'progress') this.end(keyDeletedError());
       }
     } catch {
-      // The key may not be watched, or the client is closed. The lease still protects the holder.
+      // The watch is not permitted, or the client is closed. The lease still protects the holder.
     }
   }
 }
 
-function gone(): LeaseError {
-  return new LeaseError('not_held', 'its key was deleted by somebody else');
+function keyDeletedError(): LeaseError {
+  return new LeaseError('not_held', 'the lock key was deleted by another client');
 }

@@ -1,29 +1,29 @@
-/** Sessions, locks and elections of one client, and the cleaning of queues that they share. */
-import type { LeaseParts } from '../lease/lease.ts';
+/** Wires together a client's sessions, locks and elections, and the key cleanup that they share. */
+import type { LeaseContext } from '../lease/lease.ts';
 import type { KeyLike } from '../values.ts';
-import type { Lanes } from '../watch/lanes.ts';
+import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { Cleanup } from './cleanup.ts';
 import { Election, type ElectionOptions } from './election.ts';
+import { TryLockFastPath } from './fast-path.ts';
 import { Locks } from './locks.ts';
-import type { QueueParts } from './queue.ts';
-import { type KeepLease, type Session, type SessionOptions, Sessions } from './session.ts';
-import { Shortcut } from './shortcut.ts';
+import type { QueueContext } from './queue.ts';
+import { type LeaseFactory, type Session, type SessionOptions, Sessions } from './session.ts';
 
 export class Locking {
   readonly locks: Locks;
-  readonly #parts: QueueParts;
+  readonly #context: QueueContext;
   readonly #sessions: Sessions;
 
-  constructor(leaseParts: LeaseParts, lanes: Lanes, keep: KeepLease) {
-    const { core } = leaseParts;
-    this.#parts = { core, lanes, cleanup: new Cleanup(core) };
-    this.#sessions = new Sessions(keep);
-    this.locks = new Locks(this.#parts, this.#sessions, new Shortcut(leaseParts, this.#parts.cleanup));
+  constructor(leaseContext: LeaseContext, lanes: WatchStreamPool, createLease: LeaseFactory) {
+    const { core } = leaseContext;
+    this.#context = { core, lanes, cleanup: new Cleanup(core) };
+    this.#sessions = new Sessions(createLease);
+    this.locks = new Locks(this.#context, this.#sessions, new TryLockFastPath(leaseContext, this.#context.cleanup));
   }
 
   /** The keys of waiters, and of locks whose release is pending. */
   get unheldKeys(): readonly Uint8Array[] {
-    return this.#parts.cleanup.tracked;
+    return this.#context.cleanup.tracked;
   }
 
   session(options: SessionOptions = {}): Promise<Session> {
@@ -31,6 +31,6 @@ export class Locking {
   }
 
   election(name: KeyLike, options: ElectionOptions = {}): Election {
-    return new Election(this.#parts, this.#sessions, name, options);
+    return new Election(this.#context, this.#sessions, name, options);
   }
 }

@@ -1,19 +1,19 @@
-/** Locks of all modes: waiting for one, trying one, and running a callback under one. */
+/** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
 import { LeaseError, withFlags } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { bytesOf, type Duration, durationMs, type KeyLike, textOf, type WireRange } from '../values.ts';
+import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
+import type { TryLockFastPath } from './fast-path.ts';
 import { Held } from './held.ts';
-import { exclusive, limited, type Mode, shared } from './mode.ts';
-import { Candidate, type Place, type QueueParts } from './queue.ts';
-import { queueRange } from './queue-wire.ts';
-import { type Session, type Sessions, sessionTtl } from './session.ts';
-import type { Shortcut } from './shortcut.ts';
+import { exclusive, type Mode, semaphoreMode, shared } from './mode.ts';
+import { type AcquiredKey, Candidate, type QueueContext } from './queue.ts';
+import { queueRange } from './queue-txns.ts';
+import { defaultSessionTtl, type Session, type Sessions } from './session.ts';
 import { Wait } from './wait.ts';
 
 export interface LockOptions extends CallSettings {
-  /** Session of the lock. By default one of the client's own, which ends with its last lock. */
+  /** The session for the lock. By default the client creates one, and closes it when its last lock is released. */
   readonly session?: Session | undefined;
-  /** TTL of the client's own session; 15 s by default. */
+  /** The TTL of the session that the client creates; 15 s by default. */
   readonly ttl?: Duration | undefined;
   /** Cancels the wait. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined;
@@ -44,59 +44,61 @@ interface LockRequest {
 const empty = new Uint8Array();
 
 export class Locks {
-  readonly #parts: QueueParts;
+  readonly #context: QueueContext;
   readonly #sessions: Sessions;
-  readonly #shortcut: Shortcut;
+  readonly #fastPath: TryLockFastPath;
 
-  constructor(parts: QueueParts, sessions: Sessions, shortcut: Shortcut) {
-    this.#parts = parts;
+  constructor(context: QueueContext, sessions: Sessions, fastPath: TryLockFastPath) {
+    this.#context = context;
     this.#sessions = sessions;
-    this.#shortcut = shortcut;
+    this.#fastPath = fastPath;
   }
 
   /** `args` are the caller's options and callback, both optional. Resolves to the callback's result, or else to the `Held`. */
   async acquire(kind: Kind, name: KeyLike, args: readonly unknown[]): Promise<unknown> {
-    const request = requestOf(kind, name, args, this.#parts.core.namespace);
-    const place = await (request.timeoutMs === 0 ? this.#try(request) : this.#waitFor(request));
-    if (place !== undefined) return await this.#hold(place, request);
+    const request = parseLockRequest(kind, name, args, this.#context.core.namespace);
+    const acquired = await (request.timeoutMs === 0 ? this.#try(request) : this.#waitFor(request));
+    if (acquired !== undefined) return await this.#hold(acquired, request);
     throw new LeaseError('timeout', `${request.subject} is not free, and the timeout is 0`, { retryable: true });
   }
 
   /** Like `acquire`, but resolves to undefined if the lock is not free. */
   async tryAcquire(kind: Kind, name: KeyLike, args: readonly unknown[]): Promise<unknown> {
-    const request = requestOf(kind, name, args, this.#parts.core.namespace);
-    const place = await this.#try(request);
-    return place === undefined ? undefined : await this.#hold(place, request);
+    const request = parseLockRequest(kind, name, args, this.#context.core.namespace);
+    const acquired = await this.#try(request);
+    return acquired === undefined ? undefined : await this.#hold(acquired, request);
   }
 
-  #hold(place: Place, { callback }: LockRequest): Held | Promise<unknown> {
-    const held = new Held(this.#parts, place);
+  #hold(acquired: AcquiredKey, { callback }: LockRequest): Held | Promise<unknown> {
+    const held = new Held(this.#context, acquired);
     return callback === undefined ? held : held.run(callback);
   }
 
-  #waitFor(request: LockRequest): Promise<Place> {
+  #waitFor(request: LockRequest): Promise<AcquiredKey> {
     const { timeoutMs = Number.POSITIVE_INFINITY } = request;
-    return this.#within(timeoutMs, request, async (wait) => (await this.#candidate(request, wait)).acquire());
+    return this.#withTimeout(timeoutMs, request, async (wait) =>
+      (await this.#createCandidate(request, wait)).acquire(),
+    );
   }
 
-  #try(request: LockRequest): Promise<Place | undefined> {
+  #try(request: LockRequest): Promise<AcquiredKey | undefined> {
     const { queue, mode, timeoutMs } = request;
-    const { session, ttl = sessionTtl } = request.options;
-    return this.#within(timeoutMs === 0 ? undefined : timeoutMs, request, async (wait) => {
-      if (mode === exclusive && session === undefined && !this.#sessions.hasOwn(ttl)) {
-        const tried = await this.#shortcut.try(queue, ttl, wait);
-        if (tried !== 'undecided') return tried === 'taken' ? undefined : tried;
+    const { session, ttl = defaultSessionTtl } = request.options;
+    return this.#withTimeout(timeoutMs === 0 ? undefined : timeoutMs, request, async (wait) => {
+      if (mode === exclusive && session === undefined && !this.#sessions.hasImplicit(ttl)) {
+        const result = await this.#fastPath.try(queue, ttl, wait);
+        if (result !== 'undecided') return result === 'taken' ? undefined : result;
       }
-      return await (await this.#candidate(request, wait)).tryAcquire();
+      return await (await this.#createCandidate(request, wait)).tryAcquire();
     });
   }
 
-  async #candidate({ queue, mode, options }: LockRequest, wait: Wait): Promise<Candidate> {
-    const use = await this.#sessions.use(options.session, options.ttl, wait.signal);
-    return new Candidate(this.#parts, { queue, mode, use, value: empty }, wait);
+  async #createCandidate({ queue, mode, options }: LockRequest, wait: Wait): Promise<Candidate> {
+    const handle = await this.#sessions.acquire(options.session, options.ttl, wait.signal);
+    return new Candidate(this.#context, { queue, mode, handle, value: empty }, wait);
   }
 
-  async #within<T>(
+  async #withTimeout<T>(
     timeoutMs: number | undefined,
     request: LockRequest,
     attempt: (wait: Wait) => Promise<T>,
@@ -104,7 +106,7 @@ export class Locks {
     const { signal, session } = request.options;
     const options = { signal, timeoutMs, subject: request.subject };
     try {
-      return await Wait.run(this.#parts.core, options, (wait) => wait.retry(() => attempt(wait)));
+      return await Wait.run(this.#context.core, options, (wait) => wait.retry(() => attempt(wait)));
     } catch (error) {
       if (!(error instanceof LeaseError)) throw error;
       // The callback has not run and the key is being deleted. The next call gets a new session unless the caller supplies it.
@@ -115,25 +117,25 @@ export class Locks {
 }
 
 /** Validates the arguments of a lock method. Throws `invalid_argument`. */
-function requestOf(kind: Kind, name: KeyLike, args: readonly unknown[], namespace: Uint8Array): LockRequest {
-  const [given, callback] = typeof args[0] === 'function' ? [undefined, args[0]] : args;
-  const options: Partial<SemaphoreOptions> = given ?? {};
+function parseLockRequest(kind: Kind, name: KeyLike, args: readonly unknown[], namespace: Uint8Array): LockRequest {
+  const [argument, callback] = typeof args[0] === 'function' ? [undefined, args[0]] : args;
+  const options: Partial<SemaphoreOptions> = argument ?? {};
   const { limit, timeout } = options;
   return {
     queue: queueRange(name, namespace),
-    mode: kind === 'semaphore' ? limited(limit) : kind === 'lock' ? exclusive : shared,
-    subject: `${kind} ${JSON.stringify(textOf(bytesOf(name)))}`,
+    mode: kind === 'semaphore' ? semaphoreMode(limit) : kind === 'lock' ? exclusive : shared,
+    subject: `${kind} ${JSON.stringify(decodeUtf8(toBytes(name)))}`,
     options,
     timeoutMs: timeout === undefined || timeout === Number.POSITIVE_INFINITY ? timeout : durationMs(timeout, 'timeout'),
-    callback: callbackOf(callback),
+    callback: parseCallback(callback),
   };
 }
 
-function callbackOf(given: unknown): LockCallback<unknown> | undefined {
-  if (given instanceof Promise)
+function parseCallback(argument: unknown): LockCallback<unknown> | undefined {
+  if (argument instanceof Promise)
     throw new LeaseError(
       'invalid_argument',
       'the callback is a promise, which already runs without the lock; pass a function',
     );
-  return typeof given === 'function' ? (given as LockCallback<unknown>) : undefined;
+  return typeof argument === 'function' ? (argument as LockCallback<unknown>) : undefined;
 }

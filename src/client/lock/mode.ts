@@ -1,6 +1,6 @@
 /**
  * Lock modes, and the rule that admits a key: all older keys have its mode, and there are fewer of them than the mode's capacity. The set
- * of older keys can only shrink, so an admitted key stays admitted. Keeps F8 and F9.
+ * of older keys can only shrink, so an admitted key stays admitted. Invariants: F8, F9.
  */
 import { LeaseError } from '../errors.ts';
 
@@ -17,7 +17,7 @@ export const shared: Mode = { tag: 'shared:', capacity: Number.POSITIVE_INFINITY
 export const semaphoreTag = 'limit:';
 
 /** The mode of a semaphore. Throws `invalid_argument`. */
-export function limited(limit: unknown): Mode {
+export function semaphoreMode(limit: unknown): Mode {
   if (typeof limit === 'number' && Number.isSafeInteger(limit) && limit >= 1)
     return { tag: `${semaphoreTag}${limit}:`, capacity: limit };
   const given = typeof limit === 'string' ? JSON.stringify(limit) : String(limit);
@@ -36,7 +36,7 @@ export function lookahead({ capacity }: Mode): number {
 }
 
 /** The keys ahead of a waiter. */
-export interface Ahead {
+export interface Predecessors {
   /** The nearest older keys of its mode, up to `lookahead`. */
   readonly sameMode: readonly Uint8Array[];
   /** The nearest older key of any other mode. */
@@ -50,7 +50,7 @@ export interface Blockers {
 }
 
 /** Undefined if the waiter is admitted. Its own mode comes first, so that a writer's release does not wake a whole semaphore queue. */
-export function blockersOf({ capacity }: Mode, { sameMode, otherMode }: Ahead): Blockers | undefined {
+export function findBlockers({ capacity }: Mode, { sameMode, otherMode }: Predecessors): Blockers | undefined {
   if (sameMode.length >= capacity) return { keys: sameMode, count: sameMode.length - capacity + 1 };
   if (otherMode !== undefined) return { keys: [otherMode], count: 1 };
   return undefined;

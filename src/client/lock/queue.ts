@@ -1,193 +1,198 @@
 /**
  * The queue of a lock or an election. A candidate watches only the keys just ahead of it, so a release does not wake all waiters. It is
- * admitted when one linearizable read shows its own key and no blocker. A wait that ends early deletes its key. Keeps V9.
+ * admitted when one linearizable read shows its own key and no blocker. A wait that ends early deletes its key. Invariant: V9.
  */
 import { unlessAborted, withAnySignal } from '../abort.ts';
 import type { Core } from '../core.ts';
 import { LeaseError, withFlags } from '../errors.ts';
 import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
-import type { Lanes } from '../watch/lanes.ts';
+import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';
 import type { Cleanup } from './cleanup.ts';
-import { type Blockers, blockersOf, type Mode } from './mode.ts';
+import { type Blockers, findBlockers, type Mode } from './mode.ts';
 import {
   candidateKey,
   type Entry,
-  entered,
   enterTxn,
   type Position,
-  positionOf,
+  parseEntry,
+  parsePosition,
   positionTxn,
   type QueueKey,
   type Revisions,
-} from './queue-wire.ts';
-import type { SessionUse } from './session.ts';
+} from './queue-txns.ts';
+import type { SessionHandle } from './session.ts';
 import { lostError, type Wait } from './wait.ts';
 
 /** Shared by all locks and elections of a client. */
-export interface QueueParts {
+export interface QueueContext {
   readonly core: Core;
   /** The client's watch streams. */
-  readonly lanes: Lanes;
+  readonly lanes: WatchStreamPool;
   readonly cleanup: Cleanup;
 }
 
-/** An admitted key. Its holder must delete it in the end. */
-export interface Place extends Revisions {
+/** An admitted key, which its holder must eventually delete. */
+export interface AcquiredKey extends Revisions {
   /** Full key. */
   readonly key: Uint8Array;
   /** See `Removal`. */
-  readonly unsettled: boolean;
-  readonly use: SessionUse;
+  readonly createInDoubt: boolean;
+  readonly handle: SessionHandle;
 }
 
-export interface Candidacy {
+export interface CandidateOptions {
   readonly queue: WireRange;
   readonly mode: Mode;
   readonly value: Uint8Array;
-  /** Passed on to the place, or ended if the candidate is not admitted. */
-  readonly use: SessionUse;
+  /** Passed on to the `AcquiredKey`, or released if the candidate is not admitted. */
+  readonly handle: SessionHandle;
 }
 
 /** Above this many keys, a waiter opens one watch on the whole queue instead of one per key. */
 const keyWatchesMax = 16;
 
-/** One key's passage through a queue. Used once. */
+/** A single attempt to acquire a lock or term through its queue. */
 export class Candidate {
-  readonly #parts: QueueParts;
+  readonly #context: QueueContext;
   readonly #wait: Wait;
-  readonly #use: SessionUse;
+  readonly #handle: SessionHandle;
   readonly #value: Uint8Array;
-  readonly #at: QueueKey;
+  readonly #queueKey: QueueKey;
   /** Requests to create the key that got no response, and may still be applied. */
   #unanswered = 0;
   #queued = false;
 
-  constructor(parts: QueueParts, { queue, mode, value, use }: Candidacy, wait: Wait) {
-    this.#parts = parts;
+  constructor(context: QueueContext, { queue, mode, value, handle }: CandidateOptions, wait: Wait) {
+    this.#context = context;
     this.#wait = wait;
-    this.#use = use;
+    this.#handle = handle;
     this.#value = value;
-    this.#at = { queue, mode, key: candidateKey(queue, mode, use.session.id, use.session.nextSerial()) };
+    this.#queueKey = { queue, mode, key: candidateKey(queue, mode, handle.session.id, handle.session.nextSerial()) };
   }
 
   /** Enters the queue and waits until it is admitted. */
-  async acquire(): Promise<Place> {
+  async acquire(): Promise<AcquiredKey> {
     const admitted = await this.#underSession(async (signal) => {
       const entry = await this.#enter(false, signal);
       if (entry === undefined) throw new LeaseError('internal', 'the queue was not entered');
       return entry.admitted ? entry : await this.#untilAdmitted(entry.token, signal);
     });
-    return this.#take(admitted);
+    return this.#complete(admitted);
   }
 
   /** Like `acquire`, but resolves to undefined instead of waiting for other keys. */
-  async tryAcquire(): Promise<Place | undefined> {
+  async tryAcquire(): Promise<AcquiredKey | undefined> {
     const admitted = await this.#underSession(async (signal) => {
       const entry = await this.#enter(true, signal);
       if (entry === undefined || entry.admitted) return entry;
-      const position = await this.#position(entry.token, signal);
-      return blockersOf(this.#at.mode, position) === undefined ? position : undefined;
+      const position = await this.#readPosition(entry.token, signal);
+      return findBlockers(this.#queueKey.mode, position) === undefined ? position : undefined;
     });
-    if (admitted !== undefined) return this.#take(admitted);
+    if (admitted !== undefined) return this.#complete(admitted);
     // Awaited, so that the caller's next attempt does not queue behind this one.
     await unlessAborted(this.#leave(), this.#wait.signal);
     return undefined;
   }
 
-  /** Runs `step` until the wait or the session ends. Leaves the queue if it fails. */
-  async #underSession<T>(step: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  /** Runs `action` until the wait or the session ends. Leaves the queue if it fails. */
+  async #underSession<T>(action: (signal: AbortSignal) => Promise<T>): Promise<T> {
     try {
-      return await withAnySignal([this.#wait.signal, this.#use.session.signal], step);
+      return await withAnySignal([this.#wait.signal, this.#handle.session.signal], action);
     } catch (error) {
-      const reported = this.#errorOf(error);
+      const reported = this.#translateError(error);
       // Not awaited: a cancelled caller returns at once, even if no member responds.
       void this.#leave();
       throw reported;
     }
   }
 
-  #errorOf(error: unknown): unknown {
+  #translateError(error: unknown): unknown {
     if (!(error instanceof LeaseError)) return error;
-    const use = this.#use;
+    const handle = this.#handle;
     if (error.code === 'lease_not_found') {
-      use.discard();
-      return new LeaseError('lease_lost', 'the cluster does not know the lease', { cause: error });
+      handle.discard();
+      return new LeaseError('lease_lost', 'the lease was not found', { cause: error });
     }
-    // The client replaces a session of its own that an outage has ended.
-    const { lost } = use.session.lease;
-    const replaceable = use.implicit && (lost === 'unreachable' || lost === 'expired');
+    // The client replaces an implicit session that was lost in an outage.
+    const { lost } = handle.session.lease;
+    const replaceable = handle.implicit && (lost === 'unreachable' || lost === 'expired');
     return replaceable ? withFlags(error, { retryable: true }) : error;
   }
 
-  #take({ token, modRevision, revision }: Revisions): Place {
-    const use = this.#use;
-    const { key } = this.#at;
-    const ended = [this.#wait.signal, use.session.signal].find(({ aborted }) => aborted);
+  #complete({ token, modRevision, revision }: Revisions): AcquiredKey {
+    const handle = this.#handle;
+    const { key } = this.#queueKey;
+    const ended = [this.#wait.signal, handle.session.signal].find(({ aborted }) => aborted);
     if (ended !== undefined) {
       void this.#leave();
       throw lostError(ended);
     }
-    this.#parts.cleanup.untrack(key);
-    return { key, token, modRevision, revision, unsettled: this.#unanswered > 0, use };
+    this.#context.cleanup.untrack(key);
+    return { key, token, modRevision, revision, createInDoubt: this.#unanswered > 0, handle };
   }
 
   /** Never rejects. */
   async #leave(): Promise<void> {
-    const { cleanup } = this.#parts;
-    const removal = { key: this.#at.key, token: undefined, unsettled: this.#unanswered > 0, use: this.#use };
-    if (this.#queued || removal.unsettled) await cleanup.remove(removal).catch(() => {});
+    const { cleanup } = this.#context;
+    const removal = {
+      key: this.#queueKey.key,
+      token: undefined,
+      createInDoubt: this.#unanswered > 0,
+      handle: this.#handle,
+    };
+    if (this.#queued || removal.createInDoubt) await cleanup.remove(removal).catch(() => {});
     else {
       cleanup.untrack(removal.key);
-      await this.#use.giveBack();
+      await this.#handle.release();
     }
   }
 
   async #enter(onlyIfFree: boolean, signal: AbortSignal): Promise<Entry | undefined> {
-    const { core, cleanup } = this.#parts;
+    const { core, cleanup } = this.#context;
     const onAttempt = (): void => {
       this.#unanswered++;
-      cleanup.track(this.#at.key);
+      cleanup.track(this.#queueKey.key);
     };
-    const request = enterTxn(this.#at, this.#use.session.id, this.#value, onlyIfFree);
+    const request = enterTxn(this.#queueKey, this.#handle.session.id, this.#value, onlyIfFree);
     const response = await this.#wait.retry(
       () => core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, { signal }),
       signal,
     );
     this.#unanswered--;
-    const entry = entered(this.#at, response);
+    const entry = parseEntry(this.#queueKey, response);
     this.#queued = entry !== undefined;
     return entry;
   }
 
   async #untilAdmitted(token: bigint, signal: AbortSignal): Promise<Revisions> {
     for (;;) {
-      const position = await this.#position(token, signal);
-      const blockers = blockersOf(this.#at.mode, position);
+      const position = await this.#readPosition(token, signal);
+      const blockers = findBlockers(this.#queueKey.mode, position);
       if (blockers === undefined) return position;
-      this.#wait.obstacle = 'earlier requests were still in its queue';
+      this.#wait.blockedBy = 'earlier requests were still in its queue';
       await this.#untilDeleted(blockers, position.revision, signal);
     }
   }
 
-  async #position(token: bigint, signal: AbortSignal): Promise<Position> {
-    const { calls } = this.#parts.core;
-    const request = positionTxn(this.#at, token);
+  async #readPosition(token: bigint, signal: AbortSignal): Promise<Position> {
+    const { calls } = this.#context.core;
+    const request = positionTxn(this.#queueKey, token);
     const response = await this.#wait.retry(() => calls.call('txn', request, { kind: 'read' }, { signal }), signal);
-    const position = positionOf(this.#at, response, token);
+    const position = parsePosition(this.#queueKey, response, token);
     if (position !== undefined) return position;
     throw new LeaseError('lease_lost', "the waiter's key was deleted, or its lease was revoked");
   }
 
   /** Resolves when enough blockers or the candidate's own key may have been deleted after `revision`, or when `signal` aborts. */
   async #untilDeleted({ keys, count }: Blockers, revision: bigint, signal: AbortSignal): Promise<void> {
-    const { core, lanes } = this.#parts;
+    const { core, lanes } = this.#context;
     const local = (key: Uint8Array): Uint8Array => withoutNamespace(key, core.namespace);
-    const own = local(this.#at.key);
+    const own = local(this.#queueKey.key);
     const ownId = keyId(own);
     const blockers = new Set(keys.map(local).map(keyId));
     const ranges: readonly KeyRange[] =
-      keys.length < keyWatchesMax ? [own, ...keys.map(local)] : [{ prefix: local(this.#at.queue.key) }];
+      keys.length < keyWatchesMax ? [own, ...keys.map(local)] : [{ prefix: local(this.#queueKey.queue.key) }];
     const watches = ranges.map((range) => new Watch(lanes, range, { from: revision + 1n, only: 'delete', signal }));
     const follow = async (watch: Watch): Promise<void> => {
       for await (const event of watch) {

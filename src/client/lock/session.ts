@@ -1,6 +1,6 @@
 /**
- * A session: one lease that the locks, elections and registrations of a process share, so that the cluster renews one lease and not many.
- * `Sessions` owns those that the client makes itself.
+ * A session is one lease shared by the locks, elections and registrations of a process, so that only one lease needs renewing. `Sessions`
+ * manages the implicit sessions that the client creates when the caller supplies none.
  */
 import { unlessAborted } from '../abort.ts';
 import { LeaseError } from '../errors.ts';
@@ -10,16 +10,16 @@ import { type Duration, durationMs } from '../values.ts';
 import { lostError } from './wait.ts';
 
 /** Grants a lease and keeps it alive. */
-export type KeepLease = (ttl: Duration, settings: CallSettings) => Promise<Lease>;
+export type LeaseFactory = (ttl: Duration, settings: CallSettings) => Promise<Lease>;
 
 export interface SessionOptions extends CallSettings {
   /** How long the cluster waits for a process that stopped renewing, before others may take its locks and terms; 15 s by default. */
   readonly ttl?: Duration | undefined;
-  /** Grants the TTL to the millisecond, from 100 ms on. etcd cannot. */
+  /** Grants the TTL with millisecond precision, at least 100 ms. Not supported by etcd. */
   readonly exact?: boolean | undefined;
 }
 
-export const sessionTtl: Duration = '15s';
+export const defaultSessionTtl: Duration = '15s';
 
 /**
  * One lease for everything that a process holds. When it ends, whether closed or lost, every lock and term under it is lost.
@@ -28,11 +28,11 @@ export const sessionTtl: Duration = '15s';
  * await client.lock('a', { session }, async () => client.lock('b', { session }, work));
  */
 export class Session implements AsyncDisposable {
-  /** The session's lease; also puts and deletes keys that end with it. */
+  /** The session's lease, to which you can attach other keys. */
   readonly lease: Lease;
   #lastSerial = 0n;
 
-  /** Made by `client.session()`. */
+  /** Use `client.session()`. */
   constructor(lease: Lease) {
     this.lease = lease;
   }
@@ -47,22 +47,22 @@ export class Session implements AsyncDisposable {
     return this.lease.ttl;
   }
 
-  /** Aborts before the cluster can end the lease. Its reason is a `LeaseError` with code `lease_lost`. Reading it checks the clocks. */
+  /** Aborts before the cluster can expire the lease. Its reason is a `LeaseError` with code `lease_lost`. Reading it checks the clocks. */
   get signal(): AbortSignal {
     return this.lease.signal;
   }
 
-  /** Whether the lease is still held. Checks the clocks and sends nothing, so it is right even after a pause of the process. */
+  /** Whether the lease is still held. Checks the clocks and sends no request, and is correct even after a process pause. */
   held(): boolean {
     return this.lease.held();
   }
 
-  /** Ends the lease, and with it every lock and term under it. Rejects as `client.revoke` does. */
+  /** Revokes the lease, which releases every lock and term under it. Rejects as `client.revoke` does. */
   revoke(settings?: CallSettings): Promise<void> {
     return this.lease.revoke(settings);
   }
 
-  /** Like `revoke`, but never rejects: if no member can be reached, the TTL ends the lease. */
+  /** Like `revoke`, but never rejects: if no member can be reached, the lease expires after its TTL. */
   async close(settings?: CallSettings): Promise<void> {
     await this.revoke(settings).catch(() => {});
   }
@@ -82,107 +82,112 @@ export class Session implements AsyncDisposable {
   }
 }
 
-/** One use of a session, and how to end it. */
-export interface SessionUse {
+/** A counted reference to a session. */
+export interface SessionHandle {
   readonly session: Session;
   /** The client created the session, and can replace it. */
   readonly implicit: boolean;
-  /** Ends this use; the last use of a client's own session closes it. Never rejects; only the first call counts. */
-  giveBack(settings?: CallSettings): Promise<void>;
-  /** Reports that the cluster does not know the lease, so that the session is not used again. */
+  /** Releases this reference. Releasing the last one closes an implicit session. Idempotent; never rejects. */
+  release(settings?: CallSettings): Promise<void>;
+  /** Reports that the lease was not found, so that the session is not reused. */
   discard(): void;
 }
 
-interface OwnSession {
-  readonly made: Promise<Session>;
+interface ImplicitSession {
+  readonly ready: Promise<Session>;
   session: Session | undefined;
-  uses: number;
+  refCount: number;
 }
 
-/** The client's own sessions, one per TTL. */
+/** Manages the implicit sessions, one per TTL. */
 export class Sessions {
-  readonly #keep: KeepLease;
-  readonly #own = new Map<number, OwnSession>();
+  readonly #createLease: LeaseFactory;
+  readonly #implicitByTtl = new Map<number, ImplicitSession>();
 
-  constructor(keep: KeepLease) {
-    this.#keep = keep;
+  constructor(createLease: LeaseFactory) {
+    this.#createLease = createLease;
   }
 
-  async open({ ttl = sessionTtl, ...settings }: SessionOptions): Promise<Session> {
-    return new Session(await this.#keep(ttl, settings));
+  async open({ ttl = defaultSessionTtl, ...settings }: SessionOptions): Promise<Session> {
+    return new Session(await this.#createLease(ttl, settings));
   }
 
-  /** The given session, else the client's own for that TTL. Rejects with `lease_lost` or with the signal's reason. */
-  async use(given: Session | undefined, ttl: Duration | undefined, signal: AbortSignal): Promise<SessionUse> {
+  /** Returns a handle to the given session, or else to the implicit one for that TTL. Rejects with `lease_lost` or the signal's reason. */
+  async acquire(given: Session | undefined, ttl: Duration | undefined, signal: AbortSignal): Promise<SessionHandle> {
     if (given !== undefined) {
       if (ttl !== undefined)
-        throw new LeaseError('invalid_argument', 'both session and ttl; a session has its own ttl');
+        throw new LeaseError('invalid_argument', 'session and ttl cannot be combined; a session has its own ttl');
       if (!given.held()) throw lostError(given.signal);
-      return givenUse(given);
+      return explicitHandle(given);
     }
-    const ttlMs = durationMs(ttl ?? sessionTtl, 'ttl');
-    const own = this.#ownOf(ttlMs);
-    own.uses++;
+    const ttlMs = durationMs(ttl ?? defaultSessionTtl, 'ttl');
+    const entry = this.#getOrCreate(ttlMs);
+    entry.refCount++;
     try {
-      const session = await unlessAborted(own.made, signal);
-      return this.#useOf(own, session, ttlMs);
+      const session = await unlessAborted(entry.ready, signal);
+      return this.#createHandle(entry, session, ttlMs);
     } catch (error) {
       // If the lease is granted later and has no other user, it is revoked.
-      void own.made.then(
-        (session) => this.#unused(own, session, ttlMs, undefined),
+      void entry.ready.then(
+        (session) => this.#release(entry, session, ttlMs, undefined),
         () => {},
       );
       throw error;
     }
   }
 
-  /** Whether the client has a session of its own for this TTL, or is getting one. */
-  hasOwn(ttl: Duration): boolean {
-    const found = this.#own.get(durationMs(ttl, 'ttl'));
+  /** Whether an implicit session for this TTL exists or is being created. */
+  hasImplicit(ttl: Duration): boolean {
+    const found = this.#implicitByTtl.get(durationMs(ttl, 'ttl'));
     return found !== undefined && found.session?.held() !== false;
   }
 
-  #ownOf(ttlMs: number): OwnSession {
-    const found = this.#own.get(ttlMs);
+  #getOrCreate(ttlMs: number): ImplicitSession {
+    const found = this.#implicitByTtl.get(ttlMs);
     if (found !== undefined && found.session?.held() !== false) return found;
-    const made: OwnSession = {
-      made: this.#keep(ttlMs, {}).then((lease) => {
-        made.session = new Session(lease);
-        return made.session;
+    const entry: ImplicitSession = {
+      ready: this.#createLease(ttlMs, {}).then((lease) => {
+        entry.session = new Session(lease);
+        return entry.session;
       }),
       session: undefined,
-      uses: 0,
+      refCount: 0,
     };
-    made.made.catch(() => this.#forget(made, ttlMs));
-    this.#own.set(ttlMs, made);
-    return made;
+    entry.ready.catch(() => this.#forget(entry, ttlMs));
+    this.#implicitByTtl.set(ttlMs, entry);
+    return entry;
   }
 
-  #forget(own: OwnSession, ttlMs: number): void {
-    if (this.#own.get(ttlMs) === own) this.#own.delete(ttlMs);
+  #forget(entry: ImplicitSession, ttlMs: number): void {
+    if (this.#implicitByTtl.get(ttlMs) === entry) this.#implicitByTtl.delete(ttlMs);
   }
 
-  #useOf(own: OwnSession, session: Session, ttlMs: number): SessionUse {
-    let over = false;
+  #createHandle(entry: ImplicitSession, session: Session, ttlMs: number): SessionHandle {
+    let released = false;
     return {
       session,
       implicit: true,
-      giveBack: async (settings) => {
-        if (over) return;
-        over = true;
-        await this.#unused(own, session, ttlMs, settings);
+      release: async (settings) => {
+        if (released) return;
+        released = true;
+        await this.#release(entry, session, ttlMs, settings);
       },
-      discard: () => this.#forget(own, ttlMs),
+      discard: () => this.#forget(entry, ttlMs),
     };
   }
 
-  async #unused(own: OwnSession, session: Session, ttlMs: number, settings: CallSettings | undefined): Promise<void> {
-    if (--own.uses > 0) return;
-    this.#forget(own, ttlMs);
+  async #release(
+    entry: ImplicitSession,
+    session: Session,
+    ttlMs: number,
+    settings: CallSettings | undefined,
+  ): Promise<void> {
+    if (--entry.refCount > 0) return;
+    this.#forget(entry, ttlMs);
     await session.close(settings);
   }
 }
 
-function givenUse(session: Session): SessionUse {
-  return { session, implicit: false, giveBack: async () => {}, discard: () => {} };
+function explicitHandle(session: Session): SessionHandle {
+  return { session, implicit: false, release: async () => {}, discard: () => {} };
 }

@@ -1,36 +1,36 @@
-/** One term of an election's leader. */
+/** One period of leadership in an election. */
 import { onAbort } from '../abort.ts';
-import { type Budget, budgetOf } from '../budget.ts';
+import { type Budget, createBudget } from '../budget.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { patiently } from '../transport/patience.ts';
-import { bytesOf, type ValueLike } from '../values.ts';
-import { headerOf } from '../wire/codec.ts';
+import { waitWithLimit } from '../transport/wait-limit.ts';
+import { toBytes, type ValueLike } from '../values.ts';
+import { getHeader } from '../wire/codec.ts';
 import { Held } from './held.ts';
-import type { Place, QueueParts } from './queue.ts';
-import { heldCompares, kvOf, proclaimTxn } from './queue-wire.ts';
+import type { AcquiredKey, QueueContext } from './queue.ts';
+import { firstKv, heldCompares, proclaimTxn } from './queue-txns.ts';
 
 /** Maximum attempts to proclaim, as an operator may write to the key meanwhile. */
-const triesMax = 3;
+const attemptsMax = 3;
 
 export class Term extends Held {
   readonly #signal = new AbortController();
   #modRevision: bigint;
   /** Proclamations run in order, so that the last one requested is the last one visible. */
-  #proclaimed: Promise<void> = Promise.resolve();
+  #lastProclaim: Promise<void> = Promise.resolve();
 
   /** Internal. `signal` also fires with `stop`, the end of the campaign. */
-  constructor(parts: QueueParts, place: Place, stop: AbortSignal) {
-    super(parts, place);
-    this.#modRevision = place.modRevision;
-    const undo = onAbort(stop, () => this.#signal.abort(stop.reason));
+  constructor(context: QueueContext, acquired: AcquiredKey, stop: AbortSignal) {
+    super(context, acquired);
+    this.#modRevision = acquired.modRevision;
+    const unsubscribe = onAbort(stop, () => this.#signal.abort(stop.reason));
     onAbort(this.lost(), () => {
-      undo();
+      unsubscribe();
       this.#signal.abort(this.lost().reason);
     });
   }
 
-  /** Like a lock's `signal`. It also aborts when the campaign's signal fires, though the term is held until its turn of the loop ends. */
+  /** Like a lock's `signal`, but it also aborts with the campaign's signal. The term is then still held until its loop iteration ends. */
   override get signal(): AbortSignal {
     this.lost();
     return this.#signal.signal;
@@ -41,9 +41,9 @@ export class Term extends Held {
    * wait for earlier calls of `proclaim`.
    */
   proclaim(value: ValueLike, settings: CallSettings = {}): Promise<void> {
-    const bytes = bytesOf(value);
-    const done = this.#proclaimAfter(this.#proclaimed, bytes, settings);
-    this.#proclaimed = Promise.allSettled([this.#proclaimed, done]).then(() => {});
+    const bytes = toBytes(value);
+    const done = this.#proclaimAfter(this.#lastProclaim, bytes, settings);
+    this.#lastProclaim = Promise.allSettled([this.#lastProclaim, done]).then(() => {});
     return done;
   }
 
@@ -54,34 +54,34 @@ export class Term extends Held {
 
   async #proclaimAfter(earlier: Promise<void>, value: Uint8Array, settings: CallSettings): Promise<void> {
     const { core } = this.parts;
-    const budget = budgetOf(core, settings);
-    const patience = { timeoutMs: budget().timeout, signal: settings.signal };
-    await patiently(core.clock, earlier, patience, () => 'an earlier call of proclaim has not completed');
+    const budget = createBudget(core, settings);
+    const limit = { timeoutMs: budget().timeout, signal: settings.signal };
+    await waitWithLimit(core.clock, earlier, limit, () => 'an earlier call of proclaim has not completed');
     await this.#proclaim(value, budget);
   }
 
   /**
-   * Writes only over the last known value: an earlier attempt that arrives late changes nothing, and one whose answer was lost is
-   * recognised by its value.
+   * Writes with a compare on the last known mod revision, so a delayed earlier attempt changes nothing. An attempt whose response was lost
+   * is recognized by its value.
    */
   async #proclaim(value: Uint8Array, budget: Budget): Promise<void> {
-    const { key, token, use } = this.place;
-    const put = { key, value, lease: use.session.id };
+    const { key, token, handle } = this.place;
+    const put = { key, value, lease: handle.session.id };
     let mayHaveApplied = false;
     const onAttempt = (inDoubt: boolean): void => {
       mayHaveApplied ||= inDoubt;
     };
-    for (let tries = 0; tries < triesMax; tries++) {
+    for (let tries = 0; tries < attemptsMax; tries++) {
       this.check();
       const request = proclaimTxn(heldCompares(key, token, put.lease), put, this.#modRevision);
-      const answer = await this.parts.core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, budget());
-      const found = kvOf(answer, 0);
-      if (answer.succeeded) this.#modRevision = headerOf(answer).revision;
+      const response = await this.parts.core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, budget());
+      const found = firstKv(response, 0);
+      if (response.succeeded) this.#modRevision = getHeader(response).revision;
       else if (found?.createRevision === token) this.#modRevision = found.modRevision;
-      else throw new LeaseError('not_held', 'the term is over', { mayHaveApplied });
-      if (answer.succeeded || (found !== undefined && sameBytes(found.value, value))) return;
+      else throw new LeaseError('not_held', 'the term has ended', { mayHaveApplied });
+      if (response.succeeded || (found !== undefined && sameBytes(found.value, value))) return;
     }
-    throw new LeaseError('unavailable', 'somebody else writes to the key of this term', {
+    throw new LeaseError('unavailable', 'another client keeps modifying the leader key', {
       retryable: true,
       mayHaveApplied,
     });

@@ -1,9 +1,9 @@
-/** One wait for a lock or a term. It ends with the caller's signal, its timeout or the client, and retries failed requests until then. */
+/** Bounds the wait for a lock or term. Failed requests are retried until the signal aborts, the timeout elapses or the client is closed. */
 import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { cancelledError, closedError, LeaseError } from '../errors.ts';
-import { pauseAfter } from '../watch/lanes.ts';
+import { retryBackoffMs } from '../watch/stream-pool.ts';
 
 export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
@@ -15,38 +15,38 @@ export interface WaitOptions {
 
 export class Wait {
   /** The last known reason for waiting, for the timeout error. */
-  obstacle: string | undefined;
+  blockedBy: string | undefined;
   readonly #core: Core;
-  readonly #retries: boolean;
+  readonly #shouldRetry: boolean;
   readonly #controller = new AbortController();
-  readonly #undo: (() => void)[] = [];
+  readonly #cleanups: (() => void)[] = [];
 
-  /** Runs `step` within a wait. If the wait is interrupted, rejects with the reason for that. */
-  static async run<T>(core: Core, options: WaitOptions, step: (wait: Wait) => Promise<T>): Promise<T> {
+  /** Runs `action` within a wait. If the wait is interrupted, rejects with the reason. */
+  static async run<T>(core: Core, options: WaitOptions, action: (wait: Wait) => Promise<T>): Promise<T> {
     const wait = new Wait(core, options);
     try {
       wait.signal.throwIfAborted();
-      return await step(wait);
+      return await action(wait);
     } catch (error) {
       throw wait.signal.aborted ? wait.signal.reason : error;
     } finally {
-      for (const undo of wait.#undo) undo();
+      for (const cleanup of wait.#cleanups) cleanup();
     }
   }
 
   private constructor(core: Core, { signal, timeoutMs, subject }: WaitOptions) {
     const end = (reason: LeaseError): void => this.#controller.abort(reason);
     this.#core = core;
-    this.#retries = timeoutMs !== undefined;
-    this.#undo.push(onAbort(core.closed, () => end(closedError('the client'))));
-    if (signal !== undefined) this.#undo.push(onAbort(signal, () => end(cancelledError(signal))));
+    this.#shouldRetry = timeoutMs !== undefined;
+    this.#cleanups.push(onAbort(core.closed, () => end(closedError('the client'))));
+    if (signal !== undefined) this.#cleanups.push(onAbort(signal, () => end(cancelledError(signal))));
     if (timeoutMs === undefined || timeoutMs === Number.POSITIVE_INFINITY) return;
     const timer = core.clock.after(timeoutMs, () => {
-      const obstacle = this.obstacle ?? core.explain('the cluster has not responded');
-      const message = `timed out after ${timeoutMs} ms waiting for ${subject}: ${obstacle}`;
+      const blockedBy = this.blockedBy ?? core.explain('the cluster has not responded');
+      const message = `timed out after ${timeoutMs} ms waiting for ${subject}: ${blockedBy}`;
       end(new LeaseError('timeout', message, { retryable: true }));
     });
-    this.#undo.push(() => timer.cancel());
+    this.#cleanups.push(() => timer.cancel());
   }
 
   /** Aborts with a `LeaseError` when the wait is interrupted. */
@@ -54,17 +54,17 @@ export class Wait {
     return this.#controller.signal;
   }
 
-  /** Repeats `step` after retryable errors, with backoff, until `signal` aborts. */
-  async retry<T>(step: () => Promise<T>, signal: AbortSignal = this.signal): Promise<T> {
+  /** Repeats `action` after retryable errors, with backoff, until `signal` aborts. */
+  async retry<T>(action: () => Promise<T>, signal: AbortSignal = this.signal): Promise<T> {
     for (let failures = 0; ; failures++) {
       signal.throwIfAborted();
       try {
-        return await step();
+        return await action();
       } catch (error) {
         signal.throwIfAborted();
-        if (!this.#retries || !(error instanceof LeaseError) || !error.retryable) throw error;
-        this.obstacle = error.message;
-        await sleep(this.#core.clock, pauseAfter(this.#core, failures), signal);
+        if (!this.#shouldRetry || !(error instanceof LeaseError) || !error.retryable) throw error;
+        this.blockedBy = error.message;
+        await sleep(this.#core.clock, retryBackoffMs(this.#core, failures), signal);
       }
     }
   }

@@ -1,9 +1,9 @@
 /** Events of a registration. */
-import type { LostReason } from '../lease/kept.ts';
+import type { LostReason } from '../lease/tracked-lease.ts';
 
 /**
- * Why a registration is lost: the reasons of its lease, and two more. `deleted`: the key is gone, deleted by a client or with its lease.
- * `replaced`: another client has put the key. `closed` comes once, at the end; after any other reason the key is registered again.
+ * Why a registration was lost: any `LostReason` of its lease, `deleted` if the key was deleted by a client or with its lease, or `replaced`
+ * if another client put the key. `closed` is final; after any other reason the key is registered again.
  */
 export type RegistrationLostReason = LostReason | 'deleted' | 'replaced';
 

@@ -1,6 +1,6 @@
 /**
- * Service names for grpc-js: a channel to `leasehold:///users` connects to the instances of `users` and follows their changes. Uses an API
- * that grpc-js calls experimental, so all of it is in this file, and a test checks the installed version.
+ * A grpc-js name resolver: a channel to `leasehold:///users` connects to the instances of `users` and follows their changes. The resolver
+ * API of grpc-js is experimental, so a test checks the installed version.
  */
 import { experimental, Metadata, status } from '@grpc/grpc-js';
 import { LeaseError } from '../errors.ts';
@@ -37,13 +37,13 @@ export function registerGrpcResolver(
   if (typeof experimental?.registerResolver !== 'function')
     throw new LeaseError('unimplemented', 'this version of @grpc/grpc-js has no experimental.registerResolver');
   if (!/^[a-z][a-z0-9+.-]*$/.test(scheme))
-    throw new LeaseError('invalid_argument', `scheme ${JSON.stringify(scheme)} cannot begin a target`);
+    throw new LeaseError('invalid_argument', `scheme ${JSON.stringify(scheme)} is not a valid URI scheme`);
   const registry = given !== undefined && 'watch' in given ? given : client.registry(given);
 
   class ServiceResolver implements experimental.Resolver {
     readonly #service: string;
     readonly #listener: Listener;
-    #following: AbortController | undefined;
+    #controller: AbortController | undefined;
 
     constructor({ path }: experimental.GrpcUri, listener: Listener) {
       this.#service = path;
@@ -55,41 +55,41 @@ export function registerGrpcResolver(
     }
 
     updateResolution(): void {
-      if (this.#following !== undefined) return;
-      const following = new AbortController();
-      this.#following = following;
-      void this.#follow(following);
+      if (this.#controller !== undefined) return;
+      const controller = new AbortController();
+      this.#controller = controller;
+      void this.#follow(controller);
     }
 
     destroy(): void {
-      this.#following?.abort();
-      this.#following = undefined;
+      this.#controller?.abort();
+      this.#controller = undefined;
     }
 
     async #follow({ signal }: AbortController): Promise<void> {
       // The listener must not be called before `updateResolution` returns.
       await Promise.resolve();
-      let known = false;
-      const troubled = (error: unknown): void => {
-        if (!known && !signal.aborted) this.#listener(failed(this.#service, error), {}, null, '');
+      let hasResolved = false;
+      const onError = (error: unknown): void => {
+        if (!hasResolved && !signal.aborted) this.#listener(resolutionFailure(this.#service, error), {}, null, '');
       };
       try {
-        for await (const instances of registry.watch(this.#service, { signal, troubled })) {
+        for await (const instances of registry.watch(this.#service, { signal, troubled: onError })) {
           if (signal.aborted) return;
-          known = true;
-          this.#tell(endpointsOf(instances));
+          hasResolved = true;
+          this.#publish(toEndpoints(instances));
         }
       } catch (error) {
-        troubled(error);
-        // grpc-js asks again later if it got no endpoints.
-        if (!signal.aborted) this.#following = undefined;
+        onError(error);
+        // grpc-js calls `updateResolution` again later if it received no endpoints.
+        if (!signal.aborted) this.#controller = undefined;
       }
     }
 
     /** An empty list is reported as an error too: with the list alone, calls under round_robin would wait for ever. */
-    #tell(value: experimental.Endpoint[]): void {
+    #publish(value: experimental.Endpoint[]): void {
       this.#listener({ ok: true, value }, {}, null, '');
-      if (value.length === 0) this.#listener(failed(this.#service, 'none is registered'), {}, null, '');
+      if (value.length === 0) this.#listener(resolutionFailure(this.#service, 'none is registered'), {}, null, '');
     }
   }
 
@@ -97,7 +97,7 @@ export function registerGrpcResolver(
 }
 
 /** Skips addresses that are not `host:port`. */
-function endpointsOf(instances: readonly Instance[]): experimental.Endpoint[] {
+function toEndpoints(instances: readonly Instance[]): experimental.Endpoint[] {
   const addresses = new Set(instances.map(({ addr }) => addr));
   return [...addresses].flatMap((addr) => {
     const parts = experimental.splitHostPort(addr);
@@ -106,7 +106,7 @@ function endpointsOf(instances: readonly Instance[]): experimental.Endpoint[] {
   });
 }
 
-function failed(service: string, error: unknown): Parameters<Listener>[0] {
+function resolutionFailure(service: string, error: unknown): Parameters<Listener>[0] {
   const cause = error instanceof Error ? error.message : String(error);
   const details = `no instances of ${service}: ${cause}`;
   return { ok: false, error: { code: status.UNAVAILABLE, details, metadata: new Metadata() } };

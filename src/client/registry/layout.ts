@@ -1,6 +1,6 @@
-/** Formats for instances of services, compatible with other registries. An entry that cannot be decoded is skipped. */
+/** Key and value formats for service instances, compatible with other registries. Entries that cannot be decoded are skipped. */
 import { LeaseError } from '../errors.ts';
-import { textOf } from '../values.ts';
+import { decodeUtf8 } from '../values.ts';
 
 /** An instance to register. */
 export interface InstanceInput {
@@ -16,7 +16,7 @@ export interface InstanceInput {
   readonly endpoints?: readonly string[] | undefined;
 }
 
-/** A registered instance, whichever client made it. */
+/** A registered instance, which any client may have written. */
 export interface Instance {
   readonly service: string;
   readonly id: string;
@@ -60,11 +60,11 @@ const grpcNaming: Layout = {
   prefix: '',
   idOf: ({ id, addr }) => id ?? addr,
   encode: (_service, _id, { addr, metadata = null, ...other }) => {
-    onlyIn('kratos', other);
+    rejectUnsupportedFields('kratos', other);
     return JSON.stringify({ Op: 0, Addr: addr, Metadata: metadata });
   },
   decode: (_service, bytes) => {
-    const fields = fieldsOf(bytes);
+    const fields = parseFields(bytes);
     const addr = fields.get('addr');
     const op = fields.get('op') ?? 0;
     if (typeof addr !== 'string' || addr === '' || op !== 0) return undefined;
@@ -72,22 +72,22 @@ const grpcNaming: Layout = {
   },
 };
 
-/** go-zero's `core/discov`: `SERVICE/LEASE` in decimal digits → the bare address. */
+/** go-zero's `core/discov`: `SERVICE/LEASE`, with a decimal lease id → the plain address. */
 const goZero: Layout = {
   prefix: '',
   idOf: ({ id }, lease) => {
     if (id === undefined) return lease.toString();
     if (/^\d+$/.test(id)) return id;
-    throw new LeaseError('invalid_argument', `id ${JSON.stringify(id)}: ids of go-zero are decimal digits`);
+    throw new LeaseError('invalid_argument', `id ${JSON.stringify(id)}: go-zero ids must be decimal digits`);
   },
   encode: (_service, _id, { addr, id, metadata, ...other }) => {
     if (metadata !== undefined)
-      throw new LeaseError('invalid_argument', 'metadata has no place in the layout of go-zero');
-    onlyIn('kratos', other);
+      throw new LeaseError('invalid_argument', 'metadata is not supported by the go-zero layout');
+    rejectUnsupportedFields('kratos', other);
     return addr;
   },
   decode: (_service, bytes) => {
-    const addr = textOf(bytes);
+    const addr = decodeUtf8(bytes);
     return /^[^\s{}"]+$/.test(addr) ? { addr } : undefined;
   },
 };
@@ -100,13 +100,13 @@ const kratos: Layout = {
   prefix: '/microservices/',
   idOf: ({ id, addr }) => id ?? addr,
   encode: (service, id, { addr, metadata = null, version = '', endpoints = [`grpc://${addr}`] }) => {
-    if (!isStrings(metadata))
-      throw new LeaseError('invalid_argument', 'metadata of Kratos is an object whose values are strings');
+    if (!isStringMap(metadata))
+      throw new LeaseError('invalid_argument', 'Kratos metadata must be an object whose values are strings');
     return JSON.stringify({ id, name: service, version, metadata, endpoints });
   },
   decode: (service, bytes) => {
-    const fields = fieldsOf(bytes);
-    const { endpoints, addr } = endpointsOf(fields.get('endpoints'));
+    const fields = parseFields(bytes);
+    const { endpoints, addr } = parseEndpoints(fields.get('endpoints'));
     if (fields.get('name') !== service || addr === undefined) return undefined;
     const version = fields.get('version');
     const metadata = fields.get('metadata') ?? undefined;
@@ -117,33 +117,36 @@ const kratos: Layout = {
 const layouts: Readonly<Record<LayoutName, Layout>> = { 'grpc-naming': grpcNaming, 'go-zero': goZero, kratos };
 
 /** Throws `invalid_argument` for an unknown name. */
-export function layoutOf(format: LayoutName | Layout): Layout {
+export function resolveLayout(format: LayoutName | Layout): Layout {
   const layout = typeof format === 'string' ? layouts[format] : format;
   if (layout !== undefined) return layout;
   const known = Object.keys(layouts).join(', ');
-  throw new LeaseError('invalid_argument', `format ${JSON.stringify(format)} is none of ${known}`);
+  throw new LeaseError('invalid_argument', `format ${JSON.stringify(format)} is not one of ${known}`);
 }
 
 /** Fields of a JSON object by lower-case name; empty if it is not an object. */
-function fieldsOf(bytes: Uint8Array): ReadonlyMap<string, unknown> {
-  const value: unknown = JSON.parse(textOf(bytes));
+function parseFields(bytes: Uint8Array): ReadonlyMap<string, unknown> {
+  const value: unknown = JSON.parse(decodeUtf8(bytes));
   const object = typeof value === 'object' && value !== null && !Array.isArray(value) ? value : {};
   return new Map(Object.entries(object).map(([name, field]) => [name.toLowerCase(), field]));
 }
 
 /** The address is that of the first gRPC endpoint, or else of the first endpoint. */
-function endpointsOf(field: unknown): { readonly endpoints: readonly string[]; readonly addr: string | undefined } {
+function parseEndpoints(field: unknown): { readonly endpoints: readonly string[]; readonly addr: string | undefined } {
   const endpoints = Array.isArray(field) ? field.filter((each): each is string => typeof each === 'string') : [];
   const chosen = endpoints.find((each) => /^grpcs?:\/\//.test(each)) ?? endpoints[0] ?? '';
   return { endpoints, addr: /^[a-z][a-z0-9+.-]*:\/\/([^/?#]+)/.exec(chosen)?.[1] };
 }
 
-function isStrings(metadata: unknown): boolean {
+function isStringMap(metadata: unknown): boolean {
   if (metadata === null) return true;
   return typeof metadata === 'object' && Object.values(metadata).every((each) => typeof each === 'string');
 }
 
-function onlyIn(layout: LayoutName, { version, endpoints }: Pick<InstanceInput, 'version' | 'endpoints'>): void {
+function rejectUnsupportedFields(
+  layout: LayoutName,
+  { version, endpoints }: Pick<InstanceInput, 'version' | 'endpoints'>,
+): void {
   if (version !== undefined || endpoints !== undefined)
-    throw new LeaseError('invalid_argument', `version and endpoints have a place in the layout ${layout} only`);
+    throw new LeaseError('invalid_argument', `version and endpoints are supported by the layout ${layout} only`);
 }

@@ -1,12 +1,12 @@
-/** A registration, as its holder uses it: key, value, events, and `close`. `Keeping` does the work. */
+/** The public interface of a registration: its key, value and events. `Registrar` does the work. */
 import { closedError, LeaseError } from '../errors.ts';
 import type { Session } from '../lock/session.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { bytesOf, type Codec, type Duration, type KeyLike, type ValueLike } from '../values.ts';
+import { type Codec, type Duration, type KeyLike, toBytes, type ValueLike } from '../values.ts';
+import { DesiredValue } from './desired-value.ts';
 import { RegisteredEvent, RegistrationLostEvent } from './events.ts';
-import { Keeping, type RegistrationParts } from './keeping.ts';
-import { type Tenure, tenureOf } from './tenure.ts';
-import { Wanted } from './wanted.ts';
+import { createLeaseSource, type LeaseSource } from './lease-source.ts';
+import { Registrar, type RegistrationContext } from './registrar.ts';
 
 /** `signal` and `timeout` apply to the first put; the registration itself lasts until it is closed. */
 export interface RegisterSettings extends CallSettings {
@@ -25,8 +25,8 @@ export interface RegistrationPlan<T> {
 }
 
 /** A plan for a fixed key; without a codec, values are written as they are. */
-export function planOf<T>(key: KeyLike, value: T, codec: Codec<T> | undefined): RegistrationPlan<T> {
-  const encode = (next: T): Uint8Array => bytesOf(codec === undefined ? (next as ValueLike) : codec.encode(next));
+export function fixedKeyPlan<T>(key: KeyLike, value: T, codec: Codec<T> | undefined): RegistrationPlan<T> {
+  const encode = (next: T): Uint8Array => toBytes(codec === undefined ? (next as ValueLike) : codec.encode(next));
   return { keyOf: () => key, encode, value };
 }
 
@@ -36,64 +36,64 @@ const ttlDefault: Duration = '15s';
 
 /**
  * A key that exists as long as its process is alive. If it is lost, because its lease ended or another client deleted it, it is put again
- * under a new lease, after a growing, randomised pause. Registering takes the key from any other holder. A registration whose key was taken
- * waits until the key is free: the last to register has it, and they do not fight over it.
+ * under a new lease, with exponential backoff and jitter. Registering takes the key from any other holder. A registration whose key was taken
+ * waits until the key is free: the last client to register keeps it.
  * @example
  * await using me = await client.register('workers/7', address, { ttl: '10s' });
  * me.addEventListener('lost', ({ reason }) => log.warn({ reason }));
- * me.addEventListener('registered', () => log.info('there again'));
+ * me.addEventListener('registered', () => log.info('registered again'));
  */
 export class Registration<T> extends EventTarget implements AsyncDisposable {
   readonly #plan: RegistrationPlan<T>;
   readonly #timeoutMs: number;
-  readonly #wanted: Wanted;
-  readonly #keeping: Keeping;
+  readonly #desired: DesiredValue;
+  readonly #registrar: Registrar;
 
-  private constructor(parts: RegistrationParts, plan: RegistrationPlan<T>, tenure: Tenure) {
+  private constructor(context: RegistrationContext, plan: RegistrationPlan<T>, leaseSource: LeaseSource) {
     super();
     this.#plan = plan;
-    this.#timeoutMs = parts.core.timeoutMs;
-    this.#wanted = new Wanted(plan.encode(plan.value), parts.core.clock);
-    this.#keeping = new Keeping(parts, {
+    this.#timeoutMs = context.core.timeoutMs;
+    this.#desired = new DesiredValue(plan.encode(plan.value), context.core.clock);
+    this.#registrar = new Registrar(context, {
       keyOf: plan.keyOf,
-      tenure,
-      wanted: this.#wanted,
-      registered: (revision) => this.dispatchEvent(new RegisteredEvent(revision)),
-      lost: (reason) => this.dispatchEvent(new RegistrationLostEvent(reason)),
+      leaseSource,
+      desired: this.#desired,
+      onRegistered: (revision) => this.dispatchEvent(new RegisteredEvent(revision)),
+      onLost: (reason) => this.dispatchEvent(new RegistrationLostEvent(reason)),
     });
   }
 
   /** Use `client.register`. Rejects, and leaves no key behind, if the first put fails. */
   static async open<T>(
-    parts: RegistrationParts,
+    context: RegistrationContext,
     plan: RegistrationPlan<T>,
     { ttl, session, ...settings }: RegisterSettings,
   ): Promise<Registration<T>> {
     if (session !== undefined && ttl !== undefined)
-      throw new LeaseError('invalid_argument', 'both session and ttl; a session has its own ttl');
-    const registration = new Registration(parts, plan, tenureOf(parts, session ?? ttl ?? ttlDefault));
-    await registration.#keeping.begin(settings);
+      throw new LeaseError('invalid_argument', 'session and ttl cannot be combined; a session has its own ttl');
+    const registration = new Registration(context, plan, createLeaseSource(context, session ?? ttl ?? ttlDefault));
+    await registration.#registrar.start(settings);
     return registration;
   }
 
   /** Whether the key is registered, as far as this process knows. Checks the clocks of its lease and sends nothing. */
   get registered(): boolean {
-    return this.#keeping.place !== undefined;
+    return this.#registrar.current !== undefined;
   }
 
   /** The registered key; undefined while it is lost. */
   get key(): KeyLike | undefined {
-    return this.#keeping.place?.key;
+    return this.#registrar.current?.key;
   }
 
   /** Id of the key's lease; undefined while the key is lost. */
   get lease(): bigint | undefined {
-    return this.#keeping.place?.lease.id;
+    return this.#registrar.current?.lease.id;
   }
 
   /** Error of the last attempt to register again; undefined after a success. */
   get failure(): LeaseError | undefined {
-    return this.#keeping.failure;
+    return this.#registrar.failure;
   }
 
   /**
@@ -102,17 +102,17 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
    * registration ends first. After `request_too_large` or `permission_denied`, the last written value stays registered.
    */
   async update(value: T, settings: CallSettings = {}): Promise<void> {
-    if (this.#keeping.over) throw closedError('the registration');
+    if (this.#registrar.stopped) throw closedError('the registration');
     const { signal, timeout = this.#timeoutMs } = settings;
-    await this.#wanted.want(this.#plan.encode(value), { signal, timeout });
+    await this.#desired.set(this.#plan.encode(value), { signal, timeout });
   }
 
   /**
-   * Deletes the key: revokes its lease or, under a session, deletes the key alone. Never rejects: if no member can be reached, the key goes
-   * when its TTL runs out.
+   * Deletes the key by revoking its lease or, under a session, by deleting only the key. Never rejects: if no member can be reached, the
+   * key expires after its TTL.
    */
   close(): Promise<void> {
-    return this.#keeping.end();
+    return this.#registrar.stop();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -129,14 +129,14 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     listener: (event: RegistrationLostEvent) => void,
     options?: ListenOptions,
   ): void;
-  override addEventListener(...listening: Parameters<EventTarget['addEventListener']>): void;
+  override addEventListener(...args: Parameters<EventTarget['addEventListener']>): void;
   override addEventListener(type: string, listener: unknown, options?: ListenOptions): void {
     super.addEventListener(type, listener as (event: Event) => void, options);
   }
 
   override removeEventListener(type: 'registered', listener: (event: RegisteredEvent) => void): void;
   override removeEventListener(type: 'lost', listener: (event: RegistrationLostEvent) => void): void;
-  override removeEventListener(...listening: Parameters<EventTarget['removeEventListener']>): void;
+  override removeEventListener(...args: Parameters<EventTarget['removeEventListener']>): void;
   override removeEventListener(type: string, listener: unknown): void {
     super.removeEventListener(type, listener as (event: Event) => void);
   }

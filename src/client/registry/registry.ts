@@ -6,14 +6,14 @@ import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
 import { closedError, LeaseError } from '../errors.ts';
 import { listAll } from '../kv/pages.ts';
-import type { KeyValue } from '../kv/views.ts';
+import type { KeyValue } from '../kv/results.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { bytesOf, type Duration } from '../values.ts';
+import { type Duration, toBytes } from '../values.ts';
 import type { Change } from '../watch/changes.ts';
-import { isFinal, pauseAfter } from '../watch/lanes.ts';
+import { isPermanentError, retryBackoffMs } from '../watch/stream-pool.ts';
 import { View } from '../watch/view.ts';
-import type { RegistrationParts } from './keeping.ts';
-import { type Instance, type InstanceInput, type Layout, type LayoutName, layoutOf } from './layout.ts';
+import { type Instance, type InstanceInput, type Layout, type LayoutName, resolveLayout } from './layout.ts';
+import type { RegistrationContext } from './registrar.ts';
 import { type RegisterSettings, Registration } from './registration.ts';
 
 export interface RegistryOptions {
@@ -34,22 +34,22 @@ export interface FollowOptions {
   /** Called with the error of each failed attempt to start; retries follow automatically. */
   readonly troubled?: ((error: LeaseError) => void) | undefined;
   /**
-   * Called for each instance that is gone. `left`: it deregistered; `lost`: its lease expired, after a crash or a partition;
-   * undefined: the cluster does not say.
+   * Called for each removed instance. The reason is `left` if it deregistered, `lost` if its lease expired after a crash or partition, and
+   * undefined if the cluster does not report causes.
    */
-  readonly gone?: ((instance: Instance, how: 'left' | 'lost' | undefined) => void) | undefined;
+  readonly gone?: ((instance: Instance, reason: 'left' | 'lost' | undefined) => void) | undefined;
 }
 
-/** A service registry. Made by `client.registry()`; sends nothing until it is used. */
+/** A service registry. Created by `client.registry()`; sends no request until it is used. */
 export class Registry {
-  readonly #parts: RegistrationParts;
+  readonly #context: RegistrationContext;
   readonly #layout: Layout;
   readonly #prefix: string;
   readonly #ttl: Duration | undefined;
 
-  constructor(parts: RegistrationParts, { format = 'grpc-naming', prefix, ttl }: RegistryOptions) {
-    this.#parts = parts;
-    this.#layout = layoutOf(format);
+  constructor(context: RegistrationContext, { format = 'grpc-naming', prefix, ttl }: RegistryOptions) {
+    this.#context = context;
+    this.#layout = resolveLayout(format);
     this.#prefix = prefix ?? this.#layout.prefix;
     this.#ttl = ttl;
   }
@@ -65,7 +65,7 @@ export class Registry {
     instance: InstanceInput,
     settings: RegisterSettings = {},
   ): Promise<Registration<InstanceInput>> {
-    const prefix = this.#keysOf(service);
+    const prefix = this.#servicePrefix(service);
     const layout = this.#layout;
     // The key stays the same when the value changes.
     const idOf = (lease: bigint): string => layout.idOf(instance, lease);
@@ -73,24 +73,24 @@ export class Registry {
       keyOf: (lease: bigint) => `${prefix}${idOf(lease)}`,
       encode: (input: InstanceInput) => {
         if (input.addr === '') throw new LeaseError('invalid_argument', 'addr is empty');
-        return bytesOf(layout.encode(service, idOf(0n), input));
+        return toBytes(layout.encode(service, idOf(0n), input));
       },
       value: instance,
     };
     const ttl = settings.session === undefined ? this.#ttl : undefined;
-    return await Registration.open(this.#parts, plan, { ttl, ...settings });
+    return await Registration.open(this.#context, plan, { ttl, ...settings });
   }
 
-  /** Lists the present instances of a service, in key order. */
+  /** Lists the current instances of a service, in key order. */
   async instances(service: string, settings: CallSettings = {}): Promise<readonly Instance[]> {
-    const { items } = await listAll<Uint8Array>(this.#parts.core, { prefix: this.#keysOf(service) }, settings);
-    return this.#read(service, items);
+    const { items } = await listAll<Uint8Array>(this.#context.core, { prefix: this.#servicePrefix(service) }, settings);
+    return this.#toInstances(service, items);
   }
 
   /**
    * Follows the instances of a service: yields the full list, and again after each change. A slow loop gets only the newest list. While the
-   * cluster is unreachable, the last list stands. Ends without an error when `signal` fires; throws if the client is closed or a member
-   * refuses for good.
+   * cluster is unreachable, no new list arrives. Ends without an error when `signal` fires; throws if the client is closed or a member
+   * returns a permanent error.
    * @example
    * for await (const instances of registry.watch('users', { signal })) pool.use(instances.map(({ addr }) => addr));
    */
@@ -98,19 +98,21 @@ export class Registry {
     service: string,
     { signal, troubled, gone }: FollowOptions = {},
   ): AsyncGenerator<readonly Instance[], void, undefined> {
-    const { closed } = this.#parts.core;
+    const { closed } = this.#context.core;
     const stop = new AbortController();
-    const undoes = [signal, closed].map((one) => (one === undefined ? () => {} : onAbort(one, () => stop.abort())));
+    const unsubscribes = [signal, closed].map((source) =>
+      source === undefined ? () => {} : onAbort(source, () => stop.abort()),
+    );
     try {
-      const view = await this.#view(service, stop.signal, troubled);
-      if (view !== undefined) yield* this.#lists(service, view, stop.signal, gone);
+      const view = await this.#openView(service, stop.signal, troubled);
+      if (view !== undefined) yield* this.#followInstances(service, view, stop.signal, gone);
       if (closed.aborted && signal?.aborted !== true) throw closedError('the client');
     } finally {
-      for (const undo of undoes) undo();
+      for (const unsubscribe of unsubscribes) unsubscribe();
     }
   }
 
-  async *#lists(
+  async *#followInstances(
     service: string,
     view: View,
     signal: AbortSignal,
@@ -122,15 +124,15 @@ export class Registry {
       let next = changes.next();
       // Starts following changes before the first list is read. The loop below reports a failure.
       next.catch(() => {});
-      yield this.#read(service, view.entries());
+      yield this.#toInstances(service, view.entries());
       for (;;) {
         const change = await next;
         if (change.done === true) return;
-        if (gone !== undefined) this.#tellGone(service, change.value, gone);
+        if (gone !== undefined) this.#notifyRemoved(service, change.value, gone);
         // Changes arrive per key; the last list may already contain this one.
         if (view.revision !== revision) {
           ({ revision } = view);
-          yield this.#read(service, view.entries());
+          yield this.#toInstances(service, view.entries());
         }
         next = changes.next();
       }
@@ -139,39 +141,43 @@ export class Registry {
     }
   }
 
-  #tellGone(service: string, { kv, prev, cause }: Change, gone: NonNullable<FollowOptions['gone']>): void {
+  #notifyRemoved(service: string, { kv, prev, cause }: Change, gone: NonNullable<FollowOptions['gone']>): void {
     if (kv !== undefined || prev === undefined) return;
-    const how = cause === undefined ? undefined : cause === 'expired' ? 'lost' : 'left';
-    for (const instance of this.#read(service, [prev])) gone(instance, how);
+    const reason = cause === undefined ? undefined : cause === 'expired' ? 'lost' : 'left';
+    for (const instance of this.#toInstances(service, [prev])) gone(instance, reason);
   }
 
   /** Undefined if the signal fires first. */
-  async #view(service: string, signal: AbortSignal, troubled: FollowOptions['troubled']): Promise<View | undefined> {
-    const { lanes, core } = this.#parts;
-    const range = { prefix: this.#keysOf(service) };
+  async #openView(
+    service: string,
+    signal: AbortSignal,
+    troubled: FollowOptions['troubled'],
+  ): Promise<View | undefined> {
+    const { lanes, core } = this.#context;
+    const range = { prefix: this.#servicePrefix(service) };
     for (let failures = 0; !signal.aborted; failures++) {
       try {
         return await View.open(lanes, range, undefined, { signal });
       } catch (cause) {
         if (signal.aborted) return undefined;
         const error = cause instanceof LeaseError ? cause : new LeaseError('internal', String(cause), { cause });
-        if (isFinal(error)) throw error;
+        if (isPermanentError(error)) throw error;
         troubled?.(error);
-        await sleep(core.clock, pauseAfter(core, failures), signal);
+        await sleep(core.clock, retryBackoffMs(core, failures), signal);
       }
     }
     return undefined;
   }
 
-  #keysOf(service: string): string {
+  #servicePrefix(service: string): string {
     if (service === '') throw new LeaseError('invalid_argument', 'the name of the service is empty');
     return `${this.#prefix}${service}/`;
   }
 
-  #read(service: string, items: readonly KeyValue[]): readonly Instance[] {
-    const prefix = this.#keysOf(service);
+  #toInstances(service: string, items: readonly KeyValue[]): readonly Instance[] {
+    const prefix = this.#servicePrefix(service);
     return items.flatMap(({ keyText, bytes, lease }) => {
-      const read = this.#decoded(service, bytes);
+      const read = this.#tryDecode(service, bytes);
       if (read === undefined) return [];
       const { addr, metadata, version = '', endpoints = [] } = read;
       const id = keyText.slice(prefix.length);
@@ -179,7 +185,7 @@ export class Registry {
     });
   }
 
-  #decoded(service: string, bytes: Uint8Array): ReturnType<Layout['decode']> {
+  #tryDecode(service: string, bytes: Uint8Array): ReturnType<Layout['decode']> {
     try {
       return this.#layout.decode(service, bytes);
     } catch {

@@ -1,25 +1,25 @@
 /**
- * Unary calls: choice of member, retries and timeouts. Reads, and writes that are safe to repeat, are retried until their timeout; other
- * writes only if they were certainly not applied.
+ * Sends unary RPCs, with member selection, retries and timeouts. Reads and idempotent writes are retried until their timeout; other writes
+ * only if they are known not to have been applied.
  */
 import { withAnySignal } from '../abort.ts';
 import { type Clock, sleep } from '../clock.ts';
 import {
-  asksForToken,
   CallFailure,
   cancelledError,
   closedError,
   LeaseError,
-  leaseError,
+  needsNewToken,
+  toLeaseError,
   withFlags,
 } from '../errors.ts';
 import { type Duration, durationMs } from '../values.ts';
 import { type RequestOf, type ResponseOf, wireCall } from '../wire/codec.ts';
 import type { CallName } from '../wire/schema.ts';
+import type { Balancer } from './balancer.ts';
 import type { Channel, Metadata } from './channel.ts';
-import type { Members } from './members.ts';
-import type { Patience } from './patience.ts';
 import type { Tokens } from './tokens.ts';
+import type { WaitLimit } from './wait-limit.ts';
 
 /** Options of every call. */
 export interface CallSettings {
@@ -29,12 +29,12 @@ export interface CallSettings {
   readonly timeout?: Duration | undefined;
 }
 
-/** When a call may be retried. `once`: only if it was certainly not applied. `repeatable`, and `read`, which changes nothing: always. */
+/** The retry policy. `read` and `repeatable` calls can always be retried; `once` calls only if they are known not to have been applied. */
 export type CallKind = 'read' | 'once' | 'repeatable';
 
 export interface CallPlan {
   readonly kind: CallKind;
-  /** A member without a leader may answer from its own state. */
+  /** Allows a member without a leader to respond from its local state. */
   readonly withoutLeader?: boolean;
   /** Called right before each attempt is sent. `inDoubt`: an earlier attempt may have been applied, or may still be. */
   readonly onAttempt?: (inDoubt: boolean) => void;
@@ -42,46 +42,46 @@ export interface CallPlan {
 
 interface Attempt {
   readonly plan: CallPlan;
-  readonly endMs: number;
+  readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
   readonly inDoubt: boolean;
 }
 
-/** Unanswered waiting time of a member; both in monotonic ms. */
-interface Silence {
+/** How long calls have waited for a member without any response, in monotonic ms. */
+interface UnresponsiveTime {
   readonly waitedMs: number;
-  /** When it was last extended. */
+  /** When `waitedMs` was last updated. */
   readonly untilMs: number;
 }
 
-/** Maximum time until an answer begins, if another member could be asked. A long one may then take all the time there is. */
+/** How long to wait for a response to begin if another member is available. Once begun, a response may use the whole timeout. */
 const attemptMsMax = 3_000;
-/** With less time left than this, a call is not retried: that would only make a certain result uncertain. */
+/** A call with less time remaining is not retried, since that would turn a definite failure into an unknown outcome. */
 const attemptMsMin = 50;
-/** A member that leaves calls unanswered for this long has failed, be it one long attempt or several short ones. */
-const silentMsMin = 1_000;
-const pauseMsMin = 20;
-const pauseMsMax = 500;
+/** A member is considered failed after this long without a response, over one or several attempts. */
+const unresponsiveMsMin = 1_000;
+const backoffMsMin = 20;
+const backoffMsMax = 500;
 
 export class Calls {
-  readonly #members: Members;
+  readonly #balancer: Balancer;
   readonly #clock: Clock;
   readonly #tokens: Tokens | undefined;
   readonly #timeoutMs: number;
   readonly #closed: AbortSignal;
-  /** Unanswered waiting time per channel since its last answer. */
-  readonly #silences = new WeakMap<Channel, Silence>();
+  /** Reset whenever the channel responds. */
+  readonly #unresponsive = new WeakMap<Channel, UnresponsiveTime>();
 
   /** No request is sent after `closed` has aborted. */
   constructor(
-    members: Members,
+    balancer: Balancer,
     clock: Clock,
     tokens: Tokens | undefined,
     timeoutMs: number,
-    closed: AbortSignal = members.closed,
+    closed: AbortSignal = balancer.closed,
   ) {
     this.#closed = closed;
-    this.#members = members;
+    this.#balancer = balancer;
     this.#clock = clock;
     this.#tokens = tokens;
     this.#timeoutMs = timeoutMs;
@@ -96,26 +96,26 @@ export class Calls {
   ): Promise<ResponseOf<N>> {
     const wire = wireCall(name);
     const body = wire.encode(request);
-    const endMs =
+    const deadlineMs =
       this.#clock.monotonicMs() + (timeout === undefined ? this.#timeoutMs : durationMs(timeout, 'timeout'));
     let mayHaveApplied = false;
     for (let attempt = 0; ; attempt++) {
       try {
-        return wire.decode(await this.#attempt(wire.path, body, { plan, endMs, signal, inDoubt: mayHaveApplied }));
+        return wire.decode(await this.#attempt(wire.path, body, { plan, deadlineMs, signal, inDoubt: mayHaveApplied }));
       } catch (cause) {
-        const error = this.#errorOf(cause, plan.kind, signal, mayHaveApplied);
+        const error = this.#toCallerError(cause, plan.kind, signal, mayHaveApplied);
         mayHaveApplied = error.mayHaveApplied;
-        const pauseMs = Math.min(pauseMsMax, pauseMsMin * 2 ** attempt) * (0.5 + this.#clock.random());
-        const again = this.#mayBeRetried(error) && (plan.kind !== 'once' || !mayHaveApplied);
-        if (!again || this.#clock.monotonicMs() + pauseMs + attemptMsMin >= endMs) throw error;
-        await withAnySignal([signal, this.#closed], (either) => sleep(this.#clock, pauseMs, either));
+        const backoffMs = Math.min(backoffMsMax, backoffMsMin * 2 ** attempt) * (0.5 + this.#clock.random());
+        const shouldRetry = this.#isRetryable(error) && (plan.kind !== 'once' || !mayHaveApplied);
+        if (!shouldRetry || this.#clock.monotonicMs() + backoffMs + attemptMsMin >= deadlineMs) throw error;
+        await withAnySignal([signal, this.#closed], (either) => sleep(this.#clock, backoffMs, either));
         if (signal?.aborted === true) throw cancelledError(signal, mayHaveApplied);
       }
     }
   }
 
-  /** Metadata of every call and stream: the member must know a leader, and the user's token. */
-  async metadata(settings: Patience & { readonly withoutLeader: boolean }): Promise<Metadata> {
+  /** Returns the metadata for a call or stream: etcd's require-leader flag and the auth token. */
+  async metadata(settings: WaitLimit & { readonly withoutLeader: boolean }): Promise<Metadata> {
     const token = await this.#tokens?.current(settings);
     return {
       ...(settings.withoutLeader ? {} : { hasleader: 'true' }),
@@ -125,63 +125,67 @@ export class Calls {
 
   /** Marks the rejection of a token that the client cannot replace as permanent. */
   classify(error: LeaseError): LeaseError {
-    return asksForToken(error) && this.#tokens?.renewable === false ? withFlags(error, { retryable: false }) : error;
+    return needsNewToken(error) && this.#tokens?.renewable === false ? withFlags(error, { retryable: false }) : error;
   }
 
-  /** Takes in the error of a call or stream: it may show that the token is invalid or that the member has failed. */
-  learn(channel: Channel, metadata: Metadata, error: LeaseError): void {
-    if (asksForToken(error)) this.#tokens?.refused(metadata['token']);
-    else if (error.retryable) this.#members.failed(channel, error);
-    else this.#members.worked(channel);
+  /** Records the error of a call or stream, which may invalidate the token or mark the member as failed. */
+  reportError(channel: Channel, metadata: Metadata, error: LeaseError): void {
+    if (needsNewToken(error)) this.#tokens?.invalidate(metadata['token']);
+    else if (error.retryable) this.#balancer.reportFailure(channel, error);
+    else this.#balancer.reportSuccess(channel);
   }
 
-  async #attempt(path: string, body: Uint8Array, { plan, endMs, signal, inDoubt }: Attempt): Promise<Uint8Array> {
-    const patience = (): Patience => ({ timeoutMs: Math.max(0, endMs - this.#clock.monotonicMs()), signal });
-    const metadata = await this.metadata({ withoutLeader: plan.withoutLeader === true, ...patience() });
-    const channel = await this.#members.choose(patience());
+  async #attempt(path: string, body: Uint8Array, { plan, deadlineMs, signal, inDoubt }: Attempt): Promise<Uint8Array> {
+    const remaining = (): WaitLimit => ({ timeoutMs: Math.max(0, deadlineMs - this.#clock.monotonicMs()), signal });
+    const metadata = await this.metadata({ withoutLeader: plan.withoutLeader === true, ...remaining() });
+    const channel = await this.#balancer.choose(remaining());
     if (this.#closed.aborted) throw closedError('the client');
-    const mayMove = plan.kind !== 'once' && this.#members.channels.length > 1;
-    const wholeMs = patience().timeoutMs;
-    const timeoutMs = Math.min(wholeMs, mayMove ? attemptMsMax : Number.POSITIVE_INFINITY);
-    const askedMs = this.#clock.monotonicMs();
+    const canFailOver = plan.kind !== 'once' && this.#balancer.channels.length > 1;
+    const wholeMs = remaining().timeoutMs;
+    const timeoutMs = Math.min(wholeMs, canFailOver ? attemptMsMax : Number.POSITIVE_INFINITY);
+    const sentMs = this.#clock.monotonicMs();
     plan.onAttempt?.(inDoubt);
     try {
-      const answer = await channel.unary(path, body, { metadata, timeoutMs, wholeMs, signal });
-      this.#silences.delete(channel);
-      this.#members.worked(channel);
-      return answer;
+      const response = await channel.unary(path, body, { metadata, timeoutMs, wholeMs, signal });
+      this.#unresponsive.delete(channel);
+      this.#balancer.reportSuccess(channel);
+      return response;
     } catch (failure) {
       if (failure instanceof CallFailure && signal?.aborted !== true) {
-        const error = leaseError(failure, 'write');
-        if (error.code === 'timeout') this.#silent(channel, { askedMs, timeoutMs }, error);
+        const error = toLeaseError(failure, 'write');
+        if (error.code === 'timeout') this.#recordTimeout(channel, { sentMs, timeoutMs }, error);
         else {
-          this.#silences.delete(channel);
-          this.learn(channel, metadata, error);
+          this.#unresponsive.delete(channel);
+          this.reportError(channel, metadata, error);
         }
       }
       throw failure;
     }
   }
 
-  #silent(channel: Channel, { askedMs, timeoutMs }: { askedMs: number; timeoutMs: number }, error: LeaseError): void {
+  #recordTimeout(
+    channel: Channel,
+    { sentMs, timeoutMs }: { sentMs: number; timeoutMs: number },
+    error: LeaseError,
+  ): void {
     const nowMs = this.#clock.monotonicMs();
-    const { waitedMs, untilMs } = this.#silences.get(channel) ?? { waitedMs: 0, untilMs: askedMs };
+    const { waitedMs, untilMs } = this.#unresponsive.get(channel) ?? { waitedMs: 0, untilMs: sentMs };
     // Parallel waits count once.
-    const silence = { waitedMs: waitedMs + Math.max(0, nowMs - Math.max(askedMs, untilMs)), untilMs: nowMs };
-    this.#silences.set(channel, silence);
-    if (Math.max(timeoutMs, silence.waitedMs) < silentMsMin) return;
-    this.#silences.delete(channel);
-    this.#members.failed(channel, error);
+    const total = { waitedMs: waitedMs + Math.max(0, nowMs - Math.max(sentMs, untilMs)), untilMs: nowMs };
+    this.#unresponsive.set(channel, total);
+    if (Math.max(timeoutMs, total.waitedMs) < unresponsiveMsMin) return;
+    this.#unresponsive.delete(channel);
+    this.#balancer.reportFailure(channel, error);
   }
 
-  #mayBeRetried(error: LeaseError): boolean {
-    if (asksForToken(error)) return this.#tokens?.renewable === true;
+  #isRetryable(error: LeaseError): boolean {
+    if (needsNewToken(error)) return this.#tokens?.renewable === true;
     return error.retryable;
   }
 
-  /** The error for the caller. Once an attempt may have been applied, no later refusal changes that. */
-  #errorOf(cause: unknown, kind: CallKind, signal: AbortSignal | undefined, applied: boolean): LeaseError {
-    const error = cause instanceof CallFailure ? leaseError(cause, kind === 'read' ? 'read' : 'write') : cause;
+  /** Converts the error for the caller. Once any attempt may have been applied, `mayHaveApplied` stays set. */
+  #toCallerError(cause: unknown, kind: CallKind, signal: AbortSignal | undefined, applied: boolean): LeaseError {
+    const error = cause instanceof CallFailure ? toLeaseError(cause, kind === 'read' ? 'read' : 'write') : cause;
     if (!(error instanceof LeaseError)) throw error;
     const mayHaveApplied = applied || error.mayHaveApplied;
     if (this.#closed.aborted) return closedError('the client', mayHaveApplied);

@@ -1,17 +1,17 @@
 /**
- * One connection to one member: bytes in and out, by full method name. Tests and other transports can replace gRPC, which is behind it in
- * one file.
+ * The transport interface: a connection to one member that sends and receives bytes by full method name. Tests and other transports can
+ * replace the gRPC implementation.
  */
 import type { CallFailure } from '../errors.ts';
 
-/** Names are in lower case. */
+/** gRPC metadata, with lower-case names. */
 export type Metadata = Readonly<Record<string, string>>;
 
 export interface UnaryOptions {
   readonly metadata: Metadata;
-  /** Maximum time for the call, from now; with `wholeMs`, until its answer begins. */
+  /** The timeout of the call. If `wholeMs` is set, it applies only until the response begins. */
   readonly timeoutMs: number;
-  /** Maximum time until its answer is whole. */
+  /** The timeout for receiving the complete response. */
   readonly wholeMs?: number;
   readonly signal?: AbortSignal | undefined;
 }
@@ -29,7 +29,7 @@ export interface StreamCall {
   write(bytes: Uint8Array): boolean;
   /** Resolves when the buffer has drained or the stream has ended. */
   whenWritable(): Promise<void>;
-  /** Ends the sending side; answers still arrive. */
+  /** Half-closes the stream. Responses still arrive. */
   end(): void;
   /** Cancels the stream. The sink later gets a failure with code `cancelled`. */
   cancel(): void;
@@ -51,5 +51,5 @@ export interface Channel {
   close(): void;
 }
 
-/** Makes the channel to an endpoint, which connects on first use. */
+/** Creates the channel to an endpoint, which connects on first use. */
 export type Connect = (endpoint: string) => Channel;

@@ -1,6 +1,6 @@
 /**
- * Finds the addresses of an endpoint for grpc-js. The built-in resolver may report addresses after its channel was closed; the channel then
- * connects again and stays open. This one is silent after `destroy`. Uses an API that grpc-js calls experimental.
+ * Resolves an endpoint's addresses for grpc-js. The built-in resolver may report addresses after its channel is closed, which makes the
+ * channel reconnect and stay open. This one reports nothing after `destroy`. It uses an experimental API of grpc-js.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -13,7 +13,7 @@ const lookupMsMin = 1_000;
 /** Time for a connection to close by itself before its socket is destroyed. */
 const shutdownMs = 100;
 
-/** The grpc-js target for an endpoint. Uses its own scheme, as grpc-js would take a host named `unix` for one. */
+/** Returns the grpc-js target for an endpoint. The scheme is explicit, because grpc-js would parse a host named `unix` as a scheme. */
 export function channelTarget(target: string): string {
   experimental.registerResolver(scheme, EndpointResolver);
   return `${scheme}:///${target}`;
@@ -27,9 +27,9 @@ class EndpointResolver implements experimental.Resolver {
   readonly #listener: experimental.ResolverListener;
   /** Cancels the pending look-up, or the wait before it. */
   #pending: AbortController | undefined;
-  #lastMs = Number.NEGATIVE_INFINITY;
+  #lastLookupMs = Number.NEGATIVE_INFINITY;
   /** True once addresses were reported. A literal address needs no second look-up. */
-  #told = false;
+  #hasResolved = false;
   /** By host. Kept across look-ups, as grpc-js keeps using the first address object that it got for a host. */
   readonly #sockets = new Map<string, SocketCloser>();
 
@@ -51,56 +51,56 @@ class EndpointResolver implements experimental.Resolver {
   }
 
   updateResolution(): void {
-    if (this.#pending !== undefined || (this.#told && this.#isAddress())) return;
+    if (this.#pending !== undefined || (this.#hasResolved && this.#isAddress())) return;
     const pending = new AbortController();
     this.#pending = pending;
-    const waitMs = this.#lastMs + lookupMsMin - performance.now();
-    const go = (): void => void this.#find(pending);
+    const waitMs = this.#lastLookupMs + lookupMsMin - performance.now();
+    const start = (): void => void this.#resolve(pending);
     // The listener must not be called before `updateResolution` returns.
     if (waitMs > 0) {
-      const timer = setTimeout(go, waitMs).unref();
+      const timer = setTimeout(start, waitMs).unref();
       pending.signal.addEventListener('abort', () => clearTimeout(timer));
-    } else setImmediate(go);
+    } else setImmediate(start);
   }
 
   destroy(): void {
     this.#pending?.abort();
     this.#pending = undefined;
-    this.#told = false;
+    this.#hasResolved = false;
     for (const socket of this.#sockets.values()) socket.close();
   }
 
-  async #find(pending: AbortController): Promise<void> {
+  async #resolve(pending: AbortController): Promise<void> {
     if (pending.signal.aborted) return;
     if (this.#isAddress()) {
-      this.#tell(pending, [this.#host]);
+      this.#publish(pending, [this.#host]);
       return;
     }
-    this.#lastMs = performance.now();
+    this.#lastLookupMs = performance.now();
     try {
       const found = await lookup(this.#host, { all: true });
-      this.#tell(
+      this.#publish(
         pending,
         found.map(({ address }) => address),
       );
     } catch (error) {
       if (pending.signal.aborted) return;
       this.#pending = undefined;
-      const details = `${this.#host} cannot be looked up: ${(error as NodeJS.ErrnoException).code ?? String(error)}`;
+      const details = `${this.#host} cannot be resolved: ${(error as NodeJS.ErrnoException).code ?? String(error)}`;
       const failure = { code: status.UNAVAILABLE, details, metadata: new Metadata() };
       this.#listener({ ok: false, error: failure }, {}, null, '');
     }
   }
 
-  #tell(pending: AbortController, hosts: readonly string[]): void {
+  #publish(pending: AbortController, hosts: readonly string[]): void {
     if (pending.signal.aborted) return;
     this.#pending = undefined;
-    this.#told = true;
-    const value = hosts.map((host) => ({ addresses: [this.#addressOf(host)] }));
+    this.#hasResolved = true;
+    const value = hosts.map((host) => ({ addresses: [this.#createAddress(host)] }));
     this.#listener({ ok: true, value }, {}, null, '');
   }
 
-  #addressOf(host: string): experimental.SubchannelAddress {
+  #createAddress(host: string): experimental.SubchannelAddress {
     const socket = this.#sockets.get(host) ?? new SocketCloser();
     this.#sockets.set(host, socket);
     const address = this.#path === undefined ? { host, port: this.#port } : { path: this.#path };
@@ -128,7 +128,7 @@ class SocketCloser {
     return this.#controller.signal;
   }
 
-  /** Deferred, so that an established connection can shut down in order. */
+  /** Deferred, so that an established connection can shut down gracefully. */
   close(): void {
     const controller = this.#controller;
     setTimeout(() => controller.abort(), shutdownMs).unref();

@@ -1,5 +1,5 @@
 /**
- * Parses endpoints in all spellings of etcd's own clients: `host:port`, `http://host:port`, `https://host:port`, IPv6 addresses in
+ * Parses endpoints in all forms that etcd's clients accept: `host:port`, `http://host:port`, `https://host:port`, IPv6 addresses in
  * brackets, `unix:///path`, and the relative `unix:path` and `unix://path`. `:port` means `localhost:port`.
  */
 import { LeaseError } from '../errors.ts';
@@ -15,20 +15,20 @@ export interface Endpoint {
 
 /** `secure` applies to endpoints without a scheme. Throws `invalid_argument` with a correction. */
 export function parseEndpoint(endpoint: string, secure: boolean): Endpoint {
-  const mistake = (text: string): LeaseError =>
+  const invalid = (text: string): LeaseError =>
     new LeaseError('invalid_argument', `endpoint ${JSON.stringify(endpoint.replace(/[^/]*@/, '***@'))} ${text}`);
   const [, socketScheme, path] = /^(unixs?):(?:\/\/)?(\D.*|\d.*\D.*)$/.exec(endpoint) ?? [];
   if (path !== undefined) return { endpoint, target: `unix:${path}`, secure: socketScheme === 'unixs' };
-  const [, given, address = '', rest = ''] = /^(?:(\w+):\/\/)?([^/\s]+)(\/\S*)?$/.exec(endpoint) ?? [];
+  const [, rawScheme, address = '', rest = ''] = /^(?:(\w+):\/\/)?([^/\s]+)(\/\S*)?$/.exec(endpoint) ?? [];
   const target = /^:\d+$/.test(address) ? `localhost${address}` : address;
-  const scheme = given?.toLowerCase();
-  if (target.includes('@')) throw mistake('has a user in it; name user and password apart from it');
+  const scheme = rawScheme?.toLowerCase();
+  if (target.includes('@')) throw invalid('contains credentials; specify the user and password separately');
   if (target === '' || (scheme === undefined && rest.length > 1))
-    throw mistake('is not host:port, http://host:port or https://host:port');
+    throw invalid('is not host:port, http://host:port or https://host:port');
   if (scheme !== undefined && scheme !== 'http' && scheme !== 'https')
-    throw mistake(`has the unknown scheme ${scheme}; use http or https`);
+    throw invalid(`has the unknown scheme ${scheme}; use http or https`);
   if (!/^(\[[\da-fA-F:.]+(?:%[\w.-]+)?\]|[^:[\]]+):\d{1,5}$/.test(target))
-    throw mistake(`names no port, or no host; write it as in ${target.replace(/:.*$/, '') || '127.0.0.1'}:2379`);
+    throw invalid(`is missing a port or host; use the form ${target.replace(/:.*$/, '') || '127.0.0.1'}:2379`);
   return { endpoint, target, secure: scheme === undefined ? secure : scheme === 'https' };
 }
 

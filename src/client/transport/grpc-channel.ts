@@ -1,6 +1,6 @@
 /**
- * A channel over `@grpc/grpc-js`: one HTTP/2 connection, with pings that detect a dead peer. Moves bytes without reading them. Each failed
- * call says whether any of it may have been sent (`CallFailure.sent`), which decides whether a write may be retried.
+ * Implements `Channel` over `@grpc/grpc-js`: one HTTP/2 connection, with pings that detect a dead peer. Each failure reports whether any of
+ * the request may have been sent (`CallFailure.sent`), which determines whether a write can be retried.
  */
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
@@ -11,26 +11,26 @@ import type { Channel, Connect, Metadata, StreamCall, StreamSink, UnaryOptions }
 import { type Endpoint, parseEndpoint, socketPath } from './endpoint.ts';
 import { channelTarget } from './endpoint-resolver.ts';
 import { type ClientTls, loadClientTls, type TlsOptions } from './tls.ts';
-import { hostOf, TlsDiagnosis } from './tls-diagnosis.ts';
+import { parseHost, TlsDiagnosis } from './tls-diagnosis.ts';
 
 export type { TlsOptions };
 
 export interface GrpcChannelOptions {
   /** TLS settings for `https://` endpoints; if given, endpoints without a scheme use TLS too. */
   readonly tls?: TlsOptions | undefined;
-  /** Replaces that of `tls`, and also applies to `https://` endpoints without `tls`. */
+  /** Overrides the callback in `tls`, and also applies to `https://` endpoints without `tls`. */
   readonly onCertificateError?: TlsOptions['onCertificateError'];
-  /** Pings a connection with pending calls after this silence. */
+  /** Pings a connection with pending calls after this much idle time. */
   readonly pingMs: number;
-  /** Closes the connection if a ping is not answered within this time. By default 4 s, but no more than `pingMs`. */
-  readonly pingAnswerMs?: number | undefined;
+  /** Closes the connection if a ping is not acknowledged within this time. By default 4 s, but no more than `pingMs`. */
+  readonly pingTimeoutMs?: number | undefined;
 }
 
 const identity = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 const deserialize = (bytes: Buffer): Uint8Array => bytes;
 
-/** A method that does not exist: calling it makes grpc-js say why there is no connection. */
-const nowhere = '/leasehold.client/Unreachable';
+/** A nonexistent method, called only to obtain the connection error from grpc-js. */
+const unreachablePath = '/leasehold.client/Unreachable';
 
 const healthCheck = '/grpc.health.v1.Health/Check';
 
@@ -53,11 +53,11 @@ class GrpcChannel implements Channel {
   #isClosed = false;
 
   constructor({ endpoint, target }: Endpoint, tls: ClientTls | undefined, options: GrpcChannelOptions) {
-    const { pingMs, pingAnswerMs, onCertificateError = options.tls?.onCertificateError } = options;
+    const { pingMs, pingTimeoutMs, onCertificateError = options.tls?.onCertificateError } = options;
     this.endpoint = endpoint;
     this.#diagnosis =
       tls && new TlsDiagnosis(target, tls, (reason) => onCertificateError?.(`no connection to ${endpoint}: ${reason}`));
-    const host = hostOf(target);
+    const host = parseHost(target);
     // An IP address is not a valid TLS server name.
     const [address, serverName] =
       tls?.serverName === undefined && isIP(host) !== 0 ? [host, 'localhost'] : [undefined, tls?.serverName];
@@ -71,7 +71,7 @@ class GrpcChannel implements Channel {
       'grpc.min_reconnect_backoff_ms': 100,
       'grpc.max_reconnect_backoff_ms': 1_000,
       'grpc.keepalive_time_ms': pingMs,
-      'grpc.keepalive_timeout_ms': pingAnswerMs ?? Math.min(pingMs, 4_000),
+      'grpc.keepalive_timeout_ms': pingTimeoutMs ?? Math.min(pingMs, 4_000),
       'grpc.service_config_disable_resolution': 1,
       'grpc.enable_retries': 0,
       'grpc.default_authority': socketPath(target) === undefined ? target : 'localhost',
@@ -84,7 +84,7 @@ class GrpcChannel implements Channel {
     // A frozen member cannot complete a new handshake, but its existing connections stay open.
     if (this.#client.getChannel().getConnectivityState(false) === grpc.connectivityState.READY)
       await this.#probe(timeoutMs, signal);
-    await this.#connected(deadline, signal);
+    await this.#waitForConnection(deadline, signal);
   }
 
   /** Rejects only at the timeout: an error response also shows that the member is running. */
@@ -97,29 +97,32 @@ class GrpcChannel implements Channel {
     }
   }
 
-  #connected(deadline: number, signal: AbortSignal | undefined): Promise<void> {
+  #waitForConnection(deadline: number, signal: AbortSignal | undefined): Promise<void> {
     const channel = this.#client.getChannel();
     return new Promise((resolve, reject) => {
-      let undo = (): void => {};
-      const over = (failure?: CallFailure): void => {
-        undo();
+      let unsubscribe = (): void => {};
+      const finish = (failure?: CallFailure): void => {
+        unsubscribe();
         if (failure === undefined) resolve();
         else reject(failure);
       };
-      const cancelled = (): void => over(new CallFailure(grpcCodes.cancelled, 'cancelled', false));
-      const failed = (why: string): void =>
-        over(new CallFailure(grpcCodes.unavailable, `no connection to ${this.endpoint}${why}`, false));
-      const look = (): void => {
+      const cancel = (): void => finish(new CallFailure(grpcCodes.cancelled, 'cancelled', false));
+      const fail = (reason: string): void =>
+        finish(new CallFailure(grpcCodes.unavailable, `no connection to ${this.endpoint}${reason}`, false));
+      const checkState = (): void => {
         if (signal?.aborted === true) return;
         const state = this.#isClosed ? grpc.connectivityState.SHUTDOWN : channel.getConnectivityState(true);
-        if (state === grpc.connectivityState.READY) over();
-        else if (state === grpc.connectivityState.TRANSIENT_FAILURE) void this.#whyNot(deadline).then(failed);
-        else if (state === grpc.connectivityState.SHUTDOWN) failed(': closed');
+        if (state === grpc.connectivityState.READY) finish();
+        else if (state === grpc.connectivityState.TRANSIENT_FAILURE)
+          void this.#describeConnectionError(deadline).then(fail);
+        else if (state === grpc.connectivityState.SHUTDOWN) fail(': closed');
         else
-          channel.watchConnectivityState(state, deadline, (late) => (late === undefined ? look() : failed(' in time')));
+          channel.watchConnectivityState(state, deadline, (timeoutError) =>
+            timeoutError === undefined ? checkState() : fail(' in time'),
+          );
       };
-      if (signal !== undefined) undo = onAbort(signal, cancelled);
-      look();
+      if (signal !== undefined) unsubscribe = onAbort(signal, cancel);
+      checkState();
     });
   }
 
@@ -127,43 +130,45 @@ class GrpcChannel implements Channel {
     const { metadata, timeoutMs, wholeMs = timeoutMs, signal } = options;
     if (this.#isClosed) throw new CallFailure(grpcCodes.unavailable, 'the channel is closed', false);
     if (signal?.aborted === true) throw new CallFailure(grpcCodes.cancelled, 'cancelled', false);
-    const leaving = new Leaving();
+    const tracker = new SendTracker();
     return await new Promise((resolve, reject) => {
-      let undo = (): void => {};
-      let late = false;
+      let unsubscribe = (): void => {};
+      let timedOut = false;
       const call = this.#client.makeUnaryRequest(
         path,
         identity,
         deserialize,
         request,
-        metadataOf(metadata),
-        { deadline: Date.now() + wholeMs, credentials: leaving.credentials },
-        (error, answer) => {
-          undo();
+        toGrpcMetadata(metadata),
+        { deadline: Date.now() + wholeMs, credentials: tracker.credentials },
+        (error, response) => {
+          unsubscribe();
           clearTimeout(timer);
           this.#calls.delete(call);
-          if (late) reject(new CallFailure(grpcCodes.deadlineExceeded, 'no answer in time', leaving.hasLeft));
-          else if (error !== null) reject(callFailureOf(error, leaving.hasLeft));
-          else resolve(answer ?? new Uint8Array());
+          if (timedOut) reject(new CallFailure(grpcCodes.deadlineExceeded, 'no response in time', tracker.maybeSent));
+          else if (error !== null) reject(toCallFailure(error, tracker.maybeSent));
+          else resolve(response ?? new Uint8Array());
         },
       );
-      const tooLate = (): void => {
-        late = true;
+      const onTimeout = (): void => {
+        timedOut = true;
         call.cancel();
       };
-      const timer = timeoutMs < wholeMs ? setTimeout(tooLate, timeoutMs) : undefined;
+      const timer = timeoutMs < wholeMs ? setTimeout(onTimeout, timeoutMs) : undefined;
       call.once('metadata', () => clearTimeout(timer));
       this.#calls.add(call);
-      if (signal !== undefined) undo = onAbort(signal, () => call.cancel());
+      if (signal !== undefined) unsubscribe = onAbort(signal, () => call.cancel());
     });
   }
 
   stream(path: string, metadata: Metadata, sink: StreamSink): StreamCall {
-    if (this.#isClosed) return stillborn(sink);
-    const leaving = new Leaving();
-    const { credentials } = leaving;
-    const call = this.#client.makeBidiStreamRequest(path, identity, deserialize, metadataOf(metadata), { credentials });
-    const stream = new GrpcStream(call, leaving, {
+    if (this.#isClosed) return closedStream(sink);
+    const tracker = new SendTracker();
+    const { credentials } = tracker;
+    const call = this.#client.makeBidiStreamRequest(path, identity, deserialize, toGrpcMetadata(metadata), {
+      credentials,
+    });
+    const stream = new GrpcStream(call, tracker, {
       message: (bytes) => sink.message(bytes),
       end: (failure) => {
         this.#calls.delete(stream);
@@ -182,22 +187,22 @@ class GrpcChannel implements Channel {
     this.#diagnosis?.close();
   }
 
-  /** Why there is no connection; grpc-js says so only to calls. */
-  async #whyNot(deadline: number): Promise<string> {
+  /** Returns the reason for a failed connection, which grpc-js reports only to calls. */
+  async #describeConnectionError(deadline: number): Promise<string> {
     const details = await new Promise<string>((resolve) => {
       const empty = new Uint8Array();
-      this.#client.makeUnaryRequest(nowhere, identity, deserialize, empty, { deadline }, (error) =>
+      this.#client.makeUnaryRequest(unreachablePath, identity, deserialize, empty, { deadline }, (error) =>
         resolve(error?.details ?? ''),
       );
     });
     const lastError = /Last error: (?:Error: )?(.*?)\.?(?: Resolution note: .*)?$/s.exec(details)?.[1];
-    const why = lastError === undefined ? details : await (this.#diagnosis?.explain(lastError) ?? lastError);
-    return why === '' ? '' : `: ${why}`;
+    const reason = lastError === undefined ? details : await (this.#diagnosis?.explain(lastError) ?? lastError);
+    return reason === '' ? '' : `: ${reason}`;
   }
 }
 
-/** A stream on a closed channel. */
-function stillborn(sink: StreamSink): StreamCall {
+/** Returns a stream that fails immediately because the channel is closed. */
+function closedStream(sink: StreamSink): StreamCall {
   queueMicrotask(() => sink.end(new CallFailure(grpcCodes.unavailable, 'the channel is closed', false)));
   const nothing = (): void => {};
   return {
@@ -211,53 +216,57 @@ function stillborn(sink: StreamSink): StreamCall {
 }
 
 /**
- * Whether a call was handed to a connection and so may have been sent. grpc-js does not report that, but it reads a call's credentials
- * right before it, and only then.
+ * Detects whether a call was handed to a connection and may have been sent. grpc-js does not report that, but it reads a call's credentials
+ * at exactly that point.
  */
-class Leaving {
-  hasLeft = false;
+class SendTracker {
+  maybeSent = false;
   readonly credentials = grpc.credentials.createFromMetadataGenerator((_options, done) => {
-    this.hasLeft = true;
+    this.maybeSent = true;
     done(null, new grpc.Metadata());
   });
 }
 
 class GrpcStream implements StreamCall {
   readonly #call: grpc.ClientDuplexStream<Uint8Array, Uint8Array>;
-  #over = false;
+  #finished = false;
   #waiters: (() => void)[] = [];
 
-  constructor(call: grpc.ClientDuplexStream<Uint8Array, Uint8Array>, leaving: Leaving, { message, end }: StreamSink) {
+  constructor(
+    call: grpc.ClientDuplexStream<Uint8Array, Uint8Array>,
+    tracker: SendTracker,
+    { message, end }: StreamSink,
+  ) {
     this.#call = call;
-    const over = (failure: CallFailure | undefined): void => {
-      if (this.#over) return;
-      this.#over = true;
-      this.#drained();
+    const finish = (failure: CallFailure | undefined): void => {
+      if (this.#finished) return;
+      this.#finished = true;
+      this.#wakeWriters();
       end(failure);
     };
     call.on('data', (bytes: Uint8Array) => {
-      if (!this.#over) message(bytes);
+      if (!this.#finished) message(bytes);
     });
     // The status may overtake messages that wait for `resume`; the `end` event does not.
-    call.on('end', () => setImmediate(() => over(undefined)));
-    call.on('error', (error) => over(callFailureOf(error, leaving.hasLeft)));
-    call.on('drain', () => this.#drained());
+    call.on('end', () => setImmediate(() => finish(undefined)));
+    call.on('error', (error) => finish(toCallFailure(error, tracker.maybeSent)));
+    call.on('drain', () => this.#wakeWriters());
   }
 
   write(bytes: Uint8Array): boolean {
-    return this.#over || this.#call.write(bytes);
+    return this.#finished || this.#call.write(bytes);
   }
 
   whenWritable(): Promise<void> {
-    if (this.#over || !this.#call.writableNeedDrain) return Promise.resolve();
+    if (this.#finished || !this.#call.writableNeedDrain) return Promise.resolve();
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
   end(): void {
-    if (!this.#over) this.#call.end();
+    if (!this.#finished) this.#call.end();
   }
 
-  /** Not in this turn: Node never frees an HTTP/2 stream that is cancelled in the turn in which it begins. */
+  /** Deferred, because Node never frees an HTTP/2 stream that is cancelled in the event loop iteration in which it starts. */
   cancel(): void {
     setImmediate(() => this.#call.cancel());
   }
@@ -270,33 +279,33 @@ class GrpcStream implements StreamCall {
     this.#call.resume();
   }
 
-  #drained(): void {
+  #wakeWriters(): void {
     for (const resolve of this.#waiters.splice(0)) resolve();
   }
 }
 
-/** Texts of grpc-js for broken connections that it reports as `internal`. No server sends them. */
-const broken =
+/** Messages for broken connections that grpc-js reports as `internal`. No server sends them. */
+const brokenConnectionPattern =
   /^(Received RST_STREAM with code|Write error:|Write failed with error|No message received|Failed to start HTTP\/2 stream)/;
-/** The server has not looked at the call: HTTP/2 guarantees that, or the connection was closing before the call began. */
-const neverBegun = /^(Stream refused by server|Failed to start HTTP\/2 stream)/;
+/** Messages that guarantee that the server did not process the call: REFUSED_STREAM, or a connection that was already closing. */
+const notProcessedPattern = /^(Stream refused by server|Failed to start HTTP\/2 stream)/;
 
-/** Converts an error of grpc-js. `hasLeft`: the call may have been sent, as far as this side knows. */
-export function callFailureOf(error: unknown, hasLeft: boolean): CallFailure {
+/** Converts an error from grpc-js. */
+export function toCallFailure(error: unknown, maybeSent: boolean): CallFailure {
   const { code, details, message } = error as Partial<grpc.ServiceError>;
   const text = details ?? message ?? String(error);
-  if (typeof code !== 'number') return new CallFailure(grpcCodes.unknown, text, hasLeft);
-  const isBroken = code === grpcCodes.internal && broken.test(text);
-  return new CallFailure(isBroken ? grpcCodes.unavailable : code, text, hasLeft && !neverBegun.test(text));
+  if (typeof code !== 'number') return new CallFailure(grpcCodes.unknown, text, maybeSent);
+  const isBroken = code === grpcCodes.internal && brokenConnectionPattern.test(text);
+  return new CallFailure(isBroken ? grpcCodes.unavailable : code, text, maybeSent && !notProcessedPattern.test(text));
 }
 
-function metadataOf(entries: Metadata): grpc.Metadata {
+function toGrpcMetadata(entries: Metadata): grpc.Metadata {
   const metadata = new grpc.Metadata();
   for (const [name, value] of Object.entries(entries)) metadata.set(name, value);
   return metadata;
 }
 
-/** `address`: what the certificate must name, if that is no host name. */
+/** If `address` is set, the certificate is verified against this IP address instead of a host name. */
 function secureCredentials(
   { secureContext, rejectUnauthorized }: ClientTls,
   address: string | undefined,

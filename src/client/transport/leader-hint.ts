@@ -1,55 +1,56 @@
 /**
- * `prefer: 'leader'`: finds the leader and sends new calls and streams there, which saves each a hop. Asks every member for its status; the
- * answers are only hints, as every member serves everything. Avoids learners, which serve nothing.
+ * Implements `prefer: 'leader'`: polls every member's status and directs new calls and streams to the leader, which saves a hop. The result
+ * is only a hint, since any voting member serves every request. Learners serve none and are avoided.
  */
 import type { Clock } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
-import { headerOf, wireCall } from '../wire/codec.ts';
+import { getHeader, wireCall } from '../wire/codec.ts';
 import type { StatusResponse } from '../wire/messages.ts';
+import type { Balancer } from './balancer.ts';
 import type { Calls } from './calls.ts';
 import type { Channel } from './channel.ts';
-import type { Members } from './members.ts';
-import { Rounds } from './rounds.ts';
+import { Poller } from './poller.ts';
 
 /** Maximum wait for a member's status. */
 const statusMsMax = 2_000;
-/** Time between two rounds without failures, as leadership may move without one. */
-const everyMs = 60_000;
+/** The polling interval while nothing fails. Leadership can move without a failure. */
+const intervalMs = 60_000;
 
-interface Said {
+interface MemberStatus {
   readonly channel: Channel;
   readonly status: StatusResponse;
 }
 
 /** Starts with the first connection and stops with the client. */
-export function preferLeader(clock: Clock, members: Members, calls: Calls): void {
-  new Rounds(clock, members, everyMs, async () => {
-    const said = await Promise.all(members.channels.map((channel) => ask(channel, calls)));
-    const answers = said.filter((each) => each !== undefined);
-    for (const { channel, status } of answers)
-      if (status.isLearner) members.failed(channel, new LeaseError('unavailable', `${channel.endpoint} is a learner`));
-    const leader = leaderOf(answers);
-    if (leader !== undefined) members.prefer(leader);
+export function preferLeader(clock: Clock, balancer: Balancer, calls: Calls): void {
+  new Poller(clock, balancer, intervalMs, async () => {
+    const results = await Promise.all(balancer.channels.map((channel) => fetchStatus(channel, calls)));
+    const statuses = results.filter((each) => each !== undefined);
+    for (const { channel, status } of statuses)
+      if (status.isLearner)
+        balancer.reportFailure(channel, new LeaseError('unavailable', `${channel.endpoint} is a learner`));
+    const leader = findLeader(statuses);
+    if (leader !== undefined) balancer.prefer(leader);
     return leader !== undefined;
   });
 }
 
-async function ask(channel: Channel, calls: Calls): Promise<Said | undefined> {
+async function fetchStatus(channel: Channel, calls: Calls): Promise<MemberStatus | undefined> {
   const { path, encode, decode } = wireCall('status');
   try {
     const metadata = await calls.metadata({ withoutLeader: true, timeoutMs: statusMsMax });
-    const answer = await channel.unary(path, encode({}), { metadata, timeoutMs: statusMsMax });
-    return { channel, status: decode(answer) };
+    const response = await channel.unary(path, encode({}), { metadata, timeoutMs: statusMsMax });
+    return { channel, status: decode(response) };
   } catch {
-    // The next round asks again.
+    // The next poll retries.
     return undefined;
   }
 }
 
-/** The channel of the leader, according to the newest term. */
-function leaderOf(answers: readonly Said[]): Channel | undefined {
-  const led = answers.filter(({ status }) => status.leader !== 0n);
-  led.sort((a, b) => Number(b.status.raftTerm - a.status.raftTerm));
-  const leader = led[0]?.status.leader;
-  return led.find(({ status }) => headerOf(status).memberId === leader)?.channel;
+/** Returns the channel of the leader in the highest reported term. */
+function findLeader(statuses: readonly MemberStatus[]): Channel | undefined {
+  const withLeader = statuses.filter(({ status }) => status.leader !== 0n);
+  withLeader.sort((a, b) => Number(b.status.raftTerm - a.status.raftTerm));
+  const leader = withLeader[0]?.status.leader;
+  return withLeader.find(({ status }) => getHeader(status).memberId === leader)?.channel;
 }

@@ -1,9 +1,9 @@
-/** The list of members, and `discover: true`, which takes endpoints from it. */
+/** Lists the cluster's members, and implements `discover: true`, which adds their client URLs as endpoints. */
 import type { Clock } from '../clock.ts';
+import type { Balancer } from './balancer.ts';
 import type { CallSettings, Calls } from './calls.ts';
 import { parseEndpoint, socketPath } from './endpoint.ts';
-import type { Members } from './members.ts';
-import { Rounds } from './rounds.ts';
+import { Poller } from './poller.ts';
 
 /** A member of the cluster. */
 export interface MemberInfo {
@@ -18,11 +18,11 @@ export interface MemberInfo {
   readonly isLearner: boolean;
 }
 
-/** Time between two rounds without failures. */
-const everyMs = 300_000;
+/** The polling interval while nothing fails. */
+const intervalMs = 300_000;
 
-/** All members, according to the member that answers. Rejects with a `LeaseError`. */
-export async function memberList(calls: Calls, settings?: CallSettings): Promise<readonly MemberInfo[]> {
+/** Lists the members known to the responding member. Rejects with a `LeaseError`. */
+export async function listMembers(calls: Calls, settings?: CallSettings): Promise<readonly MemberInfo[]> {
   const { members } = await calls.call('memberList', {}, { kind: 'read', withoutLeader: true }, settings);
   return members.map(({ ID, name, peerURLs, clientURLs, isLearner }) => ({
     id: ID,
@@ -34,32 +34,38 @@ export async function memberList(calls: Calls, settings?: CallSettings): Promise
 }
 
 /** Adds members' client URLs to the endpoints. Starts with the first connection and stops with the client. */
-export function discover(clock: Clock, members: Members, calls: Calls, given: readonly string[], tls: boolean): void {
-  new Rounds(clock, members, everyMs, async () => {
+export function discover(
+  clock: Clock,
+  balancer: Balancer,
+  calls: Calls,
+  configured: readonly string[],
+  tls: boolean,
+): void {
+  new Poller(clock, balancer, intervalMs, async () => {
     try {
-      const listed = await memberList(calls);
+      const listed = await listMembers(calls);
       const urls = listed.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
-      for (const url of urls) if (isUsable(url, given, tls)) members.add(url);
+      for (const url of urls) if (isUsable(url, configured, tls)) balancer.add(url);
       return true;
     } catch {
-      // The next round asks again.
+      // The next poll retries.
       return false;
     }
   });
 }
 
 /**
- * Whether an advertised address can be used from here. Not usable are wildcard addresses, paths, and loopback addresses unless a given
- * endpoint is one too; nor is one without TLS if all given endpoints have it.
+ * Whether an advertised URL is a usable new endpoint. Wildcard addresses and Unix sockets are not. A loopback address is usable only if a
+ * configured endpoint is one too, and a plaintext URL only if a configured endpoint is plaintext.
  */
-export function isUsable(url: string, given: readonly string[], tls: boolean): boolean {
-  const known = given.map((endpoint) => parseEndpoint(endpoint, tls));
+export function isUsable(url: string, configured: readonly string[], tls: boolean): boolean {
+  const known = configured.map((endpoint) => parseEndpoint(endpoint, tls));
   try {
     const { target, secure } = parseEndpoint(url, tls);
     if (socketPath(target) !== undefined) return false;
-    const host = hostOf(target);
+    const host = parseHost(target);
     if (isUnspecified(host)) return false;
-    if (isLoopback(host) && !known.some((each) => isLoopback(hostOf(each.target)))) return false;
+    if (isLoopback(host) && !known.some((each) => isLoopback(parseHost(each.target)))) return false;
     if (!secure && known.every((each) => each.secure)) return false;
     return !known.some((each) => each.target === target && each.secure === secure);
   } catch {
@@ -67,7 +73,7 @@ export function isUsable(url: string, given: readonly string[], tls: boolean): b
   }
 }
 
-function hostOf(target: string): string {
+function parseHost(target: string): string {
   return target
     .replace(/:\d+$/, '')
     .replace(/^\[|\]$/g, '')

@@ -51,7 +51,7 @@ export function readCertificates(source: PemSource): Certificates {
 
 /** The first private key of the source. Throws a `PemError`. */
 export function readPrivateKey(source: PemSource): KeyObject {
-  if (/BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: *4,ENCRYPTED/.test(textOf(source)))
+  if (/BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: *4,ENCRYPTED/.test(normalizeText(source)))
     throw new PemError(source, 'the private key is encrypted; decrypt it with "openssl pkey -in FILE -out NEW"');
   const [block] = pemBlocks(source, 'PRIVATE KEY');
   if (block === undefined) throw missingBlock(source, 'private key');
@@ -79,7 +79,7 @@ export function pemBlocks(source: PemSource, kind: string): readonly PemBlock[] 
   const label = `[A-Z0-9 ]*${kind}`;
   // The other alternatives match a BEGIN or END line that has lost its counterpart.
   const pattern = `-----BEGIN (${label})-----([A-Za-z0-9+/=\\s]+)-----END \\1-----|-(?:BEGIN|END) ${label}(?! REQUEST)`;
-  return [...textOf(source).matchAll(new RegExp(pattern, 'g'))].map(([, found, body], index) => {
+  return [...normalizeText(source).matchAll(new RegExp(pattern, 'g'))].map(([, found, body], index) => {
     if (found === undefined || body === undefined) throw damagedBlock(source, kind, index);
     return { label: found, der: Buffer.from(body, 'base64') };
   });
@@ -91,7 +91,7 @@ function encodePem({ label, der }: PemBlock): string {
 }
 
 /** PEM is ASCII, so removing the zero bytes decodes UTF-16 in either byte order. */
-function textOf({ data }: PemSource): string {
+function normalizeText({ data }: PemSource): string {
   const text = typeof data === 'string' ? data : Buffer.from(data).toString('latin1');
   return text
     .replaceAll('\0', '')
@@ -104,7 +104,7 @@ function damagedBlock(source: PemSource, kind: string, index: number): PemError 
 }
 
 function missingBlock(source: PemSource, expected: string): PemError {
-  const text = textOf(source).trim();
+  const text = normalizeText(source).trim();
   const error = (hint: string): PemError => new PemError(source, `no PEM ${expected} found: ${hint}`);
   const label = /-----BEGIN ([A-Z0-9 ]{1,40})-----/.exec(text)?.[1];
   if (label !== undefined) return error(`it contains a block of type ${label}; use the ${expected} file instead`);

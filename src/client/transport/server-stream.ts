@@ -1,7 +1,7 @@
-/** Calls with a stream of answers. Reads from the socket only as fast as the caller reads. */
+/** Server-streaming RPCs, with backpressure: the socket is read only as fast as the caller consumes responses. */
 import { onAbort } from '../abort.ts';
 import type { Core } from '../core.ts';
-import { cancelledError, leaseError } from '../errors.ts';
+import { cancelledError, toLeaseError } from '../errors.ts';
 import { type RequestOf, type ResponseOf, wireCall } from '../wire/codec.ts';
 import type { CallName } from '../wire/schema.ts';
 import type { StreamCall } from './channel.ts';
@@ -10,48 +10,48 @@ import type { StreamCall } from './channel.ts';
  * Ends with the server's OK; throws a `LeaseError`. Never retried, as another member could not continue the stream. The timeout applies
  * only until a member is reached.
  */
-export async function* answersOf<N extends CallName>(
+export async function* streamResponses<N extends CallName>(
   core: Core,
   name: N,
   request: RequestOf<N>,
   signal?: AbortSignal,
 ): AsyncGenerator<ResponseOf<N>, void, undefined> {
   const { encode, decode } = wireCall(name);
-  const waiting: Uint8Array[] = [];
-  let over: { readonly error: unknown } | undefined;
+  const buffered: Uint8Array[] = [];
+  let outcome: { readonly error: unknown } | undefined;
   let wake = (): void => {};
   let call: StreamCall | undefined;
   const end = (error: unknown): void => {
-    over ??= { error };
+    outcome ??= { error };
     wake();
   };
   const sink = {
     message: (bytes: Uint8Array): void => {
-      waiting.push(bytes);
+      buffered.push(bytes);
       call?.pause();
       wake();
     },
-    end: (failure: Parameters<typeof leaseError>[0] | undefined): void =>
-      end(failure === undefined ? undefined : leaseError(failure, 'read')),
+    end: (failure: Parameters<typeof toLeaseError>[0] | undefined): void =>
+      end(failure === undefined ? undefined : toLeaseError(failure, 'read')),
   };
-  const undo = signal === undefined ? (): void => {} : onAbort(signal, () => end(cancelledError(signal)));
+  const unsubscribe = signal === undefined ? (): void => {} : onAbort(signal, () => end(cancelledError(signal)));
   try {
     const opened = await core.streams.open(name, sink, { timeoutMs: core.timeoutMs, signal });
     call = opened.call;
     call.write(encode(request));
     call.end();
     for (;;) {
-      for (const bytes of waiting.splice(0)) yield decode(bytes);
-      if (waiting.length > 0) continue;
-      if (over?.error !== undefined) throw over.error;
-      if (over !== undefined) return;
+      for (const bytes of buffered.splice(0)) yield decode(bytes);
+      if (buffered.length > 0) continue;
+      if (outcome?.error !== undefined) throw outcome.error;
+      if (outcome !== undefined) return;
       call.resume();
       await new Promise<void>((resolve) => {
         wake = resolve;
       });
     }
   } finally {
-    undo();
+    unsubscribe();
     call?.cancel();
   }
 }

@@ -1,62 +1,61 @@
-/** Opens streams on the chosen member, with the usual metadata. The caller decides what their end means. */
-import { asksForToken, type LeaseError } from '../errors.ts';
-import type { CallName } from '../wire/schema.ts';
-import { calls as table } from '../wire/schema.ts';
+/** Opens streams on the selected member, with the default metadata. The caller handles reconnection. */
+import { type LeaseError, needsNewToken } from '../errors.ts';
+import { type CallName, calls as table } from '../wire/schema.ts';
+import type { Balancer } from './balancer.ts';
 import type { Calls } from './calls.ts';
 import type { Channel, Metadata, StreamCall, StreamSink } from './channel.ts';
-import type { Members } from './members.ts';
-import type { Patience } from './patience.ts';
+import type { WaitLimit } from './wait-limit.ts';
 
 export interface OpenStream {
   readonly call: StreamCall;
-  /** Pass it to `Streams.failed` if the stream ends with an error that another member may not have. */
+  /** Pass this to `Streams.reportFailure` if the stream ends with an error specific to the member. */
   readonly channel: Channel;
 }
 
 export class Streams {
-  readonly #members: Members;
+  readonly #balancer: Balancer;
   readonly #calls: Calls;
   /** Metadata of each channel's newest stream. */
-  readonly #sent = new WeakMap<Channel, Metadata>();
+  readonly #lastMetadata = new WeakMap<Channel, Metadata>();
 
-  constructor(members: Members, calls: Calls) {
-    this.#members = members;
+  constructor(balancer: Balancer, calls: Calls) {
+    this.#balancer = balancer;
     this.#calls = calls;
   }
 
   /** Rejects with a `LeaseError` if no member can be reached in time. */
-  open(name: CallName, sink: StreamSink, patience: Patience): Promise<OpenStream> {
-    return this.openPath(table[name][0], sink, patience);
+  open(name: CallName, sink: StreamSink, limit: WaitLimit): Promise<OpenStream> {
+    return this.openPath(table[name][0], sink, limit);
   }
 
   /** Like `open`, but by full method name, which may depend on the member. */
   async openPath(
     path: string | ((channel: Channel) => string),
     sink: StreamSink,
-    { timeoutMs, signal }: Patience,
+    { timeoutMs, signal }: WaitLimit,
   ): Promise<OpenStream> {
     const metadata = await this.#calls.metadata({ withoutLeader: false, timeoutMs, signal });
-    const channel = await this.#members.choose({ timeoutMs, signal });
-    this.#sent.set(channel, metadata);
+    const channel = await this.#balancer.choose({ timeoutMs, signal });
+    this.#lastMetadata.set(channel, metadata);
     return { call: channel.stream(typeof path === 'string' ? path : path(channel), metadata, sink), channel };
   }
 
   /** Whether a stream of this channel should move to the preferred member. */
-  hasBetter(channel: Channel): boolean {
-    return this.#members.hasBetter(channel);
+  shouldMove(channel: Channel): boolean {
+    return this.#balancer.shouldMove(channel);
   }
 
-  /** Reports that a stream of this channel was answered. */
-  worked(channel: Channel): void {
-    this.#members.worked(channel);
+  /** Reports that a stream on this channel received a response. */
+  reportSuccess(channel: Channel): void {
+    this.#balancer.reportSuccess(channel);
   }
 
   /**
-   * Reports the error of a stream, or of a request on it. If the token was refused, the next stream gets a new one; else it goes to another
-   * member, if there is one.
+   * Reports the error of a stream, or of a request on it. If the token was rejected, the next stream gets a new one; otherwise it uses
+   * another member, if there is one.
    */
-  failed(channel: Channel, error: LeaseError): void {
-    if (asksForToken(error)) this.#calls.learn(channel, this.#sent.get(channel) ?? {}, error);
-    else this.#members.failed(channel, error);
+  reportFailure(channel: Channel, error: LeaseError): void {
+    if (needsNewToken(error)) this.#calls.reportError(channel, this.#lastMetadata.get(channel) ?? {}, error);
+    else this.#balancer.reportFailure(channel, error);
   }
 }

@@ -25,7 +25,7 @@ export function isUntrusted(code: string): boolean {
 }
 
 /** The host of `host:port`, without the brackets of an IPv6 address. */
-export function hostOf(target: string): string {
+export function parseHost(target: string): string {
   return target.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
 }
 
@@ -65,7 +65,7 @@ export class TlsDiagnosis {
   #probe(): Promise<string | undefined> {
     const { secureContext, rejectUnauthorized, serverName } = this.#tls;
     const path = socketPath(this.#target);
-    const host = path === undefined ? hostOf(this.#target) : 'localhost';
+    const host = path === undefined ? parseHost(this.#target) : 'localhost';
     const address = path === undefined ? { port: Number(this.#target.split(':').at(-1)) } : { path };
     const servername = serverName ?? (isIP(host) === 0 ? host : undefined);
     return new Promise((resolve) => {
@@ -73,23 +73,23 @@ export class TlsDiagnosis {
       const socket = connect({ ...options, ALPNProtocols: [diagnosisProtocol, 'h2'] });
       const finish = (reason?: string): void => {
         clearTimeout(timer);
-        undo();
+        unsubscribe();
         socket.destroy();
         resolve(reason);
       };
       const timer = setTimeout(finish, probeMsMax);
-      const undo = onAbort(this.#closed.signal, () => finish());
+      const unsubscribe = onAbort(this.#closed.signal, () => finish());
       socket.on('error', (error) =>
         finish(this.#describe(error, Boolean(rejectUnauthorized && socket.authorizationError))),
       );
       socket.once('secureConnect', () => {
         timer.refresh();
-        socket.once('end', () => finish(this.#closedAfterHandshake()));
+        socket.once('end', () => finish(this.#describeCloseAfterHandshake()));
       });
       socket.once('data', (data: Buffer) => {
         // Only printable text, as it may reach a terminal.
         const reason = new RegExp(`^${rejectionPrefix}([ -~]{1,400})`).exec(data.toString('latin1'))?.[1];
-        finish(reason === undefined ? undefined : this.#rejected(reason));
+        finish(reason === undefined ? undefined : this.#describeRejection(reason));
       });
     });
   }
@@ -97,7 +97,7 @@ export class TlsDiagnosis {
   #describe({ code = '', message }: NodeJS.ErrnoException, isServerRejected: boolean): string | undefined {
     const { names } = this.#tls;
     const alert = /alert ([a-z ]*(?:certificate|unknown ca)[a-z ]*)/.exec(message)?.[1];
-    if (alert !== undefined) return this.#rejected(`TLS alert "${alert}"`);
+    if (alert !== undefined) return this.#describeRejection(`TLS alert "${alert}"`);
     if (!isServerRejected) return undefined;
     if (isUntrusted(code)) {
       const cause = message.replace(/; if the root CA.*/s, '');
@@ -109,7 +109,7 @@ export class TlsDiagnosis {
     return `the server certificate is not valid (${message.trim()}); ${remedy}`;
   }
 
-  #rejected(reason: string): string {
+  #describeRejection(reason: string): string {
     const { identity, names } = this.#tls;
     return identity === undefined
       ? `the server requires a client certificate; set ${names.cert} and ${names.key}`
@@ -117,7 +117,7 @@ export class TlsDiagnosis {
   }
 
   /** Members of release 0.2.0 give no reason, and neither does etcd for a revoked certificate. */
-  #closedAfterHandshake(): string {
+  #describeCloseAfterHandshake(): string {
     const { identity, names } = this.#tls;
     const guess = identity === undefined ? 'require a' : 'have rejected the';
     return `the server closed the connection after the TLS handshake; it may ${guess} client certificate (${names.cert})`;

@@ -42,7 +42,7 @@ const libraryNames: OptionNames = { ca: 'tls.ca', cert: 'tls.cert', key: 'tls.ke
 export function loadClientTls(options: NamedTlsOptions = {}): ClientTls {
   const { ca, cert, key, serverName, verify, names = libraryNames } = options;
   if ((cert === undefined) !== (key === undefined))
-    throw new LeaseError('invalid_argument', 'tls.cert and tls.key go together: give both, or neither');
+    throw new LeaseError('invalid_argument', 'tls.cert and tls.key must be set together');
   const rejectUnauthorized = verify !== false;
   try {
     const trusted = ca === undefined ? grpcDefaultCas() : { name: names.ca, data: ca };

@@ -1,13 +1,13 @@
 /**
- * The token of a user with a password: fetched on first use, once for all waiting calls, and again after a member calls it invalid. Does
- * not retry by itself.
+ * Caches the auth token. It is fetched on first use, once for all waiting calls, and again after a member rejects it. Callers handle
+ * retries.
  */
 import type { Clock } from '../clock.ts';
-import { CallFailure, leaseError } from '../errors.ts';
+import { CallFailure, toLeaseError } from '../errors.ts';
 import { decode, encode } from '../wire/codec.ts';
 import { calls } from '../wire/schema.ts';
-import type { Members } from './members.ts';
-import { type Patience, patiently } from './patience.ts';
+import type { Balancer } from './balancer.ts';
+import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
 
 /**
  * Either `user` and `password`, or a `token` (JWT) from another source. All are strings, which `new Client` checks.
@@ -27,61 +27,61 @@ export interface Credentials {
 const fetchMsMax = 5_000;
 
 export class Tokens {
-  readonly #members: Members;
+  readonly #balancer: Balancer;
   readonly #credentials: Credentials;
   readonly #clock: Clock;
   /** `token` is undefined if the cluster has authentication disabled. */
-  #held: { readonly token: string | undefined } | undefined;
-  #fetching: Promise<string | undefined> | undefined;
+  #cached: { readonly token: string | undefined } | undefined;
+  #pendingFetch: Promise<string | undefined> | undefined;
 
-  constructor(members: Members, credentials: Credentials, clock: Clock) {
-    this.#members = members;
+  constructor(balancer: Balancer, credentials: Credentials, clock: Clock) {
+    this.#balancer = balancer;
     this.#credentials = credentials;
     this.#clock = clock;
   }
 
-  /** Whether there can be another token after one that is refused. */
+  /** Whether a rejected token can be replaced. */
   get renewable(): boolean {
     return this.#credentials.token === undefined && this.#credentials.user !== undefined;
   }
 
   /** The token to send; undefined if authentication is disabled. Rejects with a `LeaseError`. */
-  async current(patience: Patience): Promise<string | undefined> {
-    if (this.#held !== undefined) return this.#held.token;
-    this.#fetching ??= this.#fetch().finally(() => {
-      this.#fetching = undefined;
+  async current(limit: WaitLimit): Promise<string | undefined> {
+    if (this.#cached !== undefined) return this.#cached.token;
+    this.#pendingFetch ??= this.#fetch().finally(() => {
+      this.#pendingFetch = undefined;
     });
-    return await patiently(this.#clock, this.#fetching, patience, () =>
-      this.#members.explain('no member gave out a token in time'),
+    return await waitWithLimit(this.#clock, this.#pendingFetch, limit, () =>
+      this.#balancer.explain('no member issued an auth token in time'),
     );
   }
 
-  /** Reports a refused token: the next call fetches a new one, unless that has already happened. */
-  refused(token: string | undefined): void {
-    if (this.#held?.token === token) this.#held = undefined;
+  /** Discards a rejected token, unless it has already been replaced. The next call fetches a new one. */
+  invalidate(token: string | undefined): void {
+    if (this.#cached?.token === token) this.#cached = undefined;
   }
 
   async #fetch(): Promise<string | undefined> {
     if (!this.renewable) {
-      this.#held = { token: this.#credentials.token };
-      return this.#held.token;
+      this.#cached = { token: this.#credentials.token };
+      return this.#cached.token;
     }
     const { user: name, password } = this.#credentials;
-    const channel = await this.#members.choose({ timeoutMs: fetchMsMax });
+    const channel = await this.#balancer.choose({ timeoutMs: fetchMsMax });
     const request = encode('AuthenticateRequest', { name, password });
     const options = { metadata: {}, timeoutMs: fetchMsMax };
     try {
-      const answer = await channel.unary(calls.authenticate[0], request, options);
-      this.#held = { token: decode('AuthenticateResponse', answer).token };
+      const response = await channel.unary(calls.authenticate[0], request, options);
+      this.#cached = { token: decode('AuthenticateResponse', response).token };
     } catch (cause) {
       if (!(cause instanceof CallFailure)) throw cause;
-      const error = leaseError(cause, 'read');
+      const error = toLeaseError(cause, 'read');
       if (error.code !== 'auth_not_enabled') {
-        if (error.retryable) this.#members.failed(channel, error);
+        if (error.retryable) this.#balancer.reportFailure(channel, error);
         throw error;
       }
-      this.#held = { token: undefined };
+      this.#cached = { token: undefined };
     }
-    return this.#held.token;
+    return this.#cached.token;
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Changes of a view that a follower has not read yet, one per key: a slow follower sees the newest state, not each step, so memory is
- * bounded by the number of keys.
+ * Queues the unread changes of a view, coalesced per key. A slow consumer sees only the latest state, so memory is bounded by the number of
+ * keys.
  */
 import type { LeaseError } from '../errors.ts';
-import type { KeyValue } from '../kv/views.ts';
+import type { KeyValue } from '../kv/results.ts';
 import type { DeletionCause } from './causes.ts';
 
 /** A key of a view changed from `prev` to `kv`. `prev` is undefined for a new key, `kv` for a deleted one. */
@@ -16,33 +16,33 @@ export interface Change<T = Uint8Array> {
   readonly cause?: DeletionCause | undefined;
 }
 
-export class Changes<T> {
-  readonly #waiting = new Map<string, Change<T>>();
+export class ChangeQueue<T> {
+  readonly #pending = new Map<string, Change<T>>();
   #wake: (() => void) | undefined;
   #ended: { readonly error: LeaseError | undefined } | undefined;
 
-  /** `id` identifies the key, whatever its bytes. */
+  /** `id` is the `keyId` of the key. */
   add(id: string, { keyText, kv, prev, cause }: Omit<Change<T>, 'type'>): void {
     if (this.#ended !== undefined) return;
-    const waiting = this.#waiting.get(id);
-    const before = waiting === undefined ? prev : waiting.prev;
-    if (kv === undefined && before === undefined) this.#waiting.delete(id);
-    else this.#waiting.set(id, { type: kv === undefined ? 'delete' : 'put', keyText, kv, prev: before, cause });
+    const pending = this.#pending.get(id);
+    const before = pending === undefined ? prev : pending.prev;
+    if (kv === undefined && before === undefined) this.#pending.delete(id);
+    else this.#pending.set(id, { type: kv === undefined ? 'delete' : 'put', keyText, kv, prev: before, cause });
     this.#wake?.();
   }
 
-  /** Adds no more changes. Unread ones can still be read, unless `now` drops them; then the reader gets the error, or the end. */
-  end(error: LeaseError | undefined, now: boolean): void {
+  /** Closes the queue. Unread changes remain readable unless `discard` is set. After them, the reader gets the error or the end. */
+  end(error: LeaseError | undefined, discard: boolean): void {
     this.#ended ??= { error };
-    if (now) this.#waiting.clear();
+    if (discard) this.#pending.clear();
     this.#wake?.();
   }
 
   /** The next change; undefined at the end. For one reader only. */
   async next(): Promise<Change<T> | undefined> {
     for (;;) {
-      for (const [id, change] of this.#waiting) {
-        this.#waiting.delete(id);
+      for (const [id, change] of this.#pending) {
+        this.#pending.delete(id);
         return change;
       }
       if (this.#ended?.error !== undefined) throw this.#ended.error;

@@ -1,7 +1,7 @@
 /** Events of a watch. Values are decoded on first access, so an invalid one does not end the watch. */
-import { KeyValue, type Reading } from '../kv/views.ts';
-import { textOf } from '../values.ts';
-import type { DeletionCause, EndingEvent } from './causes.ts';
+import { type DecodeOptions, KeyValue } from '../kv/results.ts';
+import { decodeUtf8 } from '../values.ts';
+import type { DeletionCause, EventWithCause } from './causes.ts';
 
 /** An event of a watch; `type` distinguishes them. */
 export type WatchEvent<T = Uint8Array> = PutEvent<T> | DeleteEvent<T> | ResyncEvent<T> | ProgressEvent;
@@ -41,7 +41,7 @@ export class PutEvent<T = Uint8Array> {
   }
 }
 
-/** A key was deleted, by a client or by the end of its lease. */
+/** A key was deleted, by a client or because its lease expired or was revoked. */
 export class DeleteEvent<T = Uint8Array> {
   readonly type = 'delete';
   readonly key: Uint8Array;
@@ -50,14 +50,14 @@ export class DeleteEvent<T = Uint8Array> {
   readonly revision: bigint;
   /** Why it was deleted. Undefined if the cluster does not report causes, as with etcd; that does not indicate a crash. */
   readonly cause: DeletionCause | undefined;
-  /** The lease whose end deleted the key, if any. */
+  /** The lease whose expiry or revocation deleted the key, if any. */
   readonly endedLease: bigint | undefined;
 
   constructor(
     key: Uint8Array,
     prev: KeyValue<T> | undefined,
     revision: bigint,
-    { cause, endedLease }: Pick<EndingEvent, 'cause' | 'endedLease'> = {},
+    { cause, endedLease }: Pick<EventWithCause, 'cause' | 'endedLease'> = {},
   ) {
     this.key = key;
     this.prev = prev;
@@ -67,7 +67,7 @@ export class DeleteEvent<T = Uint8Array> {
   }
 
   get keyText(): string {
-    return textOf(this.key);
+    return decodeUtf8(this.key);
   }
 }
 
@@ -88,31 +88,34 @@ export interface ProgressEvent {
   readonly revision: bigint;
 }
 
-/** Converts an event of the wire; undefined if it has no key, which no server sends. */
-export function eventOf<T>(event: EndingEvent, reading: Reading<T>): PutEvent<T> | DeleteEvent<T> | undefined {
+/** Converts a wire event. Returns undefined if it has no key, which no server sends. */
+export function toWatchEvent<T>(
+  event: EventWithCause,
+  decoding: DecodeOptions<T>,
+): PutEvent<T> | DeleteEvent<T> | undefined {
   const { type, kv, prevKv } = event;
   if (kv === null || kv === undefined) return undefined;
-  const view = new KeyValue(kv, reading);
-  const prev = prevKv ? new KeyValue(prevKv, reading) : undefined;
-  return type === 1 ? new DeleteEvent(view.key, prev, view.modRevision, event) : new PutEvent(view, prev);
+  const decoded = new KeyValue(kv, decoding);
+  const prev = prevKv ? new KeyValue(prevKv, decoding) : undefined;
+  return type === 1 ? new DeleteEvent(decoded.key, prev, decoded.modRevision, event) : new PutEvent(decoded, prev);
 }
 
-/** Approximate memory of an event in bytes: its content and the objects around it. */
-export function weightOf(event: WatchEvent<unknown>): number {
+/** Estimates the memory of an event in bytes, including object overhead. */
+export function estimateBytes(event: WatchEvent<unknown>): number {
   switch (event.type) {
     case 'put':
-      return kvWeight(event.kv) + (event.prev === undefined ? 0 : kvWeight(event.prev));
+      return kvBytes(event.kv) + (event.prev === undefined ? 0 : kvBytes(event.prev));
     case 'delete':
-      return around + event.key.length + (event.prev === undefined ? 0 : kvWeight(event.prev));
+      return overheadBytes + event.key.length + (event.prev === undefined ? 0 : kvBytes(event.prev));
     case 'resync':
-      return event.items.reduce((sum, kv) => sum + kvWeight(kv), around);
+      return event.items.reduce((sum, kv) => sum + kvBytes(kv), overheadBytes);
     case 'progress':
-      return around;
+      return overheadBytes;
   }
 }
 
-const around = 200;
+const overheadBytes = 200;
 
-function kvWeight({ key, bytes }: KeyValue<unknown>): number {
-  return around + key.length + bytes.length;
+function kvBytes({ key, bytes }: KeyValue<unknown>): number {
+  return overheadBytes + key.length + bytes.length;
 }

@@ -1,16 +1,16 @@
 /**
- * The progress of a watch: the next revision it must deliver. A revision counts once it is complete: fragments are held until the last one,
- * so that a stream that breaks between two causes neither gaps nor repeated events.
+ * Tracks the next revision that a watch must deliver. Fragments of a revision are buffered until the last one arrives, so a stream that
+ * breaks in between causes neither gaps nor duplicates.
  */
 
-import { headerOf } from '../wire/codec.ts';
+import { getHeader } from '../wire/codec.ts';
 import type { WatchResponse, Event as WireEvent } from '../wire/messages.ts';
 
 export class Position {
   /** 0 until the server has set the start. */
   #next: bigint;
   /** Events of the newest revision while more fragments are expected. */
-  #held: WireEvent[] = [];
+  #fragments: WireEvent[] = [];
 
   constructor(next: bigint) {
     this.#next = next;
@@ -21,51 +21,53 @@ export class Position {
   }
 
   /**
-   * The revision to request, one before `next`: etcd accepts a watch from exactly the compacted revision, though deletions of that revision
-   * are gone, but refuses an earlier one. `take` drops the repeated events.
+   * The revision to request, one before `next`. etcd accepts a watch from exactly the compacted revision, although the deletions of that
+   * revision are gone, but rejects an earlier one. `take` drops the duplicate events.
    */
   get start(): bigint {
     return this.#next > 1n ? this.#next - 1n : this.#next;
   }
 
   /** The server created the watch when `revision` was the newest. A watch without a start begins after it. */
-  created(revision: bigint): void {
+  onCreated(revision: bigint): void {
     if (this.#next === 0n) this.#next = revision + 1n;
   }
 
-  /** The events that are complete with this answer, in order, each once. */
-  take(answer: WatchResponse): readonly WireEvent[] {
-    if (answer.events.length === 0) {
-      // Progress of this one watch: no earlier events are outstanding. (Progress for all watches may run ahead.)
-      if (this.#held.length === 0 && !answer.fragment) this.#seen(headerOf(answer).revision);
+  /** Returns the events that this response completes, in order and without duplicates. */
+  take(response: WatchResponse): readonly WireEvent[] {
+    if (response.events.length === 0) {
+      // A progress notification for this watch means that no earlier events are outstanding. (Stream-wide progress may run ahead.)
+      if (this.#fragments.length === 0 && !response.fragment) this.#advancePast(getHeader(response).revision);
       return [];
     }
-    const events = [...this.#held, ...answer.events.filter((event) => revisionOf(event) >= this.#next)];
+    const events = [...this.#fragments, ...response.events.filter((event) => eventRevision(event) >= this.#next)];
     const newest = events.at(-1);
     if (newest === undefined) return [];
-    const cut = answer.fragment ? events.findIndex((event) => revisionOf(event) === revisionOf(newest)) : events.length;
-    this.#held = events.slice(cut);
+    const cut = response.fragment
+      ? events.findIndex((event) => eventRevision(event) === eventRevision(newest))
+      : events.length;
+    this.#fragments = events.slice(cut);
     const complete = events.slice(0, cut);
-    this.#seen(answer.fragment ? revisionOf(newest) - 1n : revisionOf(newest));
+    this.#advancePast(response.fragment ? eventRevision(newest) - 1n : eventRevision(newest));
     return complete;
   }
 
-  /** The stream ended: incomplete revisions will be sent again. */
-  lost(): void {
-    this.#held = [];
+  /** Called when the stream ends. Incomplete revisions will be sent again. */
+  discardFragments(): void {
+    this.#fragments = [];
   }
 
   /** Continues after `revision`, whose state was read in another way. */
   restart(revision: bigint): void {
-    this.#held = [];
+    this.#fragments = [];
     this.#next = revision + 1n;
   }
 
-  #seen(revision: bigint): void {
+  #advancePast(revision: bigint): void {
     if (revision >= this.#next) this.#next = revision + 1n;
   }
 }
 
-function revisionOf({ kv }: WireEvent): bigint {
+function eventRevision({ kv }: WireEvent): bigint {
   return kv?.modRevision ?? 0n;
 }

@@ -1,53 +1,53 @@
 /**
- * One watch stream on the wire, shared by many watches; assigns each answer to its watch. Servers answer creations in order, with ids valid
- * for this stream only. Knows no revisions, and does not reopen itself.
+ * One Watch RPC shared by many watches. It routes each response to its watch. Servers acknowledge creations in order, with ids valid only
+ * on this stream. This class does not track revisions or reconnect.
  */
-import { CallFailure, grpcCodes, LeaseError, leaseError } from '../errors.ts';
+import { CallFailure, grpcCodes, LeaseError, toLeaseError } from '../errors.ts';
 import type { StreamCall, StreamSink } from '../transport/channel.ts';
-import { encode, headerOf, type Sparse } from '../wire/codec.ts';
+import { encode, getHeader, type Sparse } from '../wire/codec.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages.ts';
-import { readAnswer } from './causes.ts';
+import { decodeWatchResponse } from './causes.ts';
 
 /** A watch, as its stream sees it. Its methods must not throw. */
 export interface Subscriber {
-  /** The request that creates the watch from its present position. */
+  /** Returns the request that creates the watch at its current position. */
   request(): Sparse<WatchCreateRequest>;
-  /** The watch is created; `revision` is the member's newest. */
+  /** The watch was created. `revision` is the member's current revision. */
   created(revision: bigint): void;
-  /** Events, or progress of this watch. */
-  answered(answer: WatchResponse): void;
-  /** Progress of all watches of the stream; it may be ahead of events still under way. */
-  noted?(answer: WatchResponse): void;
+  /** Receives events or a progress notification for this watch. */
+  answered(response: WatchResponse): void;
+  /** Receives stream-wide progress, which may be ahead of events still in flight. */
+  onStreamProgress?(response: WatchResponse): void;
   /** The start revision is compacted. The watch is no longer on the stream. */
-  compacted(answer: WatchResponse): void;
-  /** The server refused the watch (`atOnce`) or cancelled it later, perhaps because of the stream. It is no longer on the stream. */
-  cancelled(error: LeaseError, atOnce: boolean, answer?: WatchResponse): void;
+  compacted(response: WatchResponse): void;
+  /** The server rejected the watch (`onCreate`) or cancelled it later, perhaps because of the stream. It is no longer on the stream. */
+  cancelled(error: LeaseError, onCreate: boolean, response?: WatchResponse): void;
 }
 
-/** Watch id in answers about all watches. */
+/** The watch id of responses that apply to all watches. */
 const allWatches = -1n;
 
 export class WatchStream implements StreamSink {
-  readonly #ended: (failure: CallFailure | undefined) => void;
+  readonly #onEnd: (failure: CallFailure | undefined) => void;
   #call: StreamCall | undefined;
-  #over = false;
-  #answered = false;
-  /** Watches whose creation is unanswered, in order; undefined for those that have left. */
+  #closed = false;
+  #hasResponded = false;
+  /** Watches whose creation is not yet acknowledged, in order; undefined for those that have left. */
   #creating: (Subscriber | undefined)[] = [];
   readonly #byId = new Map<bigint, Subscriber>();
-  readonly #idOf = new Map<Subscriber, bigint>();
+  readonly #idBySubscriber = new Map<Subscriber, bigint>();
   #outbox: Uint8Array[] = [];
   #flushing = false;
 
-  /** `ended` is called once, unless `close` comes first. */
-  constructor(ended: (failure: CallFailure | undefined) => void) {
-    this.#ended = ended;
+  /** `onEnd` is called once, unless `close` comes first. */
+  constructor(onEnd: (failure: CallFailure | undefined) => void) {
+    this.#onEnd = onEnd;
   }
 
   /** Connects the opened stream. */
   attach(call: StreamCall): void {
     this.#call = call;
-    if (this.#over) call.cancel();
+    if (this.#closed) call.cancel();
     else this.#flush();
   }
 
@@ -58,7 +58,7 @@ export class WatchStream implements StreamSink {
 
   /** Removes a watch, which gets no further calls. */
   leave(subscriber: Subscriber): void {
-    const id = this.#idOf.get(subscriber);
+    const id = this.#idBySubscriber.get(subscriber);
     if (id !== undefined) {
       this.#forget(id);
       this.#send({ cancelRequest: { watchId: id } });
@@ -68,26 +68,25 @@ export class WatchStream implements StreamSink {
     }
   }
 
-  /** Requests the progress of all watches, which get it through `noted`. */
+  /** Requests a progress notification, which every watch receives through `onStreamProgress`. */
   requestProgress(): void {
     this.#send({ progressRequest: {} });
   }
 
-  /** True once the member has sent an answer. */
-  get answered(): boolean {
-    return this.#answered;
+  get hasResponded(): boolean {
+    return this.#hasResponded;
   }
 
   close(): void {
-    this.#over = true;
+    this.#closed = true;
     this.#outbox = [];
     this.#call?.cancel();
   }
 
   message(bytes: Uint8Array): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     try {
-      this.#take(readAnswer(bytes));
+      this.#dispatch(decodeWatchResponse(bytes));
     } catch (error) {
       this.#call?.cancel();
       this.end(error instanceof CallFailure ? error : new CallFailure(grpcCodes.internal, String(error), true));
@@ -95,48 +94,49 @@ export class WatchStream implements StreamSink {
   }
 
   end(failure: CallFailure | undefined): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#closed) return;
+    this.#closed = true;
     this.#outbox = [];
-    this.#ended(failure);
+    this.#onEnd(failure);
   }
 
-  #take(answer: WatchResponse): void {
-    this.#answered = true;
-    const { watchId } = answer;
-    if (answer.created) this.#created(answer);
-    else if (answer.canceled) {
+  #dispatch(response: WatchResponse): void {
+    this.#hasResponded = true;
+    const { watchId } = response;
+    if (response.created) this.#onCreated(response);
+    else if (response.canceled) {
       const subscriber = this.#byId.get(watchId);
       if (subscriber === undefined) return;
       this.#forget(watchId);
       // Some servers keep the id in use until this is sent.
-      if (answer.compactRevision > 0n) this.#send({ cancelRequest: { watchId } });
-      tell(subscriber, answer, false);
-    } else if (watchId === allWatches) for (const subscriber of this.#byId.values()) subscriber.noted?.(answer);
-    else this.#byId.get(watchId)?.answered(answer);
+      if (response.compactRevision > 0n) this.#send({ cancelRequest: { watchId } });
+      notifyCancelled(subscriber, response, false);
+    } else if (watchId === allWatches)
+      for (const subscriber of this.#byId.values()) subscriber.onStreamProgress?.(response);
+    else this.#byId.get(watchId)?.answered(response);
   }
 
-  #created(answer: WatchResponse): void {
-    const { watchId } = answer;
+  #onCreated(response: WatchResponse): void {
+    const { watchId } = response;
     const subscriber = this.#creating.shift();
-    if (answer.canceled) {
-      if (subscriber !== undefined) tell(subscriber, answer, true);
+    if (response.canceled) {
+      if (subscriber !== undefined) notifyCancelled(subscriber, response, true);
     } else if (subscriber === undefined) this.#send({ cancelRequest: { watchId } });
     else {
       this.#byId.set(watchId, subscriber);
-      this.#idOf.set(subscriber, watchId);
-      subscriber.created(headerOf(answer).revision);
+      this.#idBySubscriber.set(subscriber, watchId);
+      subscriber.created(getHeader(response).revision);
     }
   }
 
   #forget(id: bigint): void {
     const subscriber = this.#byId.get(id);
     this.#byId.delete(id);
-    if (subscriber !== undefined) this.#idOf.delete(subscriber);
+    if (subscriber !== undefined) this.#idBySubscriber.delete(subscriber);
   }
 
   #send(request: Sparse<WatchRequest>): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     this.#outbox.push(encode('WatchRequest', request));
     this.#flush();
   }
@@ -159,10 +159,10 @@ export class WatchStream implements StreamSink {
   }
 }
 
-function tell(subscriber: Subscriber, answer: WatchResponse, atOnce: boolean): void {
-  const reason = answer.cancelReason === '' ? 'the server cancelled the watch' : answer.cancelReason;
-  const error = leaseError(new CallFailure(grpcCodes.unknown, reason, true), 'read');
-  const refused = atOnce && error.code === 'unknown';
-  if (answer.compactRevision > 0n || error.code === 'compacted') subscriber.compacted(answer);
-  else subscriber.cancelled(refused ? new LeaseError('invalid_argument', reason) : error, atOnce, answer);
+function notifyCancelled(subscriber: Subscriber, response: WatchResponse, onCreate: boolean): void {
+  const reason = response.cancelReason === '' ? 'the server cancelled the watch' : response.cancelReason;
+  const error = toLeaseError(new CallFailure(grpcCodes.unknown, reason, true), 'read');
+  const isRejected = onCreate && error.code === 'unknown';
+  if (response.compactRevision > 0n || error.code === 'compacted') subscriber.compacted(response);
+  else subscriber.cancelled(isRejected ? new LeaseError('invalid_argument', reason) : error, onCreate, response);
 }

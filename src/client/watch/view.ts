@@ -1,18 +1,18 @@
 /**
- * A map that mirrors a range, from a listing and a watch that follows it. After a compaction it compares itself with a new listing, so that
- * followers still learn of every changed key.
+ * Mirrors a range in a local map, using a list followed by a watch. After a compaction it diffs the map against a new list, so that
+ * subscribers still see every changed key.
  */
 import { onAbort } from '../abort.ts';
 import { LeaseError } from '../errors.ts';
 import { listAll, type Page } from '../kv/pages.ts';
-import type { KeyValue } from '../kv/views.ts';
+import type { KeyValue } from '../kv/results.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { bytesOf, type Codec, type KeyLike, type KeyRange, keyId } from '../values.ts';
+import { type Codec, type KeyLike, type KeyRange, keyId, toBytes } from '../values.ts';
 import type { DeletionCause } from './causes.ts';
-import { type Change, Changes } from './changes.ts';
+import { type Change, ChangeQueue } from './changes.ts';
 import type { WatchEvent } from './events.ts';
-import type { Lanes } from './lanes.ts';
+import type { WatchStreamPool } from './stream-pool.ts';
 import { Watch } from './watch.ts';
 
 /**
@@ -25,36 +25,36 @@ import { Watch } from './watch.ts';
 export class View<T = Uint8Array> implements AsyncDisposable {
   readonly #map = new Map<string, KeyValue<T>>();
   readonly #watch: Watch<T>;
-  readonly #followers = new Set<Changes<T>>();
+  readonly #subscribers = new Set<ChangeQueue<T>>();
   #revision: bigint;
-  #over = false;
+  #closed = false;
   #failure: LeaseError | undefined;
 
-  private constructor(lanes: Lanes, range: KeyRange, codec: Codec<T> | undefined, listed: Page<T>) {
-    for (const kv of listed.items) this.#map.set(keyId(kv.key), kv);
-    this.#revision = listed.revision;
-    this.#watch = new Watch<T>(lanes, range, { from: listed.revision + 1n, codec, progress: true });
+  private constructor(pool: WatchStreamPool, range: KeyRange, codec: Codec<T> | undefined, initial: Page<T>) {
+    for (const kv of initial.items) this.#map.set(keyId(kv.key), kv);
+    this.#revision = initial.revision;
+    this.#watch = new Watch<T>(pool, range, { from: initial.revision + 1n, codec, progress: true });
     void this.#follow();
   }
 
   /** Resolves once it holds all current keys. Rejects with a `LeaseError` if they cannot be read in time. */
   static async open<T>(
-    lanes: Lanes,
+    pool: WatchStreamPool,
     range: KeyRange,
     codec: Codec<T> | undefined,
     settings: CallSettings,
   ): Promise<View<T>> {
-    return new View(lanes, range, codec, await listAll(lanes.core, range, { ...settings, codec }));
+    return new View(pool, range, codec, await listAll(pool.core, range, { ...settings, codec }));
   }
 
   /** Reads a key from the map, without a request; undefined if it does not exist. */
   get(key: KeyLike): KeyValue<T> | undefined {
-    return this.#map.get(keyId(bytesOf(key)));
+    return this.#map.get(keyId(toBytes(key)));
   }
 
   /** Whether the key exists in the map. */
   has(key: KeyLike): boolean {
-    return this.#map.has(keyId(bytesOf(key)));
+    return this.#map.has(keyId(toBytes(key)));
   }
 
   /** Number of keys. */
@@ -78,7 +78,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
    * be stale.
    */
   get ready(): boolean {
-    return !this.#over;
+    return !this.#closed;
   }
 
   /** The error that ended the view; undefined after `close`. */
@@ -87,24 +87,24 @@ export class View<T = Uint8Array> implements AsyncDisposable {
   }
 
   /**
-   * Changes from this call on, only the newest of each key. None is lost between `entries()` and the first read. The loop ends without an
-   * error when the view is closed, the signal fires or you leave it; it throws if the view fails. Close it if you do not read it to its
-   * end.
+   * Yields the changes from this call on, coalesced to the latest per key. No change is lost between `entries()` and the first read. The
+   * loop ends without an error when the view is closed, the signal aborts or you leave it; it throws if the view fails. Close the iterator
+   * if you do not read it to the end.
    */
   changes({ signal }: { readonly signal?: AbortSignal } = {}): Stoppable<Change<T>> {
-    const changes = new Changes<T>();
-    this.#followers.add(changes);
-    if (this.#over) changes.end(this.#failure, false);
+    const changes = new ChangeQueue<T>();
+    this.#subscribers.add(changes);
+    if (this.#closed) changes.end(this.#failure, false);
     return stoppable(signal, (stop) => {
       onAbort(stop, () => {
-        this.#followers.delete(changes);
+        this.#subscribers.delete(changes);
         changes.end(undefined, true);
       });
-      return readingOf(changes);
+      return iterateChanges(changes);
     });
   }
 
-  /** Stops following; the content stays. */
+  /** Stops updating the view. Its contents remain readable. */
   close(): void {
     this.#watch.close();
   }
@@ -120,9 +120,9 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     } catch (error) {
       this.#failure = error instanceof LeaseError ? error : new LeaseError('internal', String(error), { cause: error });
     }
-    this.#over = true;
-    for (const follower of this.#followers) follower.end(this.#failure, false);
-    this.#followers.clear();
+    this.#closed = true;
+    for (const subscriber of this.#subscribers) subscriber.end(this.#failure, false);
+    this.#subscribers.clear();
   }
 
   #apply(event: WatchEvent<T>): void {
@@ -143,13 +143,13 @@ export class View<T = Uint8Array> implements AsyncDisposable {
   }
 
   #replace(items: readonly KeyValue<T>[]): void {
-    const gone = new Set(this.#map.keys());
+    const deleted = new Set(this.#map.keys());
     for (const kv of items) {
       const id = keyId(kv.key);
-      gone.delete(id);
+      deleted.delete(id);
       if (this.#map.get(id)?.modRevision !== kv.modRevision) this.#set(id, kv);
     }
-    for (const id of gone) this.#set(id, undefined);
+    for (const id of deleted) this.#set(id, undefined);
   }
 
   #set(id: string, kv: KeyValue<T> | undefined, cause?: DeletionCause): void {
@@ -158,10 +158,10 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     else this.#map.set(id, kv);
     const keyText = (kv ?? prev)?.keyText;
     if (keyText === undefined) return;
-    for (const follower of this.#followers) follower.add(id, { keyText, kv, prev, cause });
+    for (const subscriber of this.#subscribers) subscriber.add(id, { keyText, kv, prev, cause });
   }
 }
 
-async function* readingOf<T>(changes: Changes<T>): AsyncGenerator<Change<T>, void, undefined> {
+async function* iterateChanges<T>(changes: ChangeQueue<T>): AsyncGenerator<Change<T>, void, undefined> {
   for (let change = await changes.next(); change !== undefined; change = await changes.next()) yield change;
 }

@@ -1,24 +1,24 @@
 /**
- * One watch: every event of its range from a revision on, once and in order. Hides broken streams; after a compaction it reads the current
- * keys and yields them as a `resync`. Memory is bounded: a watch whose reader lags leaves the stream, and rejoins where it was when the
- * reader has caught up.
+ * A watch delivers every event in its range from a start revision, exactly once and in order, across broken streams. After a compaction it
+ * lists the current keys and yields them as a `resync`. Memory is bounded: if the consumer lags, the watch leaves the stream and resumes
+ * once the consumer has caught up.
  */
 import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
-import { asksForToken, LeaseError } from '../errors.ts';
+import { LeaseError, needsNewToken } from '../errors.ts';
 import { listAll } from '../kv/pages.ts';
-import { codecOf, type Reading } from '../kv/views.ts';
+import { codecOrRaw, type DecodeOptions } from '../kv/results.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
-import { type Codec, count64, type KeyRange, type WireRange, wireRange } from '../values.ts';
+import { type Codec, checkNonNegativeInt64, type KeyRange, type WireRange, wireRange } from '../values.ts';
 import type { Sparse } from '../wire/codec.ts';
 import type { WatchCreateRequest, WatchResponse } from '../wire/messages.ts';
-import { eventOf, type WatchEvent, weightOf } from './events.ts';
-import { Feed } from './feed.ts';
-import { isFinal, type Lanes, pauseAfter } from './lanes.ts';
+import { EventBuffer } from './event-buffer.ts';
+import { estimateBytes, toWatchEvent, type WatchEvent } from './events.ts';
 import { Position } from './position.ts';
 import type { Subscriber } from './stream.ts';
+import { isPermanentError, retryBackoffMs, type WatchStreamPool } from './stream-pool.ts';
 
-/** Start and content of a watch. */
+/** Options of `client.watch`. */
 export interface WatchOptions<T = Uint8Array> {
   /** The first revision to deliver; by default, or if 0, the next one. */
   readonly from?: bigint | undefined;
@@ -34,41 +34,41 @@ export interface WatchOptions<T = Uint8Array> {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A stream of events, for `for await`. It ends only through you (`break`, `close` or the signal); any other end throws. */
+/** A stream of events, for `for await`. It ends normally only on `break`, `close` or the signal; any other end throws. */
 export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, AsyncDisposable, Subscriber {
-  readonly #lanes: Lanes;
+  readonly #pool: WatchStreamPool;
   readonly #range: KeyRange;
   readonly #wireRange: WireRange;
   readonly #options: WatchOptions<T>;
-  readonly #reading: Reading<T>;
+  readonly #decoding: DecodeOptions<T>;
   readonly #position: Position;
-  readonly #feed = new Feed<WatchEvent<T>>();
-  readonly #over = new AbortController();
-  #unlisten = (): void => {};
+  readonly #buffer = new EventBuffer<WatchEvent<T>>();
+  readonly #closed = new AbortController();
+  #unsubscribe = (): void => {};
   /** The first revision to deliver; 0 until it is known. */
-  #first: bigint;
+  #firstRevision: bigint;
   #startWaiters: { readonly resolve: (from: bigint) => void; readonly reject: (error: LeaseError) => void }[] = [];
-  /** Off the stream until the reader has caught up. */
-  #resting = false;
+  /** True while the watch is off the stream, waiting for the consumer to catch up. */
+  #paused = false;
   #failures = 0;
-  /** Refused once, and retried with a new token on a new stream. */
-  #renewed = false;
+  /** True if the watch was rejected and has been retried with a new token. */
+  #reauthenticated = false;
 
   /** Starts at once. Throws `invalid_argument`. */
-  constructor(lanes: Lanes, range: KeyRange, options: WatchOptions<T>) {
+  constructor(pool: WatchStreamPool, range: KeyRange, options: WatchOptions<T>) {
     const { from = 0n, codec, signal } = options;
-    const { namespace } = lanes.core;
-    this.#lanes = lanes;
+    const { namespace } = pool.core;
+    this.#pool = pool;
     this.#range = range;
     this.#wireRange = wireRange(range, namespace);
     this.#options = options;
-    this.#reading = { namespace, codec: codecOf(codec) };
-    this.#position = new Position(count64(from, 'from'));
-    this.#first = from;
-    lanes.add(this);
-    if (this.#over.signal.aborted) return;
-    if (signal !== undefined) this.#unlisten = onAbort(signal, () => this.close());
-    if (signal?.aborted !== true) lanes.join(this);
+    this.#decoding = { namespace, codec: codecOrRaw(codec) };
+    this.#position = new Position(checkNonNegativeInt64(from, 'from'));
+    this.#firstRevision = from;
+    pool.add(this);
+    if (this.#closed.signal.aborted) return;
+    if (signal !== undefined) this.#unsubscribe = onAbort(signal, () => this.close());
+    if (signal?.aborted !== true) pool.join(this);
   }
 
   /**
@@ -84,8 +84,8 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
 
   /** @internal Waits for an event, and returns all buffered ones; undefined at the end. */
   async batch(): Promise<readonly WatchEvent<T>[] | undefined> {
-    const events = await this.#feed.drain();
-    this.#refill();
+    const events = await this.#buffer.drain();
+    this.#resumeIfDrained();
     return events;
   }
 
@@ -94,8 +94,8 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
    * Later writes are certain to be seen. Rejects if the watch ends before.
    */
   started(): Promise<bigint> {
-    if (this.#first !== 0n) return Promise.resolve(this.#first);
-    if (this.#over.signal.aborted) return Promise.reject(new LeaseError('closed', 'the watch is over'));
+    if (this.#firstRevision !== 0n) return Promise.resolve(this.#firstRevision);
+    if (this.#closed.signal.aborted) return Promise.reject(new LeaseError('closed', 'the watch is closed'));
     return new Promise((resolve, reject) => this.#startWaiters.push({ resolve, reject }));
   }
 
@@ -110,7 +110,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
 
   /** @internal */
   request(): Sparse<WatchCreateRequest> {
-    this.#position.lost();
+    this.#position.discardFragments();
     const { prevKv = false, only } = this.#options;
     return {
       ...this.#wireRange,
@@ -126,45 +126,45 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
   /** @internal */
   created(revision: bigint): void {
     this.#failures = 0;
-    this.#renewed = false;
-    this.#position.created(revision);
-    if (this.#first === 0n) this.#first = this.#position.next;
-    for (const { resolve } of this.#startWaiters.splice(0)) resolve(this.#first);
+    this.#reauthenticated = false;
+    this.#position.onCreated(revision);
+    if (this.#firstRevision === 0n) this.#firstRevision = this.#position.next;
+    for (const { resolve } of this.#startWaiters.splice(0)) resolve(this.#firstRevision);
   }
 
   /** @internal */
-  answered(answer: WatchResponse): void {
-    for (const wire of this.#position.take(answer)) {
-      const event = eventOf(wire, this.#reading);
-      if (event !== undefined) this.#feed.push(event, weightOf(event));
+  answered(response: WatchResponse): void {
+    for (const wire of this.#position.take(response)) {
+      const event = toWatchEvent(wire, this.#decoding);
+      if (event !== undefined) this.#buffer.push(event, estimateBytes(event));
     }
-    if (answer.events.length === 0 && this.#options.progress === true) {
+    if (response.events.length === 0 && this.#options.progress === true) {
       const event = { type: 'progress', revision: this.#position.next - 1n } as const;
-      this.#feed.push(event, weightOf(event));
+      this.#buffer.push(event, estimateBytes(event));
     }
-    if (!this.#feed.full) return;
-    this.#resting = true;
-    this.#lanes.leave(this);
+    if (!this.#buffer.full) return;
+    this.#paused = true;
+    this.#pool.leave(this);
   }
 
   /** @internal */
   compacted(): void {
-    this.#lanes.leave(this);
+    this.#pool.leave(this);
     void this.#resync();
   }
 
   /** @internal */
-  cancelled(cause: LeaseError, atOnce: boolean): void {
-    const error = this.#lanes.core.calls.classify(cause);
-    // Older servers say "permission denied" to an expired token.
-    const renewable = asksForToken(error) || (error.code === 'permission_denied' && atOnce);
-    if (renewable && !this.#renewed) {
-      this.#renewed = true;
-      this.#lanes.renew(this);
+  cancelled(cause: LeaseError, onCreate: boolean): void {
+    const error = this.#pool.core.calls.classify(cause);
+    // Older servers return "permission denied" for an expired token.
+    const mayBeStaleToken = needsNewToken(error) || (error.code === 'permission_denied' && onCreate);
+    if (mayBeStaleToken && !this.#reauthenticated) {
+      this.#reauthenticated = true;
+      this.#pool.reauthenticate(this);
       return;
     }
-    this.#lanes.leave(this);
-    if (isFinal(error)) this.#end(error, false);
+    this.#pool.leave(this);
+    if (isPermanentError(error)) this.#end(error, false);
     else void this.#rejoin();
   }
 
@@ -175,8 +175,8 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
 
   /** Reads all current keys at one revision, and continues after it. */
   async #resync(): Promise<void> {
-    const { core } = this.#lanes;
-    const { signal } = this.#over;
+    const { core } = this.#pool;
+    const { signal } = this.#closed;
     const { codec } = this.#options;
     while (!signal.aborted) {
       try {
@@ -184,49 +184,49 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
         if (signal.aborted) return;
         this.#position.restart(revision);
         const event = { type: 'resync', items, revision } as const;
-        this.#feed.push(event, weightOf(event));
-        this.#lanes.join(this);
+        this.#buffer.push(event, estimateBytes(event));
+        this.#pool.join(this);
         return;
       } catch (cause) {
         const error = cause instanceof LeaseError ? cause : new LeaseError('internal', String(cause), { cause });
-        if (isFinal(error)) this.#end(error, false);
-        else await this.#pause();
+        if (isPermanentError(error)) this.#end(error, false);
+        else await this.#backOff();
       }
     }
   }
 
   async *#events(): AsyncGenerator<WatchEvent<T>, void, undefined> {
-    for (let event = await this.#feed.shift(); event !== undefined; event = await this.#feed.shift()) {
-      this.#refill();
+    for (let event = await this.#buffer.shift(); event !== undefined; event = await this.#buffer.shift()) {
+      this.#resumeIfDrained();
       yield event;
     }
   }
 
   async #rejoin(): Promise<void> {
-    await this.#pause();
-    this.#renewed = false;
-    if (!this.#over.signal.aborted) this.#lanes.join(this);
+    await this.#backOff();
+    this.#reauthenticated = false;
+    if (!this.#closed.signal.aborted) this.#pool.join(this);
   }
 
-  async #pause(): Promise<void> {
-    const { core } = this.#lanes;
-    await sleep(core.clock, pauseAfter(core, this.#failures++), this.#over.signal);
+  async #backOff(): Promise<void> {
+    const { core } = this.#pool;
+    await sleep(core.clock, retryBackoffMs(core, this.#failures++), this.#closed.signal);
   }
 
-  #refill(): void {
-    if (!this.#resting || !this.#feed.low || this.#over.signal.aborted) return;
-    this.#resting = false;
-    this.#lanes.join(this);
+  #resumeIfDrained(): void {
+    if (!this.#paused || !this.#buffer.low || this.#closed.signal.aborted) return;
+    this.#paused = false;
+    this.#pool.join(this);
   }
 
-  #end(error: LeaseError | undefined, now: boolean): void {
-    if (this.#over.signal.aborted) return;
-    this.#over.abort();
-    this.#unlisten();
-    this.#lanes.leave(this);
-    this.#lanes.remove(this);
-    this.#feed.end(error, now);
-    const reason = error ?? new LeaseError('closed', 'the watch is over');
+  #end(error: LeaseError | undefined, discard: boolean): void {
+    if (this.#closed.signal.aborted) return;
+    this.#closed.abort();
+    this.#unsubscribe();
+    this.#pool.leave(this);
+    this.#pool.remove(this);
+    this.#buffer.end(error, discard);
+    const reason = error ?? new LeaseError('closed', 'the watch is closed');
     for (const { reject } of this.#startWaiters.splice(0)) reject(reason);
   }
 }

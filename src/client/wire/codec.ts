@@ -20,11 +20,11 @@ export type Sparse<T> = T extends bigint | Uint8Array | string | boolean | numbe
       ? { readonly [Field in keyof T]?: Sparse<T[Field]> | undefined }
       : T;
 
-/** The request and the answer of a call. */
+/** The request and response types of an RPC. */
 export type RequestOf<N extends CallName> = Sparse<Messages[RequestName<N>]>;
 export type ResponseOf<N extends CallName> = Messages[ResponseName<N>];
 
-/** One call, as bytes for a channel. */
+/** The path and codec of one RPC. */
 export interface WireCall<N extends CallName> {
   /** gRPC's name of the method: `/package.Service/Method`. */
   readonly path: string;
@@ -33,7 +33,7 @@ export interface WireCall<N extends CallName> {
   decode(bytes: Uint8Array): ResponseOf<N>;
 }
 
-let space: protobuf.Root | undefined;
+let root: protobuf.Root | undefined;
 
 export function wireCall<N extends CallName>(name: N): WireCall<N> {
   const [path, request, response] = calls[name];
@@ -45,34 +45,34 @@ export function wireCall<N extends CallName>(name: N): WireCall<N> {
 }
 
 export function encode<M extends MessageName>(name: M, message: Sparse<Messages[M]>): Uint8Array {
-  const type = typeOf(name);
-  return type.encode(type.fromObject(sendable(message, type))).finish();
+  const type = lookupType(name);
+  return type.encode(type.fromObject(toProtobufObject(message, type))).finish();
 }
 
 export function decode<M extends MessageName>(name: M, bytes: Uint8Array): Messages[M] {
-  const type = typeOf(name);
+  const type = lookupType(name);
   try {
     return type.toObject(type.decode(bytes), { longs: BigInt, defaults: true, arrays: true }) as Messages[M];
   } catch (error) {
-    throw new CallFailure(grpcCodes.internal, `the answer is no ${name}: ${String(error)}`, true);
+    throw new CallFailure(grpcCodes.internal, `the response is not a valid ${name}: ${String(error)}`, true);
   }
 }
 
-/** The header of an answer; all zeros if none was sent, as in other clients. */
-export function headerOf(answer: { readonly header?: ResponseHeader | null | undefined }): ResponseHeader {
-  return answer.header ?? { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
+/** Returns the header of a response, or all zeros if none was sent, as other clients do. */
+export function getHeader(response: { readonly header?: ResponseHeader | null | undefined }): ResponseHeader {
+  return response.header ?? { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
 }
 
 /** Builds types on first use, with the types of their fields: most processes need only a few. */
-function typeOf(name: MessageName): protobuf.Type {
-  space ??= new protobuf.Root();
-  const known = space.get(name);
-  if (known instanceof protobuf.Type) return known;
+function lookupType(name: MessageName): protobuf.Type {
+  root ??= new protobuf.Root();
+  const cached = root.get(name);
+  if (cached instanceof protobuf.Type) return cached;
   const type = new protobuf.Type(name);
-  space.add(type);
+  root.add(type);
   const members: string[] = [];
-  for (const { label, id, rule, kind } of fieldsOf(name)) {
-    if (kind in schema) typeOf(kind as MessageName);
+  for (const { label, id, rule, kind } of parseSchemaFields(name)) {
+    if (kind in schema) lookupType(kind as MessageName);
     type.add(new protobuf.Field(label, id, kind, rule === '*' ? 'repeated' : undefined));
     if (rule === '?') members.push(label);
   }
@@ -91,7 +91,7 @@ export interface SchemaField {
 }
 
 /** The fields of a message in the order of `proto/`. */
-export function fieldsOf(name: MessageName): readonly SchemaField[] {
+export function parseSchemaFields(name: MessageName): readonly SchemaField[] {
   const texts = schema[name].split(' ').filter((text) => text !== '');
   return texts.map((text) => {
     const [, label = '', id = '', rule = '', kind = ''] = /^(\w+)=(\d+):([*?]?)(\w+)$/.exec(text) ?? [];
@@ -100,23 +100,23 @@ export function fieldsOf(name: MessageName): readonly SchemaField[] {
 }
 
 /**
- * A message for protobufjs: 64-bit numbers as decimal strings, without loss, and without empty bytes, as in proto3. The latter matters:
- * etcd takes a `rangeEnd` that is present but empty as "all keys from here on", even for a delete.
+ * Prepares a message for protobufjs: 64-bit numbers become decimal strings, and empty bytes are omitted as in proto3. The latter matters
+ * because etcd treats a `rangeEnd` that is present but empty as "no upper bound", even for a delete.
  */
-function sendable(message: object, type: protobuf.Type | null): Record<string, unknown> {
+function toProtobufObject(message: object, type: protobuf.Type | null): Record<string, unknown> {
   const fields: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(message)) {
     if (value === undefined || value === null) continue;
     const field = type?.fields[name]?.resolve();
     if (value instanceof Uint8Array && value.length === 0 && field?.partOf === null) continue;
-    fields[name] = sendableField(value, field?.resolvedType instanceof protobuf.Type ? field.resolvedType : null);
+    fields[name] = toProtobufValue(value, field?.resolvedType instanceof protobuf.Type ? field.resolvedType : null);
   }
   return fields;
 }
 
-function sendableField(value: unknown, type: protobuf.Type | null): unknown {
+function toProtobufValue(value: unknown, type: protobuf.Type | null): unknown {
   if (typeof value === 'bigint') return String(value);
-  if (Array.isArray(value)) return value.map((each) => sendableField(each, type));
+  if (Array.isArray(value)) return value.map((each) => toProtobufValue(each, type));
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
-  return sendable(value, type);
+  return toProtobufObject(value, type);
 }

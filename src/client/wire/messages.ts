@@ -9,7 +9,7 @@ export interface ResponseHeader {
   readonly revision: bigint;
   readonly raftTerm: bigint;
 }
-export interface Answer {
+export interface BaseResponse {
   readonly header?: ResponseHeader | null | undefined;
 }
 export interface KeyValue {
@@ -42,7 +42,7 @@ export interface RangeRequest {
   readonly minCreateRevision: bigint;
   readonly maxCreateRevision: bigint;
 }
-export interface RangeResponse extends Answer {
+export interface RangeResponse extends BaseResponse {
   readonly kvs: readonly KeyValue[];
   readonly more: boolean;
   readonly count: bigint;
@@ -55,7 +55,7 @@ export interface PutRequest {
   readonly ignoreValue: boolean;
   readonly ignoreLease: boolean;
 }
-export interface PutResponse extends Answer {
+export interface PutResponse extends BaseResponse {
   readonly prevKv?: KeyValue | null | undefined;
 }
 export interface DeleteRangeRequest {
@@ -63,7 +63,7 @@ export interface DeleteRangeRequest {
   readonly rangeEnd: Uint8Array;
   readonly prevKv: boolean;
 }
-export interface DeleteRangeResponse extends Answer {
+export interface DeleteRangeResponse extends BaseResponse {
   readonly deleted: bigint;
   readonly prevKvs: readonly KeyValue[];
 }
@@ -95,7 +95,7 @@ export interface TxnRequest {
   readonly success: readonly RequestOp[];
   readonly failure: readonly RequestOp[];
 }
-export interface TxnResponse extends Answer {
+export interface TxnResponse extends BaseResponse {
   readonly succeeded: boolean;
   readonly responses: readonly ResponseOp[];
 }
@@ -123,7 +123,7 @@ export interface WatchRequest {
   readonly cancelRequest?: WatchCancelRequest | null | undefined;
   readonly progressRequest?: Empty | null | undefined;
 }
-export interface WatchResponse extends Answer {
+export interface WatchResponse extends BaseResponse {
   readonly watchId: bigint;
   readonly created: boolean;
   readonly canceled: boolean;
@@ -137,7 +137,7 @@ export interface LeaseGrantRequest {
   readonly TTL: bigint;
   readonly ID: bigint;
 }
-export interface LeaseGrantResponse extends Answer {
+export interface LeaseGrantResponse extends BaseResponse {
   readonly ID: bigint;
   readonly TTL: bigint;
   readonly error: string;
@@ -145,7 +145,7 @@ export interface LeaseGrantResponse extends Answer {
 export interface LeaseId {
   readonly ID: bigint;
 }
-export interface LeaseKeepAliveResponse extends Answer {
+export interface LeaseKeepAliveResponse extends BaseResponse {
   readonly ID: bigint;
   readonly TTL: bigint;
 }
@@ -153,8 +153,8 @@ export interface LeaseKeepAliveResponse extends Answer {
 export interface KeepAliveRequest {
   readonly ids: readonly bigint[];
 }
-/** Answers to some of the ids: for each, its TTL in milliseconds from now, or 0 if the lease is gone. */
-export interface KeepAliveResponse extends Answer {
+/** Results for some of the requested ids: each one's TTL in milliseconds from now, or 0 if the lease is gone. */
+export interface KeepAliveResponse extends BaseResponse {
   readonly ids: readonly bigint[];
   readonly ttlMs: readonly bigint[];
 }
@@ -162,13 +162,13 @@ export interface LeaseTimeToLiveRequest {
   readonly ID: bigint;
   readonly keys: boolean;
 }
-export interface LeaseTimeToLiveResponse extends Answer {
+export interface LeaseTimeToLiveResponse extends BaseResponse {
   readonly ID: bigint;
   readonly TTL: bigint;
   readonly grantedTTL: bigint;
   readonly keys: readonly Uint8Array[];
 }
-export interface LeaseLeasesResponse extends Answer {
+export interface LeaseLeasesResponse extends BaseResponse {
   readonly leases: readonly LeaseId[];
 }
 
@@ -176,7 +176,7 @@ export interface NewLease {
   readonly id: bigint;
   readonly ttlMs: bigint;
 }
-export interface GrantResponse extends Answer {
+export interface GrantResponse extends BaseResponse {
   readonly id: bigint;
   readonly ttlMs: bigint;
 }
@@ -197,7 +197,7 @@ export interface LeaseInfo {
   readonly keys: readonly Uint8Array[];
   readonly withItsKeys: boolean;
 }
-export interface ListResponse extends Answer {
+export interface ListResponse extends BaseResponse {
   readonly leases: readonly LeaseInfo[];
   readonly next: bigint;
 }
@@ -212,10 +212,10 @@ export interface Member {
 export interface MemberListRequest {
   readonly linearizable: boolean;
 }
-export interface MemberListResponse extends Answer {
+export interface MemberListResponse extends BaseResponse {
   readonly members: readonly Member[];
 }
-export interface StatusResponse extends Answer {
+export interface StatusResponse extends BaseResponse {
   readonly version: string;
   readonly dbSize: bigint;
   readonly leader: bigint;
@@ -237,14 +237,14 @@ export interface AuthenticateRequest {
   readonly name: string;
   readonly password: string;
 }
-export interface AuthenticateResponse extends Answer {
+export interface AuthenticateResponse extends BaseResponse {
   readonly token: string;
 }
 
 /** A message without fields. */
 export type Empty = Readonly<Record<never, never>>;
-/** An answer without fields of its own. */
-export type HeaderOnly = Answer;
+/** A response that has only a header. */
+export type HeaderOnly = BaseResponse;
 
 /** The type of each message by its name. */
 export interface Messages {

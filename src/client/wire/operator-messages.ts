@@ -1,4 +1,4 @@
-/** Types of operators' messages, which the compiler derives from their schema; those of `messages.ts` are written by hand. */
+/** Types of the administrative messages, derived from their schema strings. Those in `messages.ts` are written by hand. */
 import type { Event, Member, NewLease, RangeResponse, ResponseHeader, TxnRequest } from './messages.ts';
 import type { operatorSchema } from './operator-schema.ts';
 

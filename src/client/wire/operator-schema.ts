@@ -3,17 +3,17 @@
  * with TTLs. `operator-messages.ts` derives their types from these rows.
  */
 
-/** One row in parts, as the compiler cannot read the sum of two strings. */
-const reportOfState =
+/** Long rows are assembled with template literals, because `+` would lose their literal type. */
+const reportStateFields =
   'release=1:string leader=2:uint64 term=3:uint64 commitIndex=4:uint64 appliedIndex=5:uint64 sizeBytes=6:int64 errors=7:*string';
-const reportOfTotals =
+const reportTotalFields =
   'renewals=8:int64 expiries=9:int64 expiryLagMs=10:int64 roundTrips=11:*RoundTrip lines=12:*LogLine';
 const clientUsage =
   'queued=6:int64 streams=7:int64 watchers=8:int64 lockWaiters=9:int64 refused=10:int64 delayMs=11:int64';
-const reportOfHealth = 'problems=18:*Problem longestPauseMs=19:int64 heaviestClients=30:*ClientLoad';
-const reportOfTimes = 'upMs=13:int64 soonest=14:*int64 history=15:*Totals frozenLeftMs=16:int64';
+const reportHealthFields = 'problems=18:*Problem longestPauseMs=19:int64 heaviestClients=30:*ClientLoad';
+const reportTimeFields = 'upMs=13:int64 soonest=14:*int64 history=15:*Totals frozenLeftMs=16:int64';
 
-const watchOfEtcd =
+const etcdWatchFields =
   'header=1:ResponseHeader watchId=2:int64 created=3:bool canceled=4:bool compactRevision=5:int64 cancelReason=6:string fragment=7:bool';
 
 /** See `schema`. */
@@ -33,7 +33,7 @@ export const operatorSchema = {
   DowngradeRequest: 'action=1:int32 version=2:string',
   DowngradeResponse: 'header=1:ResponseHeader version=2:string',
   LeasedTxnRequest: 'txn=1:TxnRequest leases=2:*NewLease shortcut=3:bool',
-  WatchCausesResponse: `${watchOfEtcd} events=11:*Event causes=100:*int32 endedLeases=101:*int64`,
+  WatchCausesResponse: `${etcdWatchFields} events=11:*Event causes=100:*int32 endedLeases=101:*int64`,
   RangeStreamResponse: 'rangeResponse=1:RangeResponse',
 
   MemberAddRequest: 'peerURLs=1:*string isLearner=2:bool',
@@ -83,7 +83,7 @@ export const operatorSchema = {
   LookRequest: 'history=1:bool',
   LookResponse: 'header=1:ResponseHeader members=2:*MemberLook',
   MemberLook: 'id=1:uint64 name=2:string clientUrls=3:*string isLearner=4:bool report=5:MemberReport',
-  MemberReport: `${reportOfState} ${reportOfTotals} ${reportOfTimes} tokenActivity=17:bytes ${reportOfHealth}`,
+  MemberReport: `${reportStateFields} ${reportTotalFields} ${reportTimeFields} tokenActivity=17:bytes ${reportHealthFields}`,
   Totals: 'upMs=1:int64 renewals=2:int64 expiries=3:int64 expiryLagMs=4:int64',
   ClientLoad: `user=1:string address=2:string connections=3:int64 requestsPerSecond=4:int64 bytesPerSecond=5:int64 ${clientUsage}`,
   Problem: 'member=1:uint64 kind=2:string',
@@ -106,12 +106,12 @@ export const operatorSchema = {
 
 /** See `calls`. */
 export const operatorCalls = {
-  /** leasehold's own, like `soonest`; other servers answer `unimplemented`. */
+  /** These four are leasehold extensions; other servers return `unimplemented`. */
   look: ['/leasehold.v1.Cluster/Look', 'LookRequest', 'LookResponse'],
   freeze: ['/leasehold.v1.Lease/Freeze', 'FreezeRequest', 'FreezeResponse'],
   soonest: ['/leasehold.v1.Lease/Soonest', 'SoonestRequest', 'SoonestResponse'],
   explain: ['/leasehold.v1.Lease/Explain', 'ExplainRequest', 'ExplainResponse'],
-  /** New in etcd 3.7; older servers answer `unimplemented`. */
+  /** New in etcd 3.7; older servers return `unimplemented`. */
   rangeStream: ['/etcdserverpb.KV/RangeStream', 'RangeRequest', 'RangeStreamResponse'],
   alarm: ['/etcdserverpb.Maintenance/Alarm', 'AlarmRequest', 'AlarmResponse'],
   defragment: ['/etcdserverpb.Maintenance/Defragment', 'DefragmentRequest', 'DefragmentResponse'],

@@ -1,11 +1,11 @@
 /**
- * Messages and calls of the library, etcd's and leasehold's own (`keepAlive`), field by field. Not read from the `.proto` files, so that a
- * bundled client needs no file at run time; a test compares the two.
+ * The protobuf messages and RPCs that the library uses, both etcd's and leasehold's. They are not read from the `.proto` files, so that a
+ * bundled client needs no files at run time. A test compares the two.
  */
 import { operatorCalls, operatorSchema } from './operator-schema.ts';
 
 /** `name=number:type` by message; `*` marks repeated fields, `?` those of a oneof. Names are those of `proto/`, in camelCase. */
-const served = {
+const coreSchema = {
   ResponseHeader: 'clusterId=1:uint64 memberId=2:uint64 revision=3:int64 raftTerm=4:uint64',
   KeyValue: 'key=1:bytes createRevision=2:int64 modRevision=3:int64 version=4:int64 value=5:bytes lease=6:int64',
   Event: 'type=1:int32 kv=2:KeyValue prevKv=3:KeyValue',
@@ -76,8 +76,8 @@ const served = {
   AuthenticateResponse: 'header=1:ResponseHeader token=2:string',
 } as const satisfies Readonly<Record<string, string>>;
 
-/** All messages, including those of operators' calls. */
-export const schema = { ...served, ...operatorSchema } as const;
+/** All messages, including the administrative ones. */
+export const schema = { ...coreSchema, ...operatorSchema } as const;
 
 export type MessageName = keyof typeof schema;
 
@@ -87,20 +87,20 @@ export const calls = {
   put: ['/etcdserverpb.KV/Put', 'PutRequest', 'PutResponse'],
   deleteRange: ['/etcdserverpb.KV/DeleteRange', 'DeleteRangeRequest', 'DeleteRangeResponse'],
   txn: ['/etcdserverpb.KV/Txn', 'TxnRequest', 'TxnResponse'],
-  /** leasehold's own; other servers answer `unimplemented`. */
+  /** A leasehold extension; other servers return `unimplemented`. */
   leasedTxn: ['/leasehold.v1.KV/Txn', 'LeasedTxnRequest', 'TxnResponse'],
   compact: ['/etcdserverpb.KV/Compact', 'CompactionRequest', 'CompactionResponse'],
   watch: ['/etcdserverpb.Watch/Watch', 'WatchRequest', 'WatchResponse'],
-  /** leasehold's own; other servers answer `unimplemented`. */
+  /** A leasehold extension. */
   watchCauses: ['/leasehold.v1.Watch/Watch', 'WatchRequest', 'WatchCausesResponse'],
   leaseGrant: ['/etcdserverpb.Lease/LeaseGrant', 'LeaseGrantRequest', 'LeaseGrantResponse'],
   leaseRevoke: ['/etcdserverpb.Lease/LeaseRevoke', 'LeaseRevokeRequest', 'LeaseRevokeResponse'],
   leaseKeepAlive: ['/etcdserverpb.Lease/LeaseKeepAlive', 'LeaseKeepAliveRequest', 'LeaseKeepAliveResponse'],
-  /** leasehold's own, too. */
+  /** A leasehold extension. */
   keepAlive: ['/leasehold.v1.Lease/KeepAlive', 'KeepAliveRequest', 'KeepAliveResponse'],
   leaseTimeToLive: ['/etcdserverpb.Lease/LeaseTimeToLive', 'LeaseTimeToLiveRequest', 'LeaseTimeToLiveResponse'],
   leaseLeases: ['/etcdserverpb.Lease/LeaseLeases', 'LeaseLeasesRequest', 'LeaseLeasesResponse'],
-  /** leasehold's own, too. */
+  /** These two are leasehold extensions. */
   grant: ['/leasehold.v1.Lease/Grant', 'NewLease', 'GrantResponse'],
   leaseList: ['/leasehold.v1.Lease/List', 'ListRequest', 'ListResponse'],
   memberList: ['/etcdserverpb.Cluster/MemberList', 'MemberListRequest', 'MemberListResponse'],

@@ -5,10 +5,10 @@
  * The reports lead to three actions, which together keep V13. A member that is cut off sends its clients elsewhere. A slow leader gives up
  * leadership. Followers replace a leader that does not respond to them. Safety depends on none of them.
  */
-import type { LessorClock } from '../../primary/clock.ts';
+import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { type MemberId, NO_MEMBER } from '../../store/entry.ts';
+import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
 import type { NodeOptions } from '../options.ts';
 import type { HealthReport, PeerMessage } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
@@ -79,7 +79,7 @@ export class Health {
     // Ticks are not counted, because a busy host delivers fewer. A pause of any length ends only one interval.
     const intervalMs = this.#timeoutMs / reportsPerTimeout;
     this.#intervalEndMs = Math.max(this.#intervalEndMs, hostMs - intervalMs / 4) + intervalMs;
-    this.#followConfiguration();
+    this.#syncPeers();
     for (const peer of this.#peers.values()) peer.endInterval();
     const { isIdle } = this.disk;
     this.#latency = { diskMs: Math.round(this.disk.sample(this.#clock.nowMs)), linkMs: this.#majorityRoundTripMs() };
@@ -94,8 +94,8 @@ export class Health {
     const { from } = report;
     const peer = this.#peers.get(from);
     if (peer === undefined) return;
-    peer.received(report, this.#clock.hostMs, this.#latency.linkMs);
-    this.#leaderMonitor.received(report);
+    peer.receive(report, this.#clock.hostMs, this.#latency.linkMs);
+    this.#leaderMonitor.receive(report);
     this.#updateCutOff();
     if (report.wantsResponse) this.#send(from, peer, false);
   }
@@ -103,7 +103,7 @@ export class Health {
   /** Call for every message from a peer. Returns false if it must be dropped. */
   accepts(message: PeerMessage): boolean {
     if (this.isCutOff) this.#probe(message.from);
-    if (message.type === 'preVote') this.#leaderMonitor.preVoteReceived(this.#peers);
+    if (message.type === 'preVote') this.#leaderMonitor.onPreVote(this.#peers);
     return !this.#leaderMonitor.ignores(message);
   }
 
@@ -145,7 +145,7 @@ export class Health {
     return isSlow ? 'slow_disk' : undefined;
   }
 
-  #followConfiguration(): void {
+  #syncPeers(): void {
     const { id, leader, configuration } = this.#raft;
     // A member that lags may not have the entry that added its leader.
     const members = [leader, ...configuration.voters, ...configuration.learners].filter(
@@ -164,7 +164,7 @@ export class Health {
 
   #updateCutOff(): void {
     const { nowMs } = this.#clock;
-    if (this.#lacksLinks() || this.#lacksDisk()) {
+    if (this.#isPartitioned() || this.#hasHungDisk()) {
       this.#cutOffSinceMs ??= nowMs;
       this.#recoveredAtMs = nowMs + recoveryTimeouts * this.#timeoutMs;
     } else if (nowMs >= this.#recoveredAtMs || this.#hasFastLinks()) this.#cutOffSinceMs = undefined;
@@ -179,7 +179,7 @@ export class Health {
   }
 
   /** Whether this member can reach neither its leader nor a majority, or cannot reach a leader that serves another member. */
-  #lacksLinks(): boolean {
+  #isPartitioned(): boolean {
     const { id, leader, configuration } = this.#raft;
     const isReachable = (member: MemberId): boolean => this.#peers.get(member)?.isReachable ?? true;
     if (this.#peers.size === 0) return false;
@@ -192,7 +192,7 @@ export class Health {
   }
 
   /** Whether this member's disk hangs while that of its leader works. */
-  #lacksDisk(): boolean {
+  #hasHungDisk(): boolean {
     const leader = this.#peers.get(this.#raft.leader);
     if (leader === undefined || leader.peakLatencyMs > this.#timeoutMs) return false;
     return this.disk.pendingMs(this.#clock.nowMs) > hungFollowerTimeouts * this.#timeoutMs;

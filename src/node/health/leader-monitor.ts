@@ -5,7 +5,7 @@
  */
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { type MemberId, NO_MEMBER } from '../../store/entry.ts';
+import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
 import type { HealthReport, PeerMessage } from '../peer-message.ts';
 import { type PeerHealth, reportsPerTimeout } from './peer-health.ts';
 
@@ -30,12 +30,12 @@ export class LeaderMonitor {
   }
 
   /** A leader that has stepped down says so in its next report. */
-  received({ from, term, leader }: HealthReport): void {
-    if (from === this.#raft.leader && term === this.#raft.term && leader !== from) this.#raft.linkLost(from);
+  receive({ from, term, leader }: HealthReport): void {
+    if (from === this.#raft.leader && term === this.#raft.term && leader !== from) this.#raft.reportUnreachable(from);
   }
 
   /** Followers time out at different moments. One that is about to joins the attempt of another, so that the attempts overlap. */
-  preVoteReceived(peers: ReadonlyMap<MemberId, PeerHealth>): void {
+  onPreVote(peers: ReadonlyMap<MemberId, PeerHealth>): void {
     if (peers.get(this.#raft.leader)?.isTimely === false) this.#attemptIfAgreed(peers);
   }
 
@@ -52,6 +52,6 @@ export class LeaderMonitor {
       peer?.isResponsive === true && peer.report?.leader !== leader;
     if (!hasQuorum(configuration, (voter) => voter === id || agrees(peers.get(voter)))) return;
     this.#attempt = { leader, term, intervals: 0 };
-    this.#raft.linkLost(leader);
+    this.#raft.reportUnreachable(leader);
   }
 }

@@ -13,7 +13,7 @@ export const reportsPerTimeout = 5;
 /** Two members send at different moments, so a healthy link can go this many intervals without a new echo. */
 const normalSilence = 2;
 /** One latency is much higher than another from this ratio on. */
-export const muchSlower = 4;
+export const slownessRatio = 4;
 /** The share of a peer's peak latency that is still remembered one interval later. */
 const peakDecay = 0.8;
 
@@ -82,16 +82,16 @@ export class PeerHealth {
   }
 
   /** `ownLinkMs`: this member's round-trip time to a majority. */
-  received(report: HealthReport, hostMs: number, ownLinkMs: number): void {
+  receive(report: HealthReport, hostMs: number, ownLinkMs: number): void {
     this.#lastRoundTripMs = report.echoMs > 0 ? Math.max(0, hostMs - report.echoMs - report.echoDelayMs) : 0;
     this.#longestRoundTripMs = Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs);
     if (report.echoMs > 0 && report.echoMs !== this.report?.echoMs) {
       this.#intervalsWithoutEcho = 0;
       // A slow link still counts if neither end has much faster ones, because there is no alternative.
-      const usualMs = muchSlower * Math.min(ownLinkMs, report.linkMs);
-      if (this.#lastRoundTripMs < Math.max(usualMs, this.#timeoutMs)) this.#intervalsWithoutUsableEcho = 0;
-      if (this.#lastRoundTripMs < Math.max(usualMs, this.#timeoutMs / 3)) this.#intervalsWithoutTimelyEcho = 0;
-      this.#wasLastEchoFast = this.#lastRoundTripMs < Math.max(usualMs, slowThresholdMs(this.#timeoutMs));
+      const baselineMs = slownessRatio * Math.min(ownLinkMs, report.linkMs);
+      if (this.#lastRoundTripMs < Math.max(baselineMs, this.#timeoutMs)) this.#intervalsWithoutUsableEcho = 0;
+      if (this.#lastRoundTripMs < Math.max(baselineMs, this.#timeoutMs / 3)) this.#intervalsWithoutTimelyEcho = 0;
+      this.#wasLastEchoFast = this.#lastRoundTripMs < Math.max(baselineMs, slowThresholdMs(this.#timeoutMs));
     }
     this.report = report;
     this.#receivedMs = hostMs;

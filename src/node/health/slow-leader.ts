@@ -4,9 +4,9 @@
  */
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { type MemberId, NO_MEMBER } from '../../store/entry.ts';
+import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
 import type { Ports } from '../ports.ts';
-import { muchSlower, type PeerHealth, reportsPerTimeout } from './peer-health.ts';
+import { type PeerHealth, reportsPerTimeout, slownessRatio } from './peer-health.ts';
 import { Slowness, slowThresholdMs } from './slowness.ts';
 
 /**
@@ -23,14 +23,14 @@ export interface Latency {
 
 export class SlowLeader {
   readonly #raft: Raft;
-  readonly #ports: Pick<Ports, 'found'>;
+  readonly #ports: Pick<Ports, 'report'>;
   readonly #timeoutMs: number;
   readonly #slowness: Slowness;
   #cooldown = 0;
   /** How often this member began to give up leadership because it was slow. */
   transfers = 0;
 
-  constructor(raft: Raft, ports: Pick<Ports, 'found'>, electionTimeoutMs: number) {
+  constructor(raft: Raft, ports: Pick<Ports, 'report'>, electionTimeoutMs: number) {
     this.#raft = raft;
     this.#ports = ports;
     this.#timeoutMs = electionTimeoutMs;
@@ -50,17 +50,17 @@ export class SlowLeader {
       return;
     }
     const latencyMs = own.diskMs + own.linkMs;
-    const acceptableMs = Math.max(latencyMs / muchSlower, slowThresholdMs(this.#timeoutMs));
+    const acceptableMs = Math.max(latencyMs / slownessRatio, slowThresholdMs(this.#timeoutMs));
     for (const [member, peer] of peers) raft.markSlow(member, peer.peakLatencyMs > acceptableMs);
     const isOutperformed = hasQuorum(raft.configuration, (voter) => {
       const peer = peers.get(voter);
-      return peer?.report !== undefined && peer.isSending && peer.peakLatencyMs * muchSlower < latencyMs;
+      return peer?.report !== undefined && peer.isSending && peer.peakLatencyMs * slownessRatio < latencyMs;
     });
     const thresholdMs = this.#thresholdMs(peers);
     // A disk that was slow and is now idle may have recovered. Only its next write tells.
     if (isDiskIdle && own.diskMs > thresholdMs && own.linkMs <= thresholdMs) return;
     this.#slowness.add(isOutperformed ? latencyMs : 0, thresholdMs);
-    if (this.#slowness.isSlow && raft.transferTarget === NO_MEMBER) this.#giveUp(own);
+    if (this.#slowness.isSlow && raft.leadTransferee === NO_MEMBER) this.#transferLeadership(own);
   }
 
   #thresholdMs(peers: ReadonlyMap<MemberId, PeerHealth>): number {
@@ -68,11 +68,11 @@ export class SlowLeader {
     return slowThresholdMs(this.#timeoutMs) * (isCoolingDown ? cooldownThresholdFactor : 1);
   }
 
-  #giveUp(own: Latency): void {
-    if (!this.#raft.transfer(NO_MEMBER)) return;
+  #transferLeadership(own: Latency): void {
+    if (!this.#raft.transferLeader(NO_MEMBER)) return;
     this.#slowness.reset();
     this.#cooldown = cooldownIntervals;
     this.transfers++;
-    this.#ports.found({ type: 'slowLeader', ...own });
+    this.#ports.report({ type: 'slowLeader', ...own });
   }
 }

@@ -1,13 +1,13 @@
-/** In whose name a command runs, and why it may not. */
+/** The authenticated user on whose behalf a request runs. */
 
 export interface Caller {
   readonly user: string;
-  /** Auth revision at which the user got the present password. A caller with another one is somebody of the past. */
+  /** The auth revision at which the user's password was set. A mismatch means that the credentials are stale. */
   readonly since: number;
 }
 
-/** Nobody calls; somebody of the past; somebody who may not do this. */
+/** Why authorization failed: no user, stale credentials, or missing permission. */
 export type Denial = 'userEmpty' | 'authOldRevision' | 'permissionDenied';
 
-/** The name of a member's own commands, such as compactions. No client's call ever has it: users have names. */
-export const memberItself: Caller = { user: '', since: 0 };
+/** The caller of a member's own commands, such as automatic compactions. No client can use it, because user names are never empty. */
+export const internalCaller: Caller = { user: '', since: 0 };

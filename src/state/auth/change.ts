@@ -1,12 +1,12 @@
 /**
- * The command that changes users, roles or whether they count, and its fields in the log. The proposer brings what needs chance or time:
- * hashes of passwords and the token key. Plain passwords are in no command.
+ * The command that changes users or roles, or enables or disables authentication, and its log encoding. The proposer computes password
+ * hashes and the token key, because they are random or slow. Commands never contain plaintext passwords.
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import type { Fields } from '../codec-fields.ts';
-import { type Tuple, text } from '../msgpack.ts';
+import { type Tuple, text } from '../commands/msgpack.ts';
+import type { TupleReader } from '../commands/tuple-reader.ts';
 
-/** Indexes are numbers on disk and wire, here and below: only ever add at the end. */
+/** The indexes of this list and the next are stored and sent to peers. Only append to them. */
 const authActions = [
   'enable',
   'disable',
@@ -24,8 +24,8 @@ const authActions = [
 export type AuthAction = (typeof authActions)[number];
 
 /** What a permission allows, in the order of etcd's `Permission.Type`. */
-export const accesses = ['read', 'write', 'readWrite'] as const;
-export type Access = (typeof accesses)[number];
+export const accessTypes = ['read', 'write', 'readWrite'] as const;
+export type Access = (typeof accessTypes)[number];
 
 /** Fields that an action does not need are empty. */
 export interface AuthChange {
@@ -33,7 +33,7 @@ export interface AuthChange {
   readonly action: AuthAction;
   readonly user: string;
   readonly role: string;
-  /** The token key for `enable`; the bcrypt hash of a password, or nothing for a password that nobody has. */
+  /** The token key for `enable`. Otherwise a bcrypt hash, or empty if no password is valid. */
   readonly secret: Uint8Array;
   /** A permission's range, as in requests. */
   readonly key: Uint8Array;
@@ -41,9 +41,9 @@ export interface AuthChange {
   readonly access: Access;
 }
 
-/** Makes a change from the fields that its action needs. */
+/** Builds a change, with defaults for the omitted fields. */
 export function authChange(action: AuthAction, fields: Partial<Omit<AuthChange, 'type' | 'action'>> = {}): AuthChange {
-  const none = {
+  const defaults = {
     user: '',
     role: '',
     secret: emptyBytes,
@@ -51,10 +51,10 @@ export function authChange(action: AuthAction, fields: Partial<Omit<AuthChange, 
     rangeEnd: emptyBytes,
     access: 'read',
   } as const;
-  return { type: 'authChange', action, ...none, ...fields };
+  return { type: 'authChange', action, ...defaults, ...fields };
 }
 
-/** Quota bytes of a user, a role or a permission: about what it needs in memory. */
+/** Quota bytes of a user, role or permission. This approximates its memory use. */
 export function authQuotaBytes(name: string, key = emptyBytes, rangeEnd = emptyBytes): number {
   return 256 + name.length + key.length + rangeEnd.length;
 }
@@ -67,11 +67,11 @@ export function authGrowthBytes({ action, user, role, key, rangeEnd }: AuthChang
 }
 
 export function authChangeFields({ action, user, role, secret, key, rangeEnd, access }: AuthChange): Tuple {
-  return [authActions.indexOf(action), text(user), text(role), secret, key, rangeEnd, accesses.indexOf(access)];
+  return [authActions.indexOf(action), text(user), text(role), secret, key, rangeEnd, accessTypes.indexOf(access)];
 }
 
-export function readAuthChange(fields: Fields): AuthChange {
+export function readAuthChange(fields: TupleReader): AuthChange {
   const [action, user, role] = [fields.choice(authActions), fields.text(), fields.text()];
   const [secret, key, rangeEnd] = [fields.bytes(), fields.bytes(), fields.bytes()];
-  return { type: 'authChange', action, user, role, secret, key, rangeEnd, access: fields.choice(accesses) };
+  return { type: 'authChange', action, user, role, secret, key, rangeEnd, access: fields.choice(accessTypes) };
 }

@@ -1,36 +1,37 @@
 /**
- * The image records of users and roles, a family of their own. There are none until the first change, so images and digests of clusters
- * without users are as ever. Layouts are frozen (goldens in the tests). Keys as in `image-records.ts`:
+ * The backend records of users and roles. None exist before the first auth change, so clusters without users keep the same backend and
+ * digest as in older releases. The layouts must not change; the tests contain golden copies.
  *
  *     settings  05 00        | [enabled, revision, token key]
  *     user      05 01 name   | [hash, without password, since, roles…]
- *     role      05 02 name   | [key, range end, access]…                     one for each permission, ascending
+ *     role      05 02 name   | [key, range end, access]…                     one per permission, ascending
  *
- * Bodies are tuples in msgpack; names are UTF-8.
+ * Bodies are msgpack tuples, and names are UTF-8.
  */
-import { Cursor, Fields } from '../codec-fields.ts';
-import { CRC_BYTES, type Unsealed } from '../image-fields.ts';
-import { int, pack, type Tuple, text } from '../msgpack.ts';
-import { type Access, accesses } from './change.ts';
+
+import { int, pack, type Tuple, text } from '../commands/msgpack.ts';
+import { Cursor, TupleReader } from '../commands/tuple-reader.ts';
+import { CRC_BYTES, type RawRecord } from '../schema/fields.ts';
+import { type Access, accessTypes } from './change.ts';
 
 export const AUTH_FAMILY = 5;
-const PART = { settings: 0, user: 1, role: 2 } as const;
+const SUBTYPE = { settings: 0, user: 1, role: 2 } as const;
 
 export interface AuthSettings {
   readonly enabled: boolean;
-  /** 1 before the first change; grows with each, and when users are switched off. */
+  /** Starts at 1. Incremented by each change to users or roles, and when authentication is disabled. */
   readonly revision: number;
-  /** Signs tokens; a new one each time that users are switched on. Empty before. */
+  /** The key that signs tokens. It is initially empty, and is replaced each time authentication is enabled. */
   readonly tokenKey: Uint8Array;
 }
 
 export interface User {
   readonly name: string;
-  /** bcrypt; empty if no password fits. */
+  /** A bcrypt hash, or empty if no password is valid. */
   readonly hash: Uint8Array;
-  /** Made to have no password: a later one is ignored, as in etcd. */
+  /** The user was created without a password. As in etcd, setting one later has no effect. */
   readonly withoutPassword: boolean;
-  /** As in `Caller`. */
+  /** See `Caller.since`. */
   readonly since: number;
   /** Ascending. */
   readonly roles: readonly string[];
@@ -54,36 +55,35 @@ export type AuthRecord = { readonly type: 'auth' } & (
   | { readonly role: Role }
 );
 
-export function settingsRecord({ enabled, revision, tokenKey }: AuthSettings): Unsealed {
-  return recordOf(PART.settings, '', [Number(enabled), int(revision), tokenKey]);
+export function settingsRecord({ enabled, revision, tokenKey }: AuthSettings): RawRecord {
+  return encodeRecord(SUBTYPE.settings, '', [Number(enabled), int(revision), tokenKey]);
 }
 
-export function userRecord({ name, hash, withoutPassword, since, roles }: User): Unsealed {
-  return recordOf(PART.user, name, [hash, Number(withoutPassword), int(since), ...roles.map(text)]);
+export function userRecord({ name, hash, withoutPassword, since, roles }: User): RawRecord {
+  return encodeRecord(SUBTYPE.user, name, [hash, Number(withoutPassword), int(since), ...roles.map(text)]);
 }
 
-export function roleRecord({ name, permissions }: Role): Unsealed {
-  const body = permissions.flatMap(({ key, rangeEnd, access }) => [key, rangeEnd, accesses.indexOf(access)]);
-  return recordOf(PART.role, name, body);
+export function roleRecord({ name, permissions }: Role): RawRecord {
+  const body = permissions.flatMap(({ key, rangeEnd, access }) => [key, rangeEnd, accessTypes.indexOf(access)]);
+  return encodeRecord(SUBTYPE.role, name, body);
 }
 
-/** The image record of any of these. */
-export function authRecord(record: AuthRecord): Unsealed {
+export function authRecord(record: AuthRecord): RawRecord {
   if ('settings' in record) return settingsRecord(record.settings);
   return 'user' in record ? userRecord(record.user) : roleRecord(record.role);
 }
 
-function recordOf(part: number, name: string, body: Tuple): Unsealed {
-  const head = Buffer.concat([Uint8Array.of(AUTH_FAMILY, part), Buffer.from(name, 'utf8')]);
-  return { bytes: Buffer.concat([head, pack(body), Buffer.alloc(CRC_BYTES)]), keyLength: head.length };
+function encodeRecord(subtype: number, name: string, body: Tuple): RawRecord {
+  const key = Buffer.concat([Uint8Array.of(AUTH_FAMILY, subtype), Buffer.from(name, 'utf8')]);
+  return { bytes: Buffer.concat([key, pack(body), Buffer.alloc(CRC_BYTES)]), keyLength: key.length };
 }
 
-/** Decodes `bytes[0, end)`, key and body. Undefined if they cannot be read. Keeps no reference to `bytes`. */
+/** Decodes the key and body in `bytes[0, end)`. Returns undefined if they are malformed. Does not retain `bytes`. */
 export function decodeAuthRecord(bytes: Buffer, keyLength: number, end: number): AuthRecord | undefined {
   try {
     const cursor = new Cursor(Buffer.from(bytes.subarray(keyLength, end)));
-    const fields = new Fields(cursor);
-    const record = readPart(bytes[1], bytes.toString('utf8', 2, keyLength), fields);
+    const fields = new TupleReader(cursor);
+    const record = readBody(bytes[1], bytes.toString('utf8', 2, keyLength), fields);
     cursor.finish();
     return record;
   } catch {
@@ -91,20 +91,20 @@ export function decodeAuthRecord(bytes: Buffer, keyLength: number, end: number):
   }
 }
 
-function readPart(part: number | undefined, name: string, fields: Fields): AuthRecord | undefined {
-  if (part === PART.settings) {
+function readBody(subtype: number | undefined, name: string, fields: TupleReader): AuthRecord | undefined {
+  if (subtype === SUBTYPE.settings) {
     const settings = { enabled: fields.flags(1) === 1, revision: fields.count(), tokenKey: fields.bytes() };
     return { type: 'auth', settings };
   }
-  if (part === PART.user) {
+  if (subtype === SUBTYPE.user) {
     const [hash, withoutPassword, since] = [fields.bytes(), fields.flags(1) === 1, fields.count()];
     return { type: 'auth', user: { name, hash, withoutPassword, since, roles: fields.rest((each) => each.text()) } };
   }
-  if (part !== PART.role) return undefined;
+  if (subtype !== SUBTYPE.role) return undefined;
   const permissions = fields.rest((each) => ({
     key: each.bytes(),
     rangeEnd: each.bytes(),
-    access: each.choice(accesses),
+    access: each.choice(accessTypes),
   }));
   return { type: 'auth', role: { name, permissions } };
 }

@@ -1,16 +1,15 @@
 /**
- * Sets of keys as sorted intervals, for what a user may read or write. Permissions and requests become intervals by the one `intervalOf`,
- * so that both mean the same keys by the same bytes.
+ * Represents the keys that a user may read or write as sorted intervals. Permissions and requests are both converted by `toInterval`, so
+ * they interpret a range in the same way.
  */
 import { byteString } from '../../base/bytes.ts';
-import { type Interval, intervalOf } from '../key-index.ts';
+import { type Interval, toInterval } from '../mvcc/key-index.ts';
 import type { Permission } from './codec.ts';
 
 /** Ascending; none is empty, overlaps or touches another. */
 export type Ranges = readonly Interval[];
 
-/** The union of intervals. */
-export function unionOf(intervals: readonly Interval[]): Ranges {
+export function mergeIntervals(intervals: readonly Interval[]): Ranges {
   const sorted = intervals.filter(({ from, to }) => to === undefined || from < to);
   sorted.sort((a, b) => (a.from < b.from ? -1 : a.from > b.from ? 1 : 0));
   const union: Interval[] = [];
@@ -28,14 +27,14 @@ export function unionOf(intervals: readonly Interval[]): Ranges {
   return union;
 }
 
-/** The keys to which permissions give this access. */
-export function rangesOf(permissions: readonly Permission[], access: 'read' | 'write'): Ranges {
-  const giving = permissions.filter((each) => each.access === access || each.access === 'readWrite');
-  return unionOf(giving.map(({ key, rangeEnd }) => intervalOf(byteString(key), byteString(rangeEnd))));
+/** Returns the keys for which the permissions grant `access`. */
+export function permittedRanges(permissions: readonly Permission[], access: 'read' | 'write'): Ranges {
+  const matching = permissions.filter((each) => each.access === access || each.access === 'readWrite');
+  return mergeIntervals(matching.map(({ key, rangeEnd }) => toInterval(byteString(key), byteString(rangeEnd))));
 }
 
-/** Whether `ranges` hold every key of the interval. An empty interval counts as its first key. */
-export function hold(ranges: Ranges, { from, to }: Interval): boolean {
+/** Whether `ranges` contain every key of the interval. An empty interval is treated as its start key. */
+export function containsInterval(ranges: Ranges, { from, to }: Interval): boolean {
   let low = 0;
   let high = ranges.length;
   while (low < high) {
@@ -50,8 +49,8 @@ export function hold(ranges: Ranges, { from, to }: Interval): boolean {
   return to !== undefined && to <= range.to;
 }
 
-/** Whether a role may have this range: it begins with a key, and is not empty. */
-export function isPermissible(key: string, rangeEnd: string): boolean {
-  const { from, to } = intervalOf(key, rangeEnd);
+/** A permission needs a non-empty key and a non-empty range. */
+export function isValidPermissionRange(key: string, rangeEnd: string): boolean {
+  const { from, to } = toInterval(key, rangeEnd);
   return key !== '' && (to === undefined || from < to);
 }

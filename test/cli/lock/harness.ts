@@ -5,8 +5,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, onTestFinished, vi } from 'vitest';
-import { ProcessCluster } from '../../../cluster/cluster.ts';
-import { TcpProxy } from '../../../cluster/links.ts';
+import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { Client } from '../../../src/client/client.ts';
 
 export const leasectlPath = fileURLToPath(new URL('../../../dist/bin/leasectl.js', import.meta.url));

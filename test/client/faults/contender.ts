@@ -1,18 +1,18 @@
 /**
- * A client's process that competes for the lock again and again: it waits, holds for a while, looks before each write to the store, and
- * gives back. All that it does waits for its own clock, so that it stands still when the process does.
+ * A simulated client that repeatedly acquires the lock, holds it for a while, checks it before each write to the store, and releases it. It
+ * uses only its process's clock, so it pauses with the process.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Client } from '../../../src/client/client.ts';
 import { type Clock, sleep } from '../../../src/client/clock.ts';
 import { LeaseError } from '../../../src/client/errors.ts';
 import type { ClientProcess } from '../../../src/testing/test-cluster.ts';
-import { believesBy, type Checks } from './checks.ts';
-import { type Hold, type Wish, waysToHold } from './hold.ts';
-import { naiveHold } from './naive.ts';
-import type { ContenderPlan, Kind, Look } from './plan.ts';
+import { appearsHeld, type Checks } from './checks.ts';
+import { acquireByKind, type Hold, type HoldRequest } from './hold.ts';
+import { acquireNaively } from './naive.ts';
+import type { CheckMethod, ContenderPlan, Kind } from './plan.ts';
 
-/** Most writes are quick, some hang on their way. */
+/** Most writes are fast, but some are delayed in flight. */
 const writeMsMax = 5;
 const hangingMsMax = 3_000;
 
@@ -27,12 +27,12 @@ export class Contender {
   readonly #checks: Checks;
   readonly #stop = new AbortController();
   client: Client;
-  /** What it was told that it holds, until it decides to be done with it. */
+  /** The hold that it has acquired and not yet released. */
   hold: Hold | undefined;
   running = true;
   dead = false;
-  /** Until then a signal that waits for a timer may be late. */
-  excusedUntilMs = -1;
+  /** Until this time, a signal that depends on a timer may be late. */
+  graceUntilMs = -1;
   holds = 0;
   writes = 0;
 
@@ -52,7 +52,7 @@ export class Contender {
     this.client = this.process.client();
   }
 
-  /** Until it is told to stop. Rejects with what it should not have met. */
+  /** Runs until `stop`. Rejects on an unexpected error. */
   async run(): Promise<void> {
     const stop = this.#stop.signal;
     await sleep(this.#clock, this.#prng.between(1, 300), stop);
@@ -61,7 +61,7 @@ export class Contender {
         const hold = await this.#acquire();
         if (hold !== undefined) await this.#use(hold);
       } catch (error) {
-        // Members that cannot be reached, leases that are lost: all of it is to be expected here, if the error is an honest one.
+        // Unreachable members and lost leases are expected here; internal errors are not.
         if (!(error instanceof LeaseError) || error.code === 'internal') throw error;
       }
       await sleep(this.#clock, this.#prng.between(1, 800), stop);
@@ -72,39 +72,45 @@ export class Contender {
     this.#stop.abort();
   }
 
-  /** Closes its client in the middle of whatever it does, and goes on with another. */
+  /** Closes the client in the middle of any operation, and continues with a new one. */
   replaceClient(): void {
     const old = this.client;
     this.client = this.process.client();
     void old.close();
   }
 
-  /** How it looks first when its process goes on; undefined: it waits for its timers. */
-  firstLook(): Exclude<Look, 'naive' | 'timer'> | undefined {
-    const { look } = this.plan;
-    return look === 'timer' || look === 'naive' ? undefined : look;
+  /** Returns the check that it makes on resuming, or undefined if it relies on timers. */
+  checkOnResume(): Exclude<CheckMethod, 'naive' | 'timer'> | undefined {
+    const { checkMethod } = this.plan;
+    return checkMethod === 'timer' || checkMethod === 'naive' ? undefined : checkMethod;
   }
 
-  believes(): boolean {
-    return this.hold !== undefined && believesBy(this.hold, this.plan.look);
+  considersHeld(): boolean {
+    return this.hold !== undefined && appearsHeld(this.hold, this.plan.checkMethod);
   }
 
   #acquire(): Promise<Hold | undefined> {
     const { client, plan } = this;
-    const wish: Wish = { client, clock: this.#clock, ttlMs: plan.ttlMs, stop: this.#stop.signal, limit: this.#limit };
-    return plan.look === 'naive' ? naiveHold(wish) : waysToHold[this.#kind](wish);
+    const request: HoldRequest = {
+      client,
+      clock: this.#clock,
+      ttlMs: plan.ttlMs,
+      stop: this.#stop.signal,
+      limit: this.#limit,
+    };
+    return plan.checkMethod === 'naive' ? acquireNaively(request) : acquireByKind[this.#kind](request);
   }
 
   async #use(hold: Hold): Promise<void> {
-    this.#checks.acquired(this, hold);
+    this.#checks.onAcquired(this, hold);
     this.hold = hold;
     this.holds++;
     const prng = this.#prng;
     const untilMs = this.#clock.monotonicMs() + this.plan.ttlMs * (0.2 + 2.5 * prng.unit());
-    while (!this.#stop.signal.aborted && this.#clock.monotonicMs() < untilMs && this.believes()) {
+    while (!this.#stop.signal.aborted && this.#clock.monotonicMs() < untilMs && this.considersHeld()) {
       this.writes++;
       const delayMs = prng.chance(0.05) ? prng.between(1, hangingMsMax) : prng.between(1, writeMsMax);
-      this.#checks.writes(this, hold, delayMs);
+      this.#checks.onWrite(this, hold, delayMs);
       await sleep(this.#clock, prng.between(20, 300));
     }
     this.hold = undefined;

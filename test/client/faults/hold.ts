@@ -1,4 +1,4 @@
-/** Something held by a client's process, as its user sees it, and the ways to come by it. */
+/** A common interface for locks, terms and leased keys, and the functions that acquire each kind. */
 import type { Client, Held, LockOptions } from '../../../src/client/client.ts';
 import { type Clock, sleep } from '../../../src/client/clock.ts';
 import type { Lease } from '../../../src/client/lease/lease.ts';
@@ -10,24 +10,23 @@ export type Sharing = 'read' | number | undefined;
 export interface Hold {
   readonly sharing?: Sharing;
   readonly token: bigint;
-  /** What the cluster counts, in ms. */
+  /** The granted TTL. */
   readonly ttlMs: number;
   held(): boolean;
   /** Reading it compares clocks. */
   readonly signal: AbortSignal;
-  /** As it was read when the hold began: a timer aborts it. */
-  readonly timed: AbortSignal;
+  /** The signal as read at acquisition, so only a timer aborts it. */
+  readonly cachedSignal: AbortSignal;
   /** Throws if it is not held. */
   readonly guard: unknown;
-  /** Gives it back, one way or another; `way` in [0, 1) picks one. */
-  release(way: number): Promise<void>;
+  /** Releases the hold. `choice` in [0, 1) selects the method. */
+  release(choice: number): Promise<void>;
 }
 
-/** What is competed for. All keys of the queue begin with `${name}/`. */
+/** The name of the contended lock. All keys of its queue begin with `${name}/`. */
 export const name = 'faults';
 
-/** Who wants to hold, and until when. */
-export interface Wish {
+export interface HoldRequest {
   readonly client: Client;
   readonly clock: Clock;
   readonly ttlMs: number;
@@ -35,22 +34,22 @@ export interface Wish {
   readonly limit?: number | undefined;
 }
 
-/** By a key that is created if it is not there, under a lease: what one does who has no locks. Undefined: told to stop. */
-async function bareHold({ client, clock, ttlMs, stop }: Wish): Promise<Hold | undefined> {
+/** Acquires without the lock API, by creating a leased key if it is absent. Returns undefined if stopped. */
+async function acquireLeasedKey({ client, clock, ttlMs, stop }: HoldRequest): Promise<Hold | undefined> {
   const lease = await client.lease({ ttl: ttlMs, signal: stop });
   const key = `${name}/bare`;
   try {
     while (!stop.aborted && lease.held()) {
-      const made = await client
+      const result = await client
         .txn()
         .if((c) => c.key(key).missing())
         .then((t) => t.put(key, 'held', { lease }))
         .commit({ signal: stop });
-      if (made.succeeded) return holdOf(lease, made.revision, key);
+      if (result.succeeded) return wrapLease(lease, result.revision, key);
       await sleep(clock, 100 + 200 * clock.random(), stop);
     }
   } catch (error) {
-    // The key may have come to be.
+    // The key may have been created.
     await lease.close();
     throw error;
   }
@@ -69,27 +68,27 @@ function tryAcquire(client: Client, sharing: Sharing, options: LockOptions): Pro
 }
 
 /** A shared hold or, with probability `exclusiveShare`, an exclusive one on the same name. */
-async function mixedHold(wish: Wish, usual: Sharing, exclusiveShare: number): Promise<Hold> {
-  const sharing = wish.clock.random() < exclusiveShare ? undefined : usual;
-  return Object.assign(await lockHold(wish, sharing), { sharing });
+async function acquireMixed(request: HoldRequest, defaultSharing: Sharing, exclusiveShare: number): Promise<Hold> {
+  const sharing = request.clock.random() < exclusiveShare ? undefined : defaultSharing;
+  return Object.assign(await acquireLock(request, sharing), { sharing });
 }
 
-/** By a lock: tried with a lease of its own, or waited for under a session of the client's own or one that is brought. */
-async function lockHold({ client, clock, ttlMs, stop }: Wish, sharing?: Sharing): Promise<Hold> {
-  const drawn = clock.random();
-  if (drawn < 0.3) {
+/** Acquires a lock by a try, or by waiting under an implicit or explicit session. */
+async function acquireLock({ client, clock, ttlMs, stop }: HoldRequest, sharing?: Sharing): Promise<Hold> {
+  const random = clock.random();
+  if (random < 0.3) {
     const held = await tryAcquire(client, sharing, { ttl: ttlMs, signal: stop });
-    if (held !== undefined) return heldHold(held, ttlMs, () => held.release());
+    if (held !== undefined) return wrapHeld(held, ttlMs, () => held.release());
   }
-  if (drawn < 0.5) {
+  if (random < 0.5) {
     const held = await acquire(client, sharing, { ttl: ttlMs, signal: stop });
-    return heldHold(held, ttlMs, () => held.release());
+    return wrapHeld(held, ttlMs, () => held.release());
   }
   const session = await client.session({ ttl: ttlMs, signal: stop });
   try {
     const held = await acquire(client, sharing, { session, signal: stop });
-    return heldHold(held, ttlMs, async (way) => {
-      if (way < 0.7) await held.release().finally(() => session.close());
+    return wrapHeld(held, ttlMs, async (choice) => {
+      if (choice < 0.7) await held.release().finally(() => session.close());
       else await session.close();
     });
   } catch (error) {
@@ -98,27 +97,26 @@ async function lockHold({ client, clock, ttlMs, stop }: Wish, sharing?: Sharing)
   }
 }
 
-/** By leading for one term. */
-async function electionHold({ client, ttlMs, stop }: Wish): Promise<Hold | undefined> {
+/** Acquires one term of an election. */
+async function acquireTerm({ client, ttlMs, stop }: HoldRequest): Promise<Hold | undefined> {
   const campaign = client.election(name, { ttl: ttlMs }).campaign('leads', { signal: stop });
   const { value: term } = await campaign.next();
   if (term === undefined) return undefined;
-  return heldHold(term, ttlMs, async (way) => {
-    if (way < 0.5) await term.resign().finally(() => campaign.close());
+  return wrapHeld(term, ttlMs, async (choice) => {
+    if (choice < 0.5) await term.resign().finally(() => campaign.close());
     else await campaign.close();
   });
 }
 
-/** By what is competed for. */
-export const waysToHold: Readonly<Record<Kind, (wish: Wish) => Promise<Hold | undefined>>> = {
-  bare: bareHold,
-  lock: lockHold,
-  election: electionHold,
-  semaphore: (wish) => mixedHold(wish, wish.limit, 0.05),
-  'read-write': (wish) => mixedHold(wish, 'read', 0.3),
+export const acquireByKind: Readonly<Record<Kind, (request: HoldRequest) => Promise<Hold | undefined>>> = {
+  bare: acquireLeasedKey,
+  lock: acquireLock,
+  election: acquireTerm,
+  semaphore: (request) => acquireMixed(request, request.limit, 0.05),
+  'read-write': (request) => acquireMixed(request, 'read', 0.3),
 };
 
-function heldHold(held: Held, ttlMs: number, release: (way: number) => Promise<void>): Hold {
+function wrapHeld(held: Held, ttlMs: number, release: (choice: number) => Promise<void>): Hold {
   return {
     token: held.token,
     ttlMs,
@@ -126,7 +124,7 @@ function heldHold(held: Held, ttlMs: number, release: (way: number) => Promise<v
     get signal() {
       return held.signal;
     },
-    timed: held.signal,
+    cachedSignal: held.signal,
     get guard() {
       return held.guard;
     },
@@ -134,7 +132,7 @@ function heldHold(held: Held, ttlMs: number, release: (way: number) => Promise<v
   };
 }
 
-function holdOf(lease: Lease, token: bigint, key: string): Hold {
+function wrapLease(lease: Lease, token: bigint, key: string): Hold {
   return {
     token,
     ttlMs: lease.ttl,
@@ -142,13 +140,13 @@ function holdOf(lease: Lease, token: bigint, key: string): Hold {
     get signal() {
       return lease.signal;
     },
-    timed: lease.signal,
+    cachedSignal: lease.signal,
     get guard() {
       return lease.guard(key);
     },
-    release: async (way) => {
-      if (way < 0.4) await lease.revoke();
-      else if (way < 0.8) await lease.close();
+    release: async (choice) => {
+      if (choice < 0.4) await lease.revoke();
+      else if (choice < 0.8) await lease.close();
       else await lease.detach();
     },
   };

@@ -1,16 +1,16 @@
 /**
- * One round, from a plan to what came of it: members and contenders on virtual time, faults, then rest: whoever wants the lock must get it,
- * and nothing may be left in closed clients.
+ * Runs one round in virtual time: injects the planned faults, heals them, and then checks that the lock can be acquired and that closed
+ * clients leak nothing.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 import { Checks } from './checks.ts';
 import { Contender } from './contender.ts';
-import { name, waysToHold } from './hold.ts';
+import { acquireByKind, name } from './hold.ts';
+import { FaultInjector } from './injector.ts';
+import { OwnerOracle } from './oracle.ts';
 import type { Plan } from './plan.ts';
 import { Store } from './store.ts';
-import { Strikes } from './strikes.ts';
-import { Truth } from './truth.ts';
 import { Violation } from './violation.ts';
 
 export interface RoundReport {
@@ -22,36 +22,36 @@ export interface RoundReport {
   readonly writes: number;
   /** Changes of owner. */
   readonly changes: number;
-  /** First looks after a process stood still or its wall clock jumped, and how many said lost. */
+  /** The number of first checks after a pause or a wall clock jump, and how many reported a loss. */
   readonly looks: number;
   readonly looksLost: number;
-  /** Holds that a timer had ended in a running process when another was let in. */
+  /** Holds whose signal a timer had aborted by the time another client acquired the lock. */
   readonly timedOut: number;
   readonly turnedAway: number;
-  /** Of naive holders: instants at which another was let in while one believed, and writes that a store without tokens would take. */
+  /** For naive holders: overlapping holds, and stale writes that an unfenced store would accept. */
   readonly overlaps: number;
   readonly stale: number;
   readonly fingerprint: string;
 }
 
-/** How long all that is under way may take to end when nothing is wrong any more. */
-const restMs = 30_000;
+/** How long pending operations may take to finish after all faults are healed. */
+const recoveryMs = 30_000;
 
-/** Throws a `Violation`, or what else went wrong. */
+/** Throws a `Violation` if an invariant is broken. */
 export async function runRound(plan: Plan): Promise<RoundReport> {
   const { seed, members, memberDrifts: drifts } = plan;
-  const truth = new Truth(`${name}/`);
+  const oracle = new OwnerOracle(`${name}/`);
   let checks: Checks | undefined;
   await using cluster = await TestCluster.start({
     members,
     seed,
     drifts,
-    look: (all) => checks?.look(all),
+    look: (all) => checks?.afterStep(all),
   });
   const nowMs = (): number => cluster.clock.monotonicMs();
   const store = new Store(cluster.clock);
-  checks = new Checks(truth, store, nowMs);
-  const strikes = new Strikes(cluster, checks, truth);
+  checks = new Checks(oracle, store, nowMs);
+  const injector = new FaultInjector(cluster, checks, oracle);
   const running: Promise<void>[] = [];
   for (const [i, contenderPlan] of plan.contenders.entries()) {
     const process = cluster.process({ drift: contenderPlan.drift });
@@ -68,26 +68,26 @@ export async function runRound(plan: Plan): Promise<RoundReport> {
   }
   const { contenders } = checks;
   const broken = Promise.race(running);
-  strikes.begin(plan.faults);
+  injector.start(plan.faults);
   await Promise.race([cluster.advance(plan.faultsMs), broken]);
-  strikes.end();
+  injector.healAll();
   await cluster.advance(1_000);
   for (const contender of contenders) if (!contender.dead) contender.stop();
   const ends = Promise.all(running.filter((_, i) => contenders[i]?.dead === false));
-  await owed(cluster.until(ends, { within: restMs }), 'V9', nowMs, 'a contender does not come to its end');
-  await mustBeFree(cluster, plan, truth);
-  checks.finished();
-  await mustBeEmpty(cluster, contenders);
+  await requireSuccess(cluster.until(ends, { within: recoveryMs }), 'V9', nowMs, 'a contender did not finish');
+  await assertLockAvailable(cluster, plan, oracle);
+  checks.checkStore();
+  await assertNoLeaks(cluster, contenders);
   const sum = (of: (contender: Contender) => number): number => contenders.reduce((all, each) => all + of(each), 0);
   return {
     simulatedMs: nowMs(),
-    faults: strikes.counts,
+    faults: injector.counts,
     holds: sum(({ holds }) => holds),
     sharedHolds: checks.sharedHolds,
     writes: sum(({ writes }) => writes),
-    changes: truth.changes,
-    looks: checks.looks.all,
-    looksLost: checks.looks.lost,
+    changes: oracle.changes,
+    looks: checks.firstChecks.all,
+    looksLost: checks.firstChecks.lost,
     timedOut: checks.timedOut,
     turnedAway: store.turnedAway,
     overlaps: checks.overlaps,
@@ -97,15 +97,24 @@ export async function runRound(plan: Plan): Promise<RoundReport> {
 }
 
 /** A client that comes when all is well gets the lock, with a token greater than all before. */
-async function mustBeFree(cluster: TestCluster, { kind, contenders }: Plan, truth: Truth): Promise<void> {
+async function assertLockAvailable(
+  cluster: TestCluster,
+  { kind, contenders }: Plan,
+  oracle: OwnerOracle,
+): Promise<void> {
   const { clock } = cluster;
   const client = cluster.client();
   const exclusive = kind === 'semaphore' || kind === 'read-write' ? 'lock' : kind;
-  const tokens = [...truth.tokens];
-  const wish = { client, clock, ttlMs: 2_000, stop: new AbortController().signal };
+  const tokens = [...oracle.tokens];
+  const request = { client, clock, ttlMs: 2_000, stop: new AbortController().signal };
   const within = Math.max(...contenders.map(({ ttlMs }) => ttlMs)) * 1.01 + 15_000;
   const nowMs = (): number => clock.monotonicMs();
-  const hold = await owed(cluster.until(waysToHold[exclusive](wish), { within }), 'V9', nowMs, 'the lock is not free');
+  const hold = await requireSuccess(
+    cluster.until(acquireByKind[exclusive](request), { within }),
+    'V9',
+    nowMs,
+    'the lock is not free',
+  );
   const greater = tokens.find((token) => hold !== undefined && token >= hold.token);
   if (greater !== undefined) throw new Violation('F1', nowMs(), `token ${hold?.token} after ${greater}`);
   await cluster.until(hold?.release(0) ?? Promise.resolve());
@@ -113,7 +122,7 @@ async function mustBeFree(cluster: TestCluster, { kind, contenders }: Plan, trut
 }
 
 /** Closed clients leave nothing behind. */
-async function mustBeEmpty(cluster: TestCluster, contenders: readonly Contender[]): Promise<void> {
+async function assertNoLeaks(cluster: TestCluster, contenders: readonly Contender[]): Promise<void> {
   for (const { client, dead } of contenders) if (!dead) await client.close();
   await cluster.advance(100);
   for (const { process, dead, name: who } of contenders) {
@@ -126,7 +135,12 @@ async function mustBeEmpty(cluster: TestCluster, contenders: readonly Contender[
   }
 }
 
-async function owed<T>(promise: Promise<T>, invariant: string, nowMs: () => number, text: string): Promise<T> {
+async function requireSuccess<T>(
+  promise: Promise<T>,
+  invariant: string,
+  nowMs: () => number,
+  text: string,
+): Promise<T> {
   try {
     return await promise;
   } catch (error) {

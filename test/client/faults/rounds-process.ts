@@ -1,33 +1,36 @@
 /**
- * Runs rounds in a process of its own, and says on standard output what came of each; ends at the first that fails. Arguments: first seed,
- * number of rounds, stride, kind (or `any`), `naive` or nothing.
+ * Runs rounds in a separate process, prints each result, and exits at the first failure. Arguments: first seed, number of rounds, stride,
+ * kind (or `any`), and optionally `naive`.
  */
-import { drawPlan, type Kind } from './plan.ts';
+import { generatePlan, type Kind } from './plan.ts';
+import type { RoundResult } from './results.ts';
 import { runRound } from './round.ts';
-import type { RoundSaid } from './said.ts';
 import { Violation } from './violation.ts';
 
-const [first, count, stride, wanted, naive] = process.argv.slice(2);
-const say = (line: RoundSaid): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
+const [first, count, stride, kindArgument, naive] = process.argv.slice(2);
+const print = (line: RoundResult): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
 
 for (let i = 0; i < Number(count); i++) {
   const seed = BigInt(first ?? 1) + BigInt(i) * BigInt(stride ?? 1);
-  const plan = drawPlan(seed, { kind: wanted === 'any' ? undefined : (wanted as Kind), naive: naive === 'naive' });
-  const about = { seed: `0x${seed.toString(16)}`, kind: plan.kind };
-  const failed = (error: unknown): void => {
+  const plan = generatePlan(seed, {
+    kind: kindArgument === 'any' ? undefined : (kindArgument as Kind),
+    naive: naive === 'naive',
+  });
+  const identity = { seed: `0x${seed.toString(16)}`, kind: plan.kind };
+  const fail = (error: unknown): void => {
     const invariant = error instanceof Violation ? error.invariant : 'crash';
     const message = error instanceof Violation ? error.message : error instanceof Error ? `${error.stack}` : `${error}`;
-    say({ type: 'failed', ...about, invariant, message });
+    print({ type: 'failed', ...identity, invariant, message });
     process.exit(0);
   };
-  // Nothing that the library leaves unheard is fine.
-  process.removeAllListeners('unhandledRejection').on('unhandledRejection', failed);
+  // Any unhandled rejection fails the round.
+  process.removeAllListeners('unhandledRejection').on('unhandledRejection', fail);
   const began = process.cpuUsage();
   try {
     const report = await runRound(plan);
     const { user, system } = process.cpuUsage(began);
-    say({ type: 'passed', ...about, cpuMs: (user + system) / 1_000, report });
+    print({ type: 'passed', ...identity, cpuMs: (user + system) / 1_000, report });
   } catch (error) {
-    failed(error);
+    fail(error);
   }
 }

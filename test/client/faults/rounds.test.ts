@@ -1,20 +1,20 @@
-/** Holders under faults: a short run of what `npm run holders` runs for long, the rounds that once failed, and a naive holder. */
+/** Runs a short version of `npm run holders`, the regression seeds, and a naive holder. */
 import { expect, test } from 'vitest';
-import { drawPlan } from './plan.ts';
+import { generatePlan } from './plan.ts';
+import { Totals } from './results.ts';
 import { runRound } from './round.ts';
-import { Totals } from './said.ts';
 
 async function run(first: bigint, count: number, naive: boolean, within = Number.POSITIVE_INFINITY): Promise<Totals> {
   const totals = new Totals();
   const endMs = performance.now() + within;
   for (let i = 0n; i < BigInt(count) && (totals.rounds === 0 || performance.now() < endMs); i++) {
-    const plan = drawPlan(first + i, { naive });
+    const plan = generatePlan(first + i, { naive });
     totals.add({ report: await runRound(plan), kind: plan.kind, cpuMs: 0 });
   }
   return totals;
 }
 
-test('whoever runs and believes is the only one who was let in', { tags: ['slow'], timeout: 120_000 }, async () => {
+test('a running client considers a lock held only while it owns it', { tags: ['slow'], timeout: 120_000 }, async () => {
   const totals = await run(0x1000n, 150, false, 15_000);
   expect(totals.overlaps).toBe(0);
   expect(totals.holds).toBeGreaterThan(totals.rounds);
@@ -25,17 +25,17 @@ test.each(['semaphore', 'read-write'] as const)(
   { tags: ['slow'] },
   async (kind) => {
     let sharedHolds = 0;
-    for (const seed of [1n, 2n, 3n]) sharedHolds += (await runRound(drawPlan(seed, { kind }))).sharedHolds;
+    for (const seed of [1n, 2n, 3n]) sharedHolds += (await runRound(generatePlan(seed, { kind }))).sharedHolds;
     expect(sharedHolds).toBeGreaterThan(0);
   },
 );
 
-test('the same seed is the same round', async () => {
-  const [one, other] = [await runRound(drawPlan(0x2an)), await runRound(drawPlan(0x2an))];
+test('the same seed produces the same round', async () => {
+  const [one, other] = [await runRound(generatePlan(0x2an)), await runRound(generatePlan(0x2an))];
   expect(other.fingerprint).toBe(one.fingerprint);
 });
 
-test('a holder without a signal is seen to overstay', { tags: ['slow'], timeout: 120_000 }, async () => {
+test('detects a naive holder that outlives its lease', { tags: ['slow'], timeout: 120_000 }, async () => {
   let [stale, overlaps] = [0, 0];
   for (let seed = 0x2000n; seed < 0x2060n && (stale === 0 || overlaps === 0); seed++) {
     const totals = await run(seed, 1, true);
@@ -46,11 +46,11 @@ test('a holder without a signal is seen to overstay', { tags: ['slow'], timeout:
   expect(overlaps).toBeGreaterThan(0);
 });
 
-/** Seeds that once failed, and what it was. */
+/** Seeds that once failed, with the cause. */
 const regressions = [
   { seed: 381n, was: 'the deadline of a signal did not follow a machine that slept for a part of the TTL' },
 ];
 
 test.each(regressions)('$seed: $was', async ({ seed }) => {
-  expect((await runRound(drawPlan(seed))).holds).toBeGreaterThan(0);
+  expect((await runRound(generatePlan(seed))).holds).toBeGreaterThan(0);
 });

@@ -1,6 +1,5 @@
 /**
- * What the lock protects: a store outside of the cluster, which turns away whoever comes with a token smaller than one it has seen. Writes
- * take their time to it.
+ * The resource that the lock protects: an external store that rejects a token smaller than one it has seen. Writes arrive after a delay.
  */
 import type { Clock } from '../../../src/client/clock.ts';
 
@@ -10,14 +9,14 @@ export class Store {
   /** Tokens that were accepted, in order. */
   readonly accepted: bigint[] = [];
   turnedAway = 0;
-  /** What a store that looks at no token would have taken of those whose time was over. */
+  /** Writes from former owners, which an unfenced store would have accepted. */
   stale = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** A write leaves for it; `stale`: though another owns the lock already. */
+  /** Sends a write. `stale` means that the sender no longer owns the lock. */
   write(token: bigint, delayMs: number, stale: boolean): void {
     this.#clock.after(delayMs, () => {
       if (stale) this.stale++;

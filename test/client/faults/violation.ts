@@ -1,4 +1,4 @@
-/** A promise to holders that was broken. */
+/** The error for a violated lock invariant. */
 export class Violation extends Error {
   /** The row of `docs/internals/invariants.md`. */
   readonly invariant: string;

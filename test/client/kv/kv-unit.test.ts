@@ -1,4 +1,4 @@
-/** What is asked again and what is not, when it is not known whether a member did it. */
+/** Tests which key-value calls are retried when their outcome is unknown. */
 import { beforeEach, expect, test } from 'vitest';
 import { Client, LeaseError } from '../../../src/client/client.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
@@ -17,24 +17,24 @@ beforeEach(() => {
   return () => client.close();
 });
 
-/** What the call comes to while time passes. */
+/** Advances time and returns the call's result or error. */
 async function outcome(call: Promise<unknown>): Promise<unknown> {
   const settled = call.catch((error: unknown) => error);
   await clock.advance(10_000);
   return await settled;
 }
 
-/** Fails the first time, with a failure that leaves open whether it was done. */
-function failingOnce(answer: Uint8Array): () => Uint8Array {
+/** Fails the first call with an unknown outcome. */
+function failingOnce(response: Uint8Array): () => Uint8Array {
   let failed = false;
   return () => {
-    if (failed) return answer;
+    if (failed) return response;
     failed = true;
     throw new CallFailure(grpcCodes.unavailable, 'connection reset', true);
   };
 }
 
-test('a put, a delete, a txn that writes: asked once, and the error says that it may have happened', async () => {
+test('writes are sent once and fail with mayHaveApplied', async () => {
   members.onOther = failingOnce(new Uint8Array());
   const error = await outcome(client.put('k', 'v'));
   expect(error).toBeInstanceOf(LeaseError);
@@ -47,19 +47,19 @@ test('a put, a delete, a txn that writes: asked once, and the error says that it
     .then((t) => t.get('k'))
     .else((t) => [t.txn((inner) => inner.else((u) => u.delete('k')))]);
   expect(await outcome(txn.commit())).toMatchObject({ mayHaveApplied: true });
-  expect(members.asked).toEqual([calls.put[0], calls.deleteRange[0], calls.txn[0]]);
+  expect(members.unaryCalls).toEqual([calls.put[0], calls.deleteRange[0], calls.txn[0]]);
 });
 
-test('a txn that only reads is asked again like any read', async () => {
+test('a read-only txn is retried', async () => {
   members.onOther = failingOnce(
     encode('TxnResponse', { succeeded: true, responses: [{ responseRange: { count: 3n } }] }),
   );
   const txn = client.txn().then((t) => t.count({ all: true }));
   expect(await outcome(txn.commit())).toMatchObject({ succeeded: true, responses: [3] });
-  expect(members.asked).toEqual([calls.txn[0], calls.txn[0]]);
+  expect(members.unaryCalls).toEqual([calls.txn[0], calls.txn[0]]);
 });
 
-test('a compaction that was done by an earlier attempt is done', async () => {
+test('compact succeeds if an earlier attempt was applied', async () => {
   const compacted = new CallFailure(
     grpcCodes.outOfRange,
     'etcdserver: mvcc: required revision has been compacted',
@@ -74,29 +74,29 @@ test('a compaction that was done by an earlier attempt is done', async () => {
   expect(await outcome(client.compact(7n))).toMatchObject({ code: 'compacted' });
 });
 
-test('an answer that does not fit its txn is not read', async () => {
+test('rejects a response that does not match its txn', async () => {
   members.onOther = () => encode('TxnResponse', { succeeded: true, responses: [{ responsePut: {} }] });
   const txn = client.txn().then((t) => t.get('k'));
   expect(await outcome(txn.commit())).toMatchObject({ code: 'internal' });
 });
 
-test('what cannot be asked is refused before anything is sent, by the one error', async () => {
-  const refused = { code: 'invalid_argument' };
+test('rejects invalid arguments before sending anything', async () => {
+  const invalid = { code: 'invalid_argument' };
   for (const limit of [1.5, Number.NaN, -1, 2n ** 63n])
-    await expect(client.list('k', { limit })).rejects.toMatchObject(refused);
+    await expect(client.list('k', { limit })).rejects.toMatchObject(invalid);
   for (const revision of [-1n, 2n ** 64n + 5n]) {
-    await expect(client.get('k', { revision })).rejects.toMatchObject(refused);
-    await expect(client.scan('k', { revision }).next()).rejects.toMatchObject(refused);
-    await expect(client.compact(revision)).rejects.toMatchObject(refused);
-    await expect(client.list('k', { maxModRevision: revision })).rejects.toMatchObject(refused);
+    await expect(client.get('k', { revision })).rejects.toMatchObject(invalid);
+    await expect(client.scan('k', { revision }).next()).rejects.toMatchObject(invalid);
+    await expect(client.compact(revision)).rejects.toMatchObject(invalid);
+    await expect(client.list('k', { maxModRevision: revision })).rejects.toMatchObject(invalid);
     expect(() => client.txn().if((c) => c.key('k').modRevision.eq(revision))).toThrow(LeaseError);
   }
-  await expect(client.list('k', { sort: { by: 'age' as 'key' } })).rejects.toMatchObject(refused);
-  await expect(client.delete({ from: 'a', to: '\0' })).rejects.toMatchObject(refused);
-  expect(members.asked).toEqual([]);
+  await expect(client.list('k', { sort: { by: 'age' as 'key' } })).rejects.toMatchObject(invalid);
+  await expect(client.delete({ from: 'a', to: '\0' })).rejects.toMatchObject(invalid);
+  expect(members.unaryCalls).toEqual([]);
 });
 
-test("of a lease's keys only those of the namespace are told, and none is cut", async () => {
+test('timeToLive returns only the keys in the namespace', async () => {
   const scoped = new Client({ endpoints: ['a:1'], namespace: 'app/', clock, connect: members.connect });
   const keys = ['app/a', 'other/b', 'ap', 'app/'].map((key) => Buffer.from(key));
   members.onOther = () => encode('LeaseTimeToLiveResponse', { ID: 7n, TTL: 5n, grantedTTL: 10n, keys });

@@ -1,28 +1,28 @@
-/** Keys and values through the library, against a member. */
+/** Tests the key-value API against a real member. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { Client, type Condition, json } from '../../../src/client/client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;
 let client: Client;
-let bare: Client;
-let spaces = 0;
+let unscoped: Client;
+let namespaceCount = 0;
 
 beforeAll(async () => {
   target = await startTarget();
-  bare = new Client({ endpoints: target.endpoints });
+  unscoped = new Client({ endpoints: target.endpoints });
 });
 afterAll(async () => {
-  await bare.close();
+  await unscoped.close();
   await target.stop();
 });
 /** Each test has a namespace of its own. */
 beforeEach(async () => {
-  client = new Client({ endpoints: target.endpoints, namespace: `/kv${spaces++}/` });
+  client = new Client({ endpoints: target.endpoints, namespace: `/kv${namespaceCount++}/` });
   return () => client.close();
 });
 
-test('put, get, delete: views with text, bytes, revisions, lease; keys without the namespace', async () => {
+test('put, get and delete return values, revisions, leases and keys without the namespace', async () => {
   const { id } = await client.grant('60s');
   expect(await client.get('k')).toBeUndefined();
   const first = await client.put('k', 'one', { lease: { id } });
@@ -35,13 +35,13 @@ test('put, get, delete: views with text, bytes, revisions, lease; keys without t
   expect(kv?.lease).toBe(id);
   expect([...(kv?.value ?? [])]).toEqual([0xff, 0]);
   expect((await client.get('k', { revision: first.revision }))?.text).toBe('one');
-  expect((await bare.get(`/kv${spaces - 1}/k`))?.keyText).toBe(`/kv${spaces - 1}/k`);
+  expect((await unscoped.get(`/kv${namespaceCount - 1}/k`))?.keyText).toBe(`/kv${namespaceCount - 1}/k`);
   const gone = await client.delete({ all: true }, { prevKv: true });
   expect(gone).toMatchObject({ revision: second.revision + 1n, deleted: 1 });
   expect(gone.prev.map(({ keyText }) => keyText)).toEqual(['k']);
 });
 
-test('one key is one key, for reads, deletes and compares', async () => {
+test('a single key is not treated as a range', async () => {
   for (const key of ['a', 'b', 'c']) await client.put(key, key);
   expect(await client.count('a')).toBe(1);
   expect(await client.delete('a')).toMatchObject({ deleted: 1 });
@@ -56,7 +56,7 @@ test('one key is one key, for reads, deletes and compares', async () => {
   expect((await client.list({ all: true })).items.map(({ keyText }) => keyText)).toEqual(['c']);
 });
 
-test('codecs read and write; a value that one cannot read troubles only who reads it', async () => {
+test('codecs encode and decode, and an undecodable value throws only on access', async () => {
   const codec = json<{ at: number }>();
   await client.put('a', { at: 1 }, { codec });
   await client.put('b', 'no JSON');
@@ -69,7 +69,7 @@ test('codecs read and write; a value that one cannot read troubles only who read
   expect((await client.get('a'))?.json<{ at: number }>().at).toBe(2);
 });
 
-test('listings: limits, order, keys alone, filters by revision, counts', async () => {
+test('list supports limits, sorting, keysOnly, revision filters and counts', async () => {
   for (const key of ['a', 'c', 'b', 'x']) await client.put(key, `v${key}`);
   const { modRevision = 0n } = (await client.get('c')) ?? {};
   const limited = await client.list({ from: 'a', to: 'd' }, { limit: 2, keysOnly: true });
@@ -86,7 +86,7 @@ test('listings: limits, order, keys alone, filters by revision, counts', async (
   expect(await client.count({ from: 'b' }, { serializable: true })).toBe(3);
 });
 
-test('a scan is of one revision, whatever is written meanwhile, and says so honestly when that is compacted', async () => {
+test('a scan reads one revision despite concurrent writes, and fails if it is compacted', async () => {
   for (let i = 0; i < 7; i++) await client.put(`k${i}`, 'old');
   const seen: string[] = [];
   for await (const { keyText, text } of client.scan({ prefix: 'k' }, { pageSize: 3 })) {
@@ -105,19 +105,19 @@ test('a scan is of one revision, whatever is written meanwhile, and says so hone
   await expect(client.scan('k', { pageSize: 0 }).next()).rejects.toMatchObject({ code: 'invalid_argument' });
 });
 
-test('refusals have their codes', async () => {
-  const refusals: [() => Promise<unknown>, string][] = [
+test('maps rejections to error codes', async () => {
+  const rejections: [() => Promise<unknown>, string][] = [
     [() => client.put('k', 'v', { lease: 0x7777n }), 'lease_not_found'],
     [() => client.put('none', '', { ignoreValue: true }), 'key_not_found'],
     [() => client.get('k', { revision: 2n ** 50n }), 'future_revision'],
     [() => client.get(''), 'invalid_argument'],
     [() => client.list({ all: true }, { limit: -1 }), 'invalid_argument'],
   ];
-  for (const [call, code] of refusals) await expect(call()).rejects.toMatchObject({ code, mayHaveApplied: false });
+  for (const [call, code] of rejections) await expect(call()).rejects.toMatchObject({ code, mayHaveApplied: false });
 });
 
 describe('txn', () => {
-  test('one branch or the other, with the results of its operations', async () => {
+  test('runs one branch and returns the results of its operations', async () => {
     const codec = json<number[]>();
     const build = () =>
       client
@@ -125,18 +125,18 @@ describe('txn', () => {
         .if((c) => c.key('k').missing())
         .then((t) => [t.put('k', [1], { codec }), t.get('k', { codec }), t.count({ all: true })])
         .else((t) => t.delete({ all: true }, { prevKv: true }));
-    const made = await build().commit();
-    expect(made.succeeded).toBe(true);
-    if (!made.succeeded) throw new Error('unreachable');
-    expect(made.responses[0]).toMatchObject({ revision: made.revision });
-    expect(made.responses[1]?.value).toEqual([1]);
-    expect(made.responses[2]).toBe(1);
+    const first = await build().commit();
+    expect(first.succeeded).toBe(true);
+    if (!first.succeeded) throw new Error('unreachable');
+    expect(first.responses[0]).toMatchObject({ revision: first.revision });
+    expect(first.responses[1]?.value).toEqual([1]);
+    expect(first.responses[2]).toBe(1);
     const second = await build().commit();
-    expect(second).toMatchObject({ succeeded: false, revision: made.revision + 1n });
+    expect(second).toMatchObject({ succeeded: false, revision: first.revision + 1n });
     expect(second.responses[0]).toMatchObject({ deleted: 1, prev: [{ keyText: 'k' }] });
   });
 
-  test('every target and every way to compare, alone and over ranges; guards and conditions are AND-ed', async () => {
+  test('supports every compare target and operator on keys and ranges, and ANDs conditions', async () => {
     const { id } = await client.grant('60s');
     const { revision } = await client.put('a', 'm', { lease: id });
     await client.put('b', 'm', { lease: id });
@@ -160,14 +160,14 @@ describe('txn', () => {
     expect(await holds((c) => c.range({ prefix: '' }).value.eq('m'))).toBe(true);
     expect(await holds((c) => c.range({ from: 'a' }).modRevision.lt(revision + 1n))).toBe(false);
     const guard = {
-      compare: [{ key: new TextEncoder().encode(`/kv${spaces - 1}/a`), target: 0, result: 0, version: 1n }],
+      compare: [{ key: new TextEncoder().encode(`/kv${namespaceCount - 1}/a`), target: 0, result: 0, version: 1n }],
     };
     expect(await holds(guard, (c) => [c.key('b').exists(), c.key('c').missing()])).toBe(true);
     expect(await holds(guard, (c) => [c.key('b').exists(), c.key('c').exists()])).toBe(false);
     expect(await holds()).toBe(true);
   });
 
-  test('txns inside txns', async () => {
+  test('supports nested txns', async () => {
     const result = await client
       .txn()
       .then((t) => [
@@ -186,14 +186,14 @@ describe('txn', () => {
     expect(inner.succeeded && inner.responses[0].items.map(({ text }) => text)).toEqual(['1']);
   });
 
-  test('what makes no sense is refused before anything is sent', async () => {
+  test('rejects invalid use', async () => {
     const txn = client.txn().then((t) => t.put('once', '1'));
     await txn.commit();
     await expect(txn.commit()).rejects.toMatchObject({ code: 'invalid_argument' });
-    expect(() => txn.then((t) => t.get('k'))).toThrow(/then was said already/);
-    expect(() => txn.else((t) => t.get('k')).else((t) => t.get('k'))).toThrow(/else was said already/);
+    expect(() => txn.then((t) => t.get('k'))).toThrow(/then was already called/);
+    expect(() => txn.else((t) => t.get('k')).else((t) => t.get('k'))).toThrow(/else was already called/);
     await expect((async () => await txn)()).rejects.toThrow(/await its commit\(\)/);
-    expect(() => client.txn().if((c) => c.key('k').version.eq(0 as unknown as bigint))).toThrow(/write a bigint/);
+    expect(() => client.txn().if((c) => c.key('k').version.eq(0 as unknown as bigint))).toThrow(/use a bigint/);
     const twice = client.txn().then((t) => [t.put('k', '1'), t.put('k', '2')]);
     await expect(twice.commit()).rejects.toMatchObject({ code: 'duplicate_key', mayHaveApplied: false });
     expect((await client.get('once'))?.version).toBe(1n);

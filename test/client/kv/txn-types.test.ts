@@ -1,4 +1,4 @@
-/** A txn's result knows which branch it is of, and what each operation of it says. Types; nothing is sent. */
+/** Type-level tests of transaction results. */
 import { expectTypeOf, test } from 'vitest';
 import {
   type Client,
@@ -16,7 +16,7 @@ type Result<T> = T extends { commit(): Promise<infer R> } ? R : never;
 type Branch<T, Succeeded extends boolean> =
   Extract<Result<T>, { succeeded: Succeeded }> extends { readonly responses: infer R } ? R : never;
 
-test('tuples by branch', () => {
+test('each branch has a tuple of result types', () => {
   const build = () =>
     client
       .txn()
@@ -29,7 +29,7 @@ test('tuples by branch', () => {
   expectTypeOf<Branch<ReturnType<typeof build>, false>>().toEqualTypeOf<readonly [Deleted]>();
 });
 
-test('as const is as good; no branch is an empty one; txns nest', () => {
+test('supports as const, omitted branches and nested txns', () => {
   const build = () => client.txn().then((t) => [t.txn((n) => n.then((u) => [u.count('k')] as const))] as const);
   expectTypeOf<Branch<ReturnType<typeof build>, false>>().toEqualTypeOf<readonly []>();
   type Inner = Extract<Branch<ReturnType<typeof build>, true>[0], { succeeded: true }>['responses'];
@@ -37,7 +37,7 @@ test('as const is as good; no branch is an empty one; txns nest', () => {
   expectTypeOf<ReturnType<Client['txn']>>().toEqualTypeOf<Txn>();
 });
 
-test('values without a codec are bytes; with one they are what it says, and nothing else can be written', () => {
+test('values are bytes without a codec, and have its type with one', () => {
   expectTypeOf(() => client.get('k')).returns.resolves.toEqualTypeOf<KeyValue | undefined>();
   expectTypeOf(() => client.get('k', { codec: json<Date>() })).returns.resolves.toEqualTypeOf<
     KeyValue<Date> | undefined

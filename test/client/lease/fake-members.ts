@@ -1,4 +1,4 @@
-/** Members that a test holds in its hand: they know leases, write down what they are asked, and answer as the test wants. */
+/** Fake members that track leases, record renewals, and respond as the test configures them. */
 import type { Timer } from '../../../src/client/clock.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import type { Channel, Connect, StreamCall, StreamSink } from '../../../src/client/transport/channel.ts';
@@ -7,21 +7,21 @@ import { calls } from '../../../src/client/wire/schema.ts';
 import type { FakeTime } from './fake-time.ts';
 
 /** Renewals that came in one message. */
-export interface Asked {
+export interface RenewalRequest {
   readonly atMs: number;
   readonly member: string;
-  readonly dialect: 'batch' | 'etcd';
+  readonly protocol: 'batch' | 'etcd';
   readonly ids: readonly bigint[];
 }
 
 interface FakeStream {
   readonly member: FakeMember;
   readonly sink: StreamSink;
-  over: boolean;
+  closed: boolean;
   full: boolean;
   readonly waiting: (() => void)[];
-  /** Answers to come. */
-  readonly answers: Set<Timer>;
+  /** The timers of pending responses. */
+  readonly responses: Set<Timer>;
 }
 
 export interface FakeMember {
@@ -29,14 +29,14 @@ export interface FakeMember {
   batch: boolean;
   /** No connection can be made. */
   down: boolean;
-  /** Takes everything and says nothing. */
+  /** Accepts renewals but never responds. */
   silent: boolean;
-  /** Refuses new streams with this. */
-  refusal: CallFailure | undefined;
-  /** Between a question and its answer. */
+  /** If set, new streams fail with this. */
+  rejection: CallFailure | undefined;
+  /** The response latency. */
   delayMs: number;
-  /** Ids that are asked for in vain. */
-  readonly mute: Set<bigint>;
+  /** Ids whose renewals get no response. */
+  readonly ignoredIds: Set<bigint>;
   readonly streams: Set<FakeStream>;
   opened: number;
 }
@@ -45,16 +45,16 @@ export class FakeMembers {
   readonly members: readonly FakeMember[];
   /** Id → TTL in ms. */
   readonly leases = new Map<bigint, number>();
-  /** Id → when it ends if it is not renewed, counted from the last question that was heard; looked at if `expiring`. */
-  readonly ends = new Map<bigint, number>();
+  /** Id → expiry time, measured from the last renewal received. Enforced only if `expiring` is set. */
+  readonly deadlines = new Map<bigint, number>();
   expiring = false;
-  readonly asked: Asked[] = [];
-  /** Who leads, as all of them say. */
+  readonly requests: RenewalRequest[] = [];
+  /** The leader that all members report. */
   leader: FakeMember | undefined;
   /** Full method names of unary calls. */
   readonly calls: string[] = [];
-  /** Writes are taken from the buffer only when the test says so. */
-  narrow = false;
+  /** If set, every write fills the buffer until `drain`. */
+  backpressure = false;
   readonly #time: FakeTime;
 
   constructor(time: FakeTime, count = 1) {
@@ -64,9 +64,9 @@ export class FakeMembers {
       batch: true,
       down: false,
       silent: false,
-      refusal: undefined,
+      rejection: undefined,
       delayMs: 0,
-      mute: new Set(),
+      ignoredIds: new Set(),
       streams: new Set(),
       opened: 0,
     }));
@@ -84,23 +84,23 @@ export class FakeMembers {
     return this.members.reduce((sum, { streams }) => sum + streams.size, 0);
   }
 
-  /** Ids in the order in which they were asked for, since that time. */
+  /** Returns the ids renewed since `ms`, in order. */
   idsSince(ms: number): bigint[] {
-    return this.asked.flatMap(({ atMs, ids }) => (atMs >= ms ? ids : []));
+    return this.requests.flatMap(({ atMs, ids }) => (atMs >= ms ? ids : []));
   }
 
-  /** All streams of a member break. */
+  /** Breaks all streams of a member. */
   break(member: FakeMember, failure = new CallFailure(grpcCodes.unavailable, 'connection lost', true)): void {
     for (const stream of [...member.streams]) this.#end(stream, failure);
   }
 
-  /** A late answer, on every open stream. */
-  answer(id: bigint, ttlMs: number): void {
+  /** Sends a late response on every open stream. */
+  respond(id: bigint, ttlMs: number): void {
     for (const { streams } of this.members)
       for (const { sink } of streams) sink.message(encode('KeepAliveResponse', { ids: [id], ttlMs: [BigInt(ttlMs)] }));
   }
 
-  /** What was written is taken from the buffers. */
+  /** Empties the write buffers. */
   drain(): void {
     for (const { streams } of this.members)
       for (const stream of streams) {
@@ -127,12 +127,12 @@ export class FakeMembers {
     if (path === calls.leaseGrant[0]) {
       const { TTL, ID } = decode('LeaseGrantRequest', bytes);
       this.leases.set(ID, Number(TTL) * 1_000);
-      this.ends.set(ID, this.#time.monotonicMs() + Number(TTL) * 1_000);
+      this.deadlines.set(ID, this.#time.monotonicMs() + Number(TTL) * 1_000);
       return encode('LeaseGrantResponse', { ID, TTL });
     }
     if (path === calls.leaseRevoke[0]) {
       const { ID } = decode('LeaseRevokeRequest', bytes);
-      if (!this.leases.delete(ID)) throw noLease();
+      if (!this.leases.delete(ID)) throw leaseNotFound();
       return encode('LeaseRevokeResponse', {});
     }
     if (path === calls.status[0]) {
@@ -141,7 +141,7 @@ export class FakeMembers {
       return encode('StatusResponse', { header: { memberId: idOf(member) }, leader: idOf(this.leader), raftTerm: 1n });
     }
     if (path === calls.put[0]) {
-      if (!this.leases.has(decode('PutRequest', bytes).lease)) throw noLease();
+      if (!this.leases.has(decode('PutRequest', bytes).lease)) throw leaseNotFound();
       return encode('PutResponse', { header: { revision: 7n } });
     }
     return encode('TxnResponse', { succeeded: true, header: { revision: 8n } });
@@ -149,16 +149,16 @@ export class FakeMembers {
 
   #stream(member: FakeMember, path: string, sink: StreamSink): StreamCall {
     member.opened++;
-    const stream: FakeStream = { member, sink, over: false, full: false, waiting: [], answers: new Set() };
+    const stream: FakeStream = { member, sink, closed: false, full: false, waiting: [], responses: new Set() };
     member.streams.add(stream);
     const batch = path === calls.keepAlive[0];
-    const refusal =
-      batch && !member.batch ? new CallFailure(grpcCodes.unimplemented, 'unknown service', true) : member.refusal;
-    if (refusal !== undefined) queueMicrotask(() => this.#end(stream, refusal));
+    const rejection =
+      batch && !member.batch ? new CallFailure(grpcCodes.unimplemented, 'unknown service', true) : member.rejection;
+    if (rejection !== undefined) queueMicrotask(() => this.#end(stream, rejection));
     return {
       write: (bytes) => {
-        if (!stream.over && refusal === undefined) this.#question(stream, batch, bytes);
-        stream.full ||= this.narrow;
+        if (!stream.closed && rejection === undefined) this.#handleRenewal(stream, batch, bytes);
+        stream.full ||= this.backpressure;
         return !stream.full;
       },
       whenWritable: () => new Promise((resolve) => (stream.full ? stream.waiting.push(resolve) : resolve())),
@@ -169,44 +169,45 @@ export class FakeMembers {
     };
   }
 
-  #question(stream: FakeStream, batch: boolean, bytes: Uint8Array): void {
+  #handleRenewal(stream: FakeStream, batch: boolean, bytes: Uint8Array): void {
     const ids = batch ? decode('KeepAliveRequest', bytes).ids : [decode('LeaseKeepAliveRequest', bytes).ID];
     const { member } = stream;
-    this.asked.push({
+    this.requests.push({
       atMs: this.#time.monotonicMs(),
       member: member.endpoint,
-      dialect: batch ? 'batch' : 'etcd',
+      protocol: batch ? 'batch' : 'etcd',
       ids,
     });
     if (member.silent) return;
-    const heard = ids.filter((id) => !member.mute.has(id));
-    const ttls = heard.map((id) => this.#renewed(id));
-    const answer = this.#time.after(member.delayMs, () => {
-      stream.answers.delete(answer);
-      if (batch) stream.sink.message(encode('KeepAliveResponse', { ids: heard, ttlMs: ttls.map(BigInt) }));
-      else for (const [i, ID] of heard.entries()) stream.sink.message(answerOf(ID, ttls[i] as number));
+    const received = ids.filter((id) => !member.ignoredIds.has(id));
+    const ttls = received.map((id) => this.#renew(id));
+    const timer = this.#time.after(member.delayMs, () => {
+      stream.responses.delete(timer);
+      if (batch) stream.sink.message(encode('KeepAliveResponse', { ids: received, ttlMs: ttls.map(BigInt) }));
+      else for (const [i, ID] of received.entries()) stream.sink.message(encodeEtcdResponse(ID, ttls[i] as number));
     });
-    stream.answers.add(answer);
+    stream.responses.add(timer);
   }
 
-  #renewed(id: bigint): number {
+  #renew(id: bigint): number {
     const nowMs = this.#time.monotonicMs();
     const ttlMs = this.leases.get(id) ?? 0;
-    if (this.expiring && (this.ends.get(id) ?? 0) <= nowMs) return 0;
-    this.ends.set(id, nowMs + ttlMs);
+    if (this.expiring && (this.deadlines.get(id) ?? 0) <= nowMs) return 0;
+    this.deadlines.set(id, nowMs + ttlMs);
     return ttlMs;
   }
 
   #end(stream: FakeStream, failure: CallFailure): void {
-    if (stream.over) return;
-    stream.over = true;
+    if (stream.closed) return;
+    stream.closed = true;
     stream.member.streams.delete(stream);
-    for (const answer of stream.answers) answer.cancel();
+    for (const respond of stream.responses) respond.cancel();
     for (const resolve of stream.waiting.splice(0)) resolve();
     stream.sink.end(failure);
   }
 }
 
-const answerOf = (ID: bigint, ttlMs: number): Uint8Array =>
+const encodeEtcdResponse = (ID: bigint, ttlMs: number): Uint8Array =>
   encode('LeaseKeepAliveResponse', { ID, TTL: BigInt(ttlMs / 1_000) });
-const noLease = (): CallFailure => new CallFailure(grpcCodes.notFound, 'etcdserver: requested lease not found', true);
+const leaseNotFound = (): CallFailure =>
+  new CallFailure(grpcCodes.notFound, 'etcdserver: requested lease not found', true);

@@ -1,20 +1,20 @@
-/** Time that a test moves: timers fire in their order at their time, and what they set off is done before the next. */
+/** A manual clock. Timers fire in order, and promises settle after each. */
 import type { Clock, Timer } from '../../../src/client/clock.ts';
 
-interface Alarm {
+interface PendingTimer {
   readonly atMs: number;
   readonly order: number;
-  readonly step: () => void;
+  readonly callback: () => void;
 }
 
 export class FakeTime implements Clock {
   /** What `random` returns. */
-  chance = 0.5;
+  randomValue = 0.5;
   /** How far the wall clock is ahead. */
   wallAheadMs = 1_700_000_000_000;
   #nowMs = 1_000;
   #order = 0;
-  readonly #alarms = new Set<Alarm>();
+  readonly #timers = new Set<PendingTimer>();
 
   monotonicMs(): number {
     return this.#nowMs;
@@ -25,51 +25,50 @@ export class FakeTime implements Clock {
   }
 
   random(): number {
-    return this.chance;
+    return this.randomValue;
   }
 
-  after(delayMs: number, step: () => void): Timer {
-    const alarm = { atMs: this.#nowMs + delayMs, order: this.#order++, step };
-    this.#alarms.add(alarm);
-    return { cancel: () => this.#alarms.delete(alarm) };
+  after(delayMs: number, callback: () => void): Timer {
+    const timer = { atMs: this.#nowMs + delayMs, order: this.#order++, callback };
+    this.#timers.add(timer);
+    return { cancel: () => this.#timers.delete(timer) };
   }
 
-  /** Timers that are set. */
+  /** The number of pending timers. */
   get timers(): number {
-    return this.#alarms.size;
+    return this.#timers.size;
   }
 
-  /** Lets time go by. */
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     const endMs = this.#nowMs + ms;
-    await settled();
+    await flush();
     for (let next = this.#next(endMs); next !== undefined; next = this.#next(endMs)) {
       this.#nowMs = Math.max(this.#nowMs, next.atMs);
-      this.#alarms.delete(next);
-      next.step();
-      await settled();
+      this.#timers.delete(next);
+      next.callback();
+      await flush();
     }
     this.#nowMs = endMs;
-    await settled();
+    await flush();
   }
 
-  /** Time goes by while the process stands still: nothing fires. */
+  /** Advances time without firing timers, as in a process pause. */
   stall(ms: number): void {
     this.#nowMs += ms;
   }
 
-  #next(endMs: number): Alarm | undefined {
-    let next: Alarm | undefined;
-    for (const alarm of this.#alarms) {
-      if (alarm.atMs > endMs) continue;
-      if (next === undefined || alarm.atMs < next.atMs || (alarm.atMs === next.atMs && alarm.order < next.order))
-        next = alarm;
+  #next(endMs: number): PendingTimer | undefined {
+    let next: PendingTimer | undefined;
+    for (const timer of this.#timers) {
+      if (timer.atMs > endMs) continue;
+      if (next === undefined || timer.atMs < next.atMs || (timer.atMs === next.atMs && timer.order < next.order))
+        next = timer;
     }
     return next;
   }
 }
 
-/** Every promise that can be settled by now is. */
-export async function settled(): Promise<void> {
+/** Lets pending promises settle. */
+export async function flush(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve));
 }

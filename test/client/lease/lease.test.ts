@@ -1,10 +1,10 @@
 /**
- * Leases that are kept alive, against real members: held while renewed, and lost for the reason they were lost for.
+ * Tests kept-alive leases and their loss reasons against a real member.
  * @module-tag slow
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client, json } from '../../../src/client/client.ts';
-import { until } from '../../services/wire-client.ts';
+import { until } from '../../api/wire-client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;
@@ -52,7 +52,7 @@ test('a short TTL is rounded up to two seconds, unless it is exact', async () =>
 
 test('a lease of less than a second is held while it is renewed, and gone when it is not', async () => {
   const lease = await client.lease({ ttl: '300ms', exact: true });
-  // etcd has no shorter ones.
+  // This is the minimum TTL of etcd.
   expect(lease.ttl).toBe(target.kind === 'etcd' ? 2_000 : 300);
   await lease.put('short', 'here');
   const endMs = performance.now() + 900;
@@ -62,7 +62,7 @@ test('a lease of less than a second is held while it is renewed, and gone when i
   while ((await client.count('short')) > 0);
 });
 
-test('revoked by somebody else: seen at the next renewal', async () => {
+test('the next renewal detects an external revoke', async () => {
   const lease = await client.lease({ ttl: '2s' });
   await client.revoke(lease.id);
   const lost = new Promise((resolve) => lease.addEventListener('lost', resolve));
@@ -70,31 +70,31 @@ test('revoked by somebody else: seen at the next renewal', async () => {
   expect(lease.lost).toBe('revoked');
 });
 
-test('revoked by somebody else: seen at once by a put', async () => {
+test('a put detects an external revoke immediately', async () => {
   const lease = await client.lease({ ttl: '60s' });
   await client.revoke(lease.id);
   await expect(lease.put('a', 'b')).rejects.toMatchObject({ code: 'lease_not_found' });
   expect(lease.lost).toBe('revoked');
 });
 
-test('keepAlive: answers while the lease lives, and an end when it is gone', async () => {
+test('keepAlive yields responses until the lease is gone', async () => {
   const { id } = await client.grant('2s');
-  const answers: unknown[] = [];
-  for await (const answer of client.keepAlive(id)) {
-    answers.push(answer);
-    if (answers.length === 3) await client.revoke(id);
+  const responses: unknown[] = [];
+  for await (const response of client.keepAlive(id)) {
+    responses.push(response);
+    if (responses.length === 3) await client.revoke(id);
   }
-  expect(answers).toEqual(Array.from({ length: 3 }, () => ({ id, ttlMs: 2_000 })));
+  expect(responses).toEqual(Array.from({ length: 3 }, () => ({ id, ttlMs: 2_000 })));
 });
 
-test('keepAlive and keepAliveOnce of a lease that is not there', async () => {
+test('keepAlive and keepAliveOnce reject a missing lease', async () => {
   await expect(client.keepAliveOnce('0x7fff')).rejects.toMatchObject({ code: 'lease_not_found', retryable: false });
   await expect(client.keepAlive('0x7fff')[Symbol.asyncIterator]().next()).rejects.toMatchObject({
     code: 'lease_not_found',
   });
 });
 
-test('keepAliveOnce, over and over for one lease, and once for each of many', async () => {
+test('keepAliveOnce works repeatedly for one lease and concurrently for many', async () => {
   const { id } = await client.grant('60s');
   for (let i = 0; i < 200; i++) expect((await client.keepAliveOnce(id)).ttlMs).toBe(60_000);
   const granted = await Promise.all(Array.from({ length: 1_000 }, () => client.grant('60s')));
@@ -102,7 +102,7 @@ test('keepAliveOnce, over and over for one lease, and once for each of many', as
   expect(renewed.map((each) => each.id)).toEqual(granted.map((each) => each.id));
 });
 
-test('an object with its codec, under a lease, and gone with its scope', async () => {
+test('a value put with a codec is deleted when its lease is disposed', async () => {
   let id: bigint;
   {
     await using lease = await client.lease({ ttl: '10s' });
@@ -116,7 +116,7 @@ test('an object with its codec, under a lease, and gone with its scope', async (
   await expect(client.keepAliveOnce(id)).rejects.toMatchObject({ code: 'lease_not_found' });
 });
 
-test('the guard of a key that another lease has taken over does not hold, and delete leaves it alone', async () => {
+test('guard and delete do not match a key that another lease has taken over', async () => {
   await using mine = await client.lease({ ttl: '10s' });
   await using other = await client.lease({ ttl: '10s' });
   await mine.put('shared', '1');

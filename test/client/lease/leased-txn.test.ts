@@ -1,7 +1,7 @@
-/** Keys with a TTL of their own: with members of ours in memory, and with a server that grants first. */
+/** Tests `put` with a TTL and `claim`, with the combined RPC and with the fallback. */
 import { expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.ts';
-import { CallFailure, grpcCodes, leaseError } from '../../../src/client/errors.ts';
+import { CallFailure, grpcCodes, toLeaseError } from '../../../src/client/errors.ts';
 import type { CallName } from '../../../src/client/wire/schema.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 
@@ -33,7 +33,7 @@ async function check(cluster: TestCluster, client: Client): Promise<void> {
   await expect(client.put('k', '', { ttl: '5s', lease })).rejects.toMatchObject({ code: 'invalid_argument' });
 }
 
-test('claims whose keys came in one reused buffer are all kept', async () => {
+test('claims stay held when the caller reuses the key buffer', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   const client = cluster.client();
   await cluster.until(async () => {
@@ -59,18 +59,18 @@ test('a put with a TTL and a claim are one call each, and leave no lease behind'
   });
 });
 
-test('with a server that has no such call it is a grant, a txn, and a revoke of what was not needed', async () => {
+test('falls back to grant, txn and revoke on a server without the combined RPC', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   const client = cluster.client();
   const { calls: unary } = client.core;
   const call = unary.call.bind(unary);
-  const asked: string[] = [];
+  const sent: string[] = [];
   unary.call = ((name: CallName, ...rest: [never, never, never]) => {
-    asked.push(name);
+    sent.push(name);
     if (name !== 'leasedTxn') return call(name, ...rest);
     const failure = new CallFailure(grpcCodes.unimplemented, 'unknown service leasehold.v1.KV', true);
-    return Promise.reject(leaseError(failure, 'write'));
+    return Promise.reject(toLeaseError(failure, 'write'));
   }) as typeof unary.call;
   await cluster.until(() => check(cluster, client));
-  expect(asked.filter((name) => name === 'leasedTxn')).toHaveLength(1);
+  expect(sent.filter((name) => name === 'leasedTxn')).toHaveLength(1);
 });

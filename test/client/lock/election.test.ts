@@ -1,18 +1,18 @@
-/** Elections: terms as turns of a loop, proclamations, observers, giving up. */
+/** Tests campaigns, proclamations, observers and cancellation. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import type { Client, Leader, Term } from '../../../src/client/client.ts';
-import { Hall, latch, lost, meddled, silence, txnPath } from './hall.ts';
+import { hang, intercept, LockFixture, latch, lostResponse, txnPath } from './fixture.ts';
 
-let hall: Hall;
+let fixture: LockFixture;
 beforeAll(async () => {
-  hall = await Hall.start();
+  fixture = await LockFixture.start();
 });
-afterEach(() => hall.closeClients());
-afterAll(() => hall.stop());
+afterEach(() => fixture.closeClients());
+afterAll(() => fixture.stop());
 
-/** The next leader that an observer hears of. */
-async function told(seen: AsyncIterator<Leader | undefined, void>): Promise<string> {
-  const { value, done } = await seen.next();
+/** Describes the next leader that an observer yields. */
+async function nextLeader(observer: AsyncIterator<Leader | undefined, void>): Promise<string> {
+  const { value, done } = await observer.next();
   if (done === true) return 'over';
   return value === undefined ? 'nobody' : `${(value as Leader).text} ${(value as Leader).token}`;
 }
@@ -24,12 +24,12 @@ async function nextTerm(campaign: AsyncIterator<Term, void>): Promise<Term> {
 }
 
 describe('a campaign', () => {
-  test('is a loop of terms: each turn leads, resigns at its end, and queues up again; break ends it', async () => {
-    const election = hall.client().election('loop', { ttl: '10s' });
-    const before = await hall.leases();
+  test('leads once per iteration, resigns after it, and ends on break', async () => {
+    const election = fixture.client().election('loop', { ttl: '10s' });
+    const before = await fixture.leases();
     const tokens: bigint[] = [];
     for await (const term of election.campaign('me')) {
-      const [key, ...more] = await hall.keys('loop');
+      const [key, ...more] = await fixture.keys('loop');
       expect(more).toEqual([]);
       expect(key).toMatchObject({ value: 'me', createRevision: Number(term.token) });
       expect(term.held()).toBe(true);
@@ -37,17 +37,17 @@ describe('a campaign', () => {
       if (tokens.length === 3) break;
     }
     expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => Number(a - b)));
-    expect(await hall.keys('loop')).toEqual([]);
-    await hall.noLeaseSince(before);
+    expect(await fixture.keys('loop')).toEqual([]);
+    await fixture.expectNoNewLeases(before);
   });
 
-  test('hands over in order; a term that is over aborts, and changes nothing any more', async () => {
-    const [one, two] = [hall.client(), hall.client()].map((client) => client.election('hand'));
+  test('passes leadership in order, and an ended term can change nothing', async () => {
+    const [one, two] = [fixture.client(), fixture.client()].map((client) => client.election('hand'));
     const first = one?.campaign('one') as ReturnType<NonNullable<typeof one>['campaign']>;
     const second = two?.campaign('two') as typeof first;
     const term = await nextTerm(first);
     const waiting = nextTerm(second);
-    await hall.queued('hand', 2);
+    await fixture.waitForQueue('hand', 2);
     expect(await one?.leader()).toMatchObject({ text: 'one', token: term.token });
     await term.resign();
     expect(term.held()).toBe(false);
@@ -59,15 +59,15 @@ describe('a campaign', () => {
     await first.close();
     await second.close();
     expect(await two?.leader()).toBeUndefined();
-    expect(await hall.keys('hand')).toEqual([]);
+    expect(await fixture.keys('hand')).toEqual([]);
   });
 
-  test('that lost its session leads again under another one; a given session that is lost ends it', async () => {
-    const client = hall.client();
+  test('replaces a lost implicit session, but ends with a lost explicit one', async () => {
+    const client = fixture.client();
     const campaign = client.election('lost').campaign('me');
-    const before = await hall.leases();
+    const before = await fixture.leases();
     const term = await nextTerm(campaign);
-    for (const id of await hall.leasesSince(before)) await hall.client().revoke(id);
+    for (const id of await fixture.leasesSince(before)) await fixture.client().revoke(id);
     await expect.poll(() => term.signal.aborted).toBe(true);
     const again = await nextTerm(campaign);
     expect(again.token).toBeGreaterThan(term.token);
@@ -80,76 +80,76 @@ describe('a campaign', () => {
     expect(await given.next()).toEqual({ value: undefined, done: true });
   });
 
-  test('whose signal fires: the term’s aborts, the body ends, the loop too, without an error', async () => {
+  test('aborts the term and ends without an error when its signal aborts', async () => {
     const stop = new AbortController();
-    let heard: unknown;
-    for await (const term of hall.client().election('stop').campaign('me', { signal: stop.signal })) {
+    let received: unknown;
+    for await (const term of fixture.client().election('stop').campaign('me', { signal: stop.signal })) {
       expect(term.signal.aborted).toBe(false);
       stop.abort('enough');
-      heard = term.signal.reason;
+      received = term.signal.reason;
       expect(term.held()).toBe(true);
     }
-    expect(heard).toBe('enough');
-    expect(await hall.keys('stop')).toEqual([]);
+    expect(received).toBe('enough');
+    expect(await fixture.keys('stop')).toEqual([]);
   });
 
-  test('that is cancelled, or left, while it waits leaves no candidate', async () => {
-    const gate = hall.client().election('wait').campaign('gate');
+  test('leaves no candidate when cancelled or closed while waiting', async () => {
+    const gate = fixture.client().election('wait').campaign('gate');
     await nextTerm(gate);
     const stop = new AbortController();
-    const cancelled = hall.client().election('wait').campaign('a', { signal: stop.signal }).next();
-    const left = hall.client().election('wait').campaign('b');
+    const cancelled = fixture.client().election('wait').campaign('a', { signal: stop.signal }).next();
+    const left = fixture.client().election('wait').campaign('b');
     const pending = left.next();
-    await hall.queued('wait', 3);
+    await fixture.waitForQueue('wait', 3);
     stop.abort();
     expect(await cancelled).toEqual({ value: undefined, done: true });
     await left.close();
     expect(await pending).toEqual({ value: undefined, done: true });
-    await hall.queued('wait', 1);
+    await fixture.waitForQueue('wait', 1);
     await gate.close();
-    const none = hall.client().election('wait').campaign('c', { signal: AbortSignal.abort() });
+    const none = fixture.client().election('wait').campaign('c', { signal: AbortSignal.abort() });
     expect(await none.next()).toEqual({ value: undefined, done: true });
   });
 
-  test('that is cancelled while its key is put leaves none, and never leads later', async () => {
-    const asked = latch();
+  test('leaves no candidate when cancelled while its key is being put', async () => {
+    const requested = latch();
     let txns = 0;
-    const client = hall.client({
-      connect: meddled((path, pass, options) => {
+    const client = fixture.client({
+      connect: intercept((path, pass, options) => {
         if (path !== txnPath || ++txns !== 1) return undefined;
-        void pass().then(asked.open, asked.open);
-        return silence(options);
+        void pass().then(requested.open, requested.open);
+        return hang(options);
       }),
     });
     const stop = new AbortController();
     const campaign = client.election('unsure').campaign('me', { signal: stop.signal });
     const pending = campaign.next();
-    await asked.opened;
-    expect(await hall.keys('unsure')).toHaveLength(1);
+    await requested.opened;
+    expect(await fixture.keys('unsure')).toHaveLength(1);
     stop.abort();
     expect(await pending).toEqual({ value: undefined, done: true });
-    await hall.queued('unsure', 0);
+    await fixture.waitForQueue('unsure', 0);
   });
 
-  test('outlives a cluster that cannot be asked', async () => {
+  test('survives an unreachable cluster', async () => {
     let failures = 4;
-    const client = hall.client({
+    const client = fixture.client({
       timeout: 100,
-      connect: meddled((path) => (path === txnPath && failures-- > 0 ? Promise.reject(lost()) : undefined)),
+      connect: intercept((path) => (path === txnPath && failures-- > 0 ? Promise.reject(lostResponse()) : undefined)),
     });
     const campaign = client.election('away').campaign('me');
     expect((await nextTerm(campaign)).held()).toBe(true);
     await campaign.close();
-    await hall.queued('away', 0);
+    await fixture.waitForQueue('away', 0);
   });
 
-  test('ends with the client, and is refused for a name that is none', async () => {
-    const client = hall.client();
-    const gate = hall.client().election('shut').campaign('gate');
+  test('ends with the client, and rejects an empty name', async () => {
+    const client = fixture.client();
+    const gate = fixture.client().election('shut').campaign('gate');
     await nextTerm(gate);
     const pending = client.election('shut').campaign('me').next();
     pending.catch(() => {});
-    await hall.queued('shut', 2);
+    await fixture.waitForQueue('shut', 2);
     await client.close();
     await expect(pending).rejects.toMatchObject({ code: 'closed' });
     expect(() => client.election('')).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
@@ -158,32 +158,32 @@ describe('a campaign', () => {
 });
 
 describe('a leader', () => {
-  test('proclaims: the last value asked for is the last one seen; the guard stays good', async () => {
-    const client = hall.client();
+  test('proclaims values in order and keeps its guard valid', async () => {
+    const client = fixture.client();
     const campaign = client.election('say').campaign('a');
     const term = await nextTerm(campaign);
     await Promise.all(['b', 'c', 'd'].map((value) => term.proclaim(value)));
     expect(await client.election('say').leader()).toMatchObject({ text: 'd', token: term.token });
     expect((await client.txn().if(term.guard).commit()).succeeded).toBe(true);
-    await hall.call('KV/DeleteRange', { key: term.key });
+    await fixture.call('KV/DeleteRange', { key: term.key });
     await expect(term.proclaim('e')).rejects.toMatchObject({ code: 'not_held' });
     await expect.poll(() => term.signal.aborted).toBe(true);
-    expect(await hall.keys('say')).toEqual([]);
+    expect(await fixture.keys('say')).toEqual([]);
     await campaign.close();
   });
 
-  test('whose answer is lost has said it once, and an attempt that comes late says nothing', async () => {
+  test('proclaims once despite a lost response or a delayed attempt', async () => {
     const late = latch();
     let txns = 0;
-    let lateAnswer: Promise<unknown> = Promise.resolve();
-    const client = hall.client({
-      connect: meddled((path, pass) => {
+    let lateResponse: Promise<unknown> = Promise.resolve();
+    const client = fixture.client({
+      connect: intercept((path, pass) => {
         if (path !== txnPath) return undefined;
         txns++;
-        if (txns === 2) return pass().then(() => Promise.reject(lost()));
+        if (txns === 2) return pass().then(() => Promise.reject(lostResponse()));
         if (txns !== 4) return undefined;
-        lateAnswer = late.opened.then(() => pass());
-        return Promise.reject(lost());
+        lateResponse = late.opened.then(() => pass());
+        return Promise.reject(lostResponse());
       }),
     });
     const campaign = client.election('once').campaign('a');
@@ -192,51 +192,51 @@ describe('a leader', () => {
     await term.proclaim('c');
     await term.proclaim('d');
     late.open();
-    await lateAnswer;
+    await lateResponse;
     expect(await client.election('once').leader()).toMatchObject({ text: 'd' });
     await campaign.close();
   });
 });
 
 describe('an observer', () => {
-  test('hears of nobody, of each leader, of each value, and of nobody again', async () => {
-    const client = hall.client();
-    const seen = hall.client().election('see').observe();
-    expect(await told(seen)).toBe('nobody');
+  test('sees each leader, each value and the absence of a leader', async () => {
+    const client = fixture.client();
+    const observer = fixture.client().election('see').observe();
+    expect(await nextLeader(observer)).toBe('nobody');
     const campaign = client.election('see').campaign('a');
     const first = await nextTerm(campaign);
-    expect(await told(seen)).toBe(`a ${first.token}`);
+    expect(await nextLeader(observer)).toBe(`a ${first.token}`);
     await first.proclaim('b');
     await first.proclaim('c');
-    expect(await told(seen)).toBe(`b ${first.token}`);
-    expect(await told(seen)).toBe(`c ${first.token}`);
+    expect(await nextLeader(observer)).toBe(`b ${first.token}`);
+    expect(await nextLeader(observer)).toBe(`c ${first.token}`);
     await first.resign();
     const second = await nextTerm(campaign);
-    expect(await told(seen)).toBe('nobody');
-    expect(await told(seen)).toBe(`a ${second.token}`);
-    const late = hall.client().election('see').observe();
-    expect(await told(late)).toBe(`a ${second.token}`);
+    expect(await nextLeader(observer)).toBe('nobody');
+    expect(await nextLeader(observer)).toBe(`a ${second.token}`);
+    const late = fixture.client().election('see').observe();
+    expect(await nextLeader(late)).toBe(`a ${second.token}`);
     await campaign.close();
-    expect(await told(late)).toBe('nobody');
-    await Promise.all([seen.close(), late.close()]);
-    expect(await told(seen)).toBe('over');
+    expect(await nextLeader(late)).toBe('nobody');
+    await Promise.all([observer.close(), late.close()]);
+    expect(await nextLeader(observer)).toBe('over');
   });
 
-  test('is not told of those who wait, and misses none of many short terms', async () => {
-    const seen = hall.client().election('many').observe();
-    expect(await told(seen)).toBe('nobody');
-    const gate = hall.client().election('many').campaign('gate');
+  test('ignores waiting candidates and misses no short term', async () => {
+    const observer = fixture.client().election('many').observe();
+    expect(await nextLeader(observer)).toBe('nobody');
+    const gate = fixture.client().election('many').campaign('gate');
     const tokens = [(await nextTerm(gate)).token];
-    const rest = [hall.client(), hall.client()].flatMap((client) => [0, 1, 2].map((i) => lead(client, `v${i}`)));
-    await hall.queued('many', 7);
+    const rest = [fixture.client(), fixture.client()].flatMap((client) => [0, 1, 2].map((i) => lead(client, `v${i}`)));
+    await fixture.waitForQueue('many', 7);
     await gate.close();
     tokens.push(...(await Promise.all(rest)));
-    const heard: string[] = [];
-    while (!['nobody', 'over'].includes(heard.at(-1) ?? '')) heard.push(await told(seen));
-    expect(heard.slice(0, -1).map((text) => BigInt(text.split(' ')[1] ?? 0))).toEqual(
+    const received: string[] = [];
+    while (!['nobody', 'over'].includes(received.at(-1) ?? '')) received.push(await nextLeader(observer));
+    expect(received.slice(0, -1).map((text) => BigInt(text.split(' ')[1] ?? 0))).toEqual(
       tokens.sort((a, b) => Number(a - b)),
     );
-    await seen.close();
+    await observer.close();
   });
 
   async function lead(client: Client, value: string): Promise<bigint> {
@@ -244,33 +244,33 @@ describe('an observer', () => {
     return 0n;
   }
 
-  test('ends when its signal fires, while it waits or not, and with the client', async () => {
+  test('ends when its signal aborts or the client closes', async () => {
     const stop = new AbortController();
-    const client = hall.client();
-    const seen = client.election('end').observe({ signal: stop.signal });
-    expect(await told(seen)).toBe('nobody');
-    const pending = told(seen);
+    const client = fixture.client();
+    const observer = client.election('end').observe({ signal: stop.signal });
+    expect(await nextLeader(observer)).toBe('nobody');
+    const pending = nextLeader(observer);
     stop.abort();
     expect(await pending).toBe('over');
     const other = client.election('end').observe();
-    expect(await told(other)).toBe('nobody');
+    expect(await nextLeader(other)).toBe('nobody');
     const waiting = other.next();
     waiting.catch(() => {});
     await client.close();
     await expect(waiting).rejects.toMatchObject({ code: 'closed' });
   });
 
-  test('goes on after a compaction past what it has heard', async () => {
-    const campaign = hall.client().election('compact').campaign('a');
+  test('continues after a compaction', async () => {
+    const campaign = fixture.client().election('compact').campaign('a');
     const term = await nextTerm(campaign);
-    const client = hall.client();
-    const seen = client.election('compact').observe();
-    expect(await told(seen)).toBe(`a ${term.token}`);
+    const client = fixture.client();
+    const observer = client.election('compact').observe();
+    expect(await nextLeader(observer)).toBe(`a ${term.token}`);
     await term.proclaim('b');
-    const { revision } = (await hall.call('KV/Put', { key: 'other', value: '' }))['header'] as { revision: number };
-    await hall.call('KV/Compact', { revision });
-    expect(await told(seen)).toBe(`b ${term.token}`);
-    await seen.close();
+    const { revision } = (await fixture.call('KV/Put', { key: 'other', value: '' }))['header'] as { revision: number };
+    await fixture.call('KV/Compact', { revision });
+    expect(await nextLeader(observer)).toBe(`b ${term.token}`);
+    await observer.close();
     await campaign.close();
   });
 });

@@ -4,15 +4,16 @@
  */
 import { afterAll, afterEach, beforeAll } from 'vitest';
 import { EtcdCluster } from '../../support/etcd-cluster.ts';
-import { judge } from '../../support/etcd-programs.ts';
-import { Hall } from './hall.ts';
+import { referenceEtcd } from '../../support/etcd-programs.ts';
+import { LockFixture } from './fixture.ts';
 import { testLockModes } from './modes.ts';
 
-let hall: Hall;
+let fixture: LockFixture;
 beforeAll(async () => {
-  if (judge !== undefined) hall = new Hall(Object.assign(await EtcdCluster.start([], 1), { kind: 'etcd' as const }));
+  if (referenceEtcd !== undefined)
+    fixture = new LockFixture(Object.assign(await EtcdCluster.start([], 1), { kind: 'etcd' as const }));
 });
-afterEach(() => hall?.closeClients());
-afterAll(() => hall?.stop());
+afterEach(() => fixture?.closeClients());
+afterAll(() => fixture?.stop());
 
-testLockModes(() => hall);
+testLockModes(() => fixture);

@@ -1,13 +1,13 @@
 /** Semaphores and read-write locks on a member process. */
 import { afterAll, afterEach, beforeAll } from 'vitest';
-import { Hall } from './hall.ts';
+import { LockFixture } from './fixture.ts';
 import { testLockModes } from './modes.ts';
 
-let hall: Hall;
+let fixture: LockFixture;
 beforeAll(async () => {
-  hall = await Hall.start();
+  fixture = await LockFixture.start();
 });
-afterEach(() => hall.closeClients());
-afterAll(() => hall.stop());
+afterEach(() => fixture.closeClients());
+afterAll(() => fixture.stop());
 
-testLockModes(() => hall);
+testLockModes(() => fixture);

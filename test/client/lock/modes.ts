@@ -1,7 +1,7 @@
 /** Tests of semaphores and read-write locks that must pass on any server: leasehold's and etcd's. */
 import { expect, test } from 'vitest';
 import type { Client, Held } from '../../../src/client/client.ts';
-import type { Hall } from './hall.ts';
+import type { LockFixture } from './fixture.ts';
 
 type Request = 'read' | 'write' | number;
 
@@ -11,15 +11,15 @@ function acquire(client: Client, name: string, request: Request): Promise<Held> 
 }
 
 /** Queues the requests in order. They are identified by their index. */
-async function queueOf(hall: Hall, name: string, requests: readonly Request[]) {
-  const client = hall.client({ namespace: 'app/' });
+async function enqueueAll(fixture: LockFixture, name: string, requests: readonly Request[]) {
+  const client = fixture.client({ namespace: 'app/' });
   const holders = new Map<number, Held>();
   for (const [index, request] of requests.entries()) {
     acquire(client, name, request).then(
       (held) => holders.set(index, held),
       () => {},
     );
-    await hall.queued(`app/${name}`, index + 1);
+    await fixture.waitForQueue(`app/${name}`, index + 1);
   }
   return {
     async release(index: number) {
@@ -34,9 +34,9 @@ async function queueOf(hall: Hall, name: string, requests: readonly Request[]) {
   };
 }
 
-export function testLockModes(hall: () => Hall): void {
+export function testLockModes(fixture: () => LockFixture): void {
   test('a semaphore admits the next waiter whichever holder releases', async () => {
-    const queue = await queueOf(hall(), 'any', [2, 2, 2, 2, 2, 2, 2]);
+    const queue = await enqueueAll(fixture(), 'any', [2, 2, 2, 2, 2, 2, 2]);
     await queue.expectHolders(0, 1);
     for (const [released, ...holders] of [
       [1, 0, 2],
@@ -51,7 +51,7 @@ export function testLockModes(hall: () => Hall): void {
   });
 
   test('a large semaphore admits waiters in order', async () => {
-    const queue = await queueOf(hall(), 'large', Array(18).fill(16));
+    const queue = await enqueueAll(fixture(), 'large', Array(18).fill(16));
     const all = [...Array(18).keys()];
     await queue.expectHolders(...all.slice(0, 16));
     await queue.release(0);
@@ -61,7 +61,7 @@ export function testLockModes(hall: () => Hall): void {
   });
 
   test('readers share a lock, and do not overtake a waiting writer', async () => {
-    const queue = await queueOf(hall(), 'rw', ['read', 'read', 'write', 'read', 'read', 'write']);
+    const queue = await enqueueAll(fixture(), 'rw', ['read', 'read', 'write', 'read', 'read', 'write']);
     await queue.expectHolders(0, 1);
     for (const [released, ...holders] of [
       [1, 0],
@@ -76,7 +76,7 @@ export function testLockModes(hall: () => Hall): void {
   });
 
   test('different modes on one name take turns', async () => {
-    const queue = await queueOf(hall(), 'turns', [3, 'write', 3, 'read', 3]);
+    const queue = await enqueueAll(fixture(), 'turns', [3, 'write', 3, 'read', 3]);
     for (let index = 0; index < 5; index++) {
       await queue.expectHolders(index);
       await queue.release(index);
@@ -84,7 +84,7 @@ export function testLockModes(hall: () => Hall): void {
   });
 
   test.each([2, 4, 30])('limit %i is rejected while limit 3 is in use', async (limit) => {
-    const client = hall().client();
+    const client = fixture().client();
     const held = await client.semaphore('limits', { limit: 3 });
     const error = {
       code: 'invalid_argument',
@@ -93,32 +93,32 @@ export function testLockModes(hall: () => Hall): void {
     };
     await expect(client.semaphore('limits', { limit })).rejects.toMatchObject(error);
     await expect(client.trySemaphore('limits', { limit })).rejects.toMatchObject(error);
-    expect(await hall().keys('limits')).toHaveLength(1);
+    expect(await fixture().keys('limits')).toHaveLength(1);
     await held.release();
     expect(await client.semaphore('limits', { limit }, () => 'ran')).toBe('ran');
   });
 
   test('concurrent tries fill a semaphore exactly, and the others leave no key', async () => {
-    const client = hall().client();
+    const client = fixture().client();
     const tries = await Promise.all(Array.from({ length: 8 }, () => client.trySemaphore('try', { limit: 3 })));
     const tokens = tries.flatMap((held) => (held === undefined ? [] : [Number(held.token)]));
     expect(tokens).toHaveLength(3);
-    expect(new Set((await hall().keys('try')).map(({ createRevision }) => createRevision))).toEqual(new Set(tokens));
+    expect(new Set((await fixture().keys('try')).map(({ createRevision }) => createRevision))).toEqual(new Set(tokens));
   });
 
   test.each(['read', 3] as const)("etcd's mutex and mode %s exclude each other", async (request) => {
     const name = `mutex-${request}`;
-    const client = hall().client();
+    const client = fixture().client();
     const lease = request === 'read' ? 0x7001 : 0x7002;
-    await hall().call('Lease/LeaseGrant', { ID: lease, TTL: 60 });
+    await fixture().call('Lease/LeaseGrant', { ID: lease, TTL: 60 });
     const order: string[] = [];
     const first = await acquire(client, name, request);
-    const mutex = hall()
+    const mutex = fixture()
       .call('Lock/Lock', { name, lease })
       .finally(() => order.push('mutex'));
-    await hall().queued(name, 2);
+    await fixture().waitForQueue(name, 2);
     const last = acquire(client, name, request).finally(() => order.push('last'));
-    await hall().queued(name, 3);
+    await fixture().waitForQueue(name, 3);
     order.push('release');
     await first.release();
     const { key } = await mutex;
@@ -126,13 +126,13 @@ export function testLockModes(hall: () => Hall): void {
       await (request === 'read' ? client.tryReadLock(name) : client.trySemaphore(name, { limit: 3 })),
     ).toBeUndefined();
     order.push('unlock');
-    await hall().call('Lock/Unlock', { key: String(key) });
+    await fixture().call('Lock/Unlock', { key: String(key) });
     await last;
     expect(order).toEqual(['release', 'mutex', 'unlock', 'last']);
   });
 
   test.each(['read', 2] as const)('deleting one key of mode %s ends only that hold', async (request) => {
-    const client = hall().client();
+    const client = fixture().client();
     const lost = await acquire(client, 'deleted', request);
     await using kept = await acquire(client, 'deleted', request);
     await client.delete(lost.key);

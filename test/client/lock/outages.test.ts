@@ -1,4 +1,4 @@
-/** What locks of every mode report when the cluster fails, and what closing the client leaves behind. */
+/** Tests locks of every mode during cluster outages and when the client is closed. */
 import { describe, expect, test } from 'vitest';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 import { simulated } from '../simulated.ts';

@@ -1,6 +1,5 @@
 /**
- * Registered here, found by etcd's own gRPC naming for Go (as Debian packages it, unmodified), and the other way round. Skipped, with the
- * reason, where Go or the packages are missing.
+ * Tests interoperability with etcd's gRPC naming for Go, as packaged by Debian. Skipped if Go or the packages are missing.
  * @module-tag slow
  */
 import { spawn } from 'node:child_process';
@@ -10,18 +9,18 @@ import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { buildWithDebian } from '../../real-clients/debian-go.ts';
-import { debian, missing } from '../../real-clients/targets.ts';
+import { checkPackages, debian } from '../../real-clients/targets.ts';
 import { tempDir } from '../../support/temp.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 const { 'golang-go': go, 'golang-etcd-server-dev': sources } = debian;
-const lacking = missing({ 'golang-go': go, 'golang-etcd-server-dev': sources });
+const skipReason = checkPackages({ 'golang-go': go, 'golang-etcd-server-dev': sources });
 
 let folder = '';
 let target: ClientTarget | undefined;
 
 beforeAll(async () => {
-  if (lacking !== undefined) return;
+  if (skipReason !== undefined) return;
   folder = tempDir('naming-');
   buildWithDebian(new URL('go', import.meta.url), 'naming', join(folder, 'naming'));
   target = await startTarget();
@@ -32,10 +31,10 @@ afterAll(async () => {
 });
 
 beforeEach(({ skip }) => {
-  if (lacking !== undefined) skip(lacking);
+  if (skipReason !== undefined) skip(skipReason);
 });
 
-/** A server that answers with its name. */
+/** Starts a server that responds with its name. */
 async function serve(name: string): Promise<{ readonly server: grpc.Server; readonly addr: string }> {
   const server = new grpc.Server();
   const bytes = (value: Buffer): Buffer => value;
@@ -48,8 +47,8 @@ async function serve(name: string): Promise<{ readonly server: grpc.Server; read
     responseSerialize: bytes,
     responseDeserialize: bytes,
   } as const;
-  const answered = (_call: unknown, answer: grpc.sendUnaryData<Buffer>): void => answer(null, Buffer.from(name));
-  server.addService({ who }, { who: answered });
+  const handler = (_call: unknown, callback: grpc.sendUnaryData<Buffer>): void => callback(null, Buffer.from(name));
+  server.addService({ who }, { who: handler });
   const port = await new Promise<number>((resolve, reject) => {
     const bound = (error: Error | null, at: number): void => (error === null ? resolve(at) : reject(error));
     server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), bound);
@@ -57,28 +56,28 @@ async function serve(name: string): Promise<{ readonly server: grpc.Server; read
   return { server, addr: `127.0.0.1:${port}` };
 }
 
-test('what is registered here is found, called and joined by Go', async () => {
+test('Go and the library discover the instances that the other registered', async () => {
   const { endpoints } = target as ClientTarget;
   await using client = new Client({ endpoints });
   const registry = client.registry({ ttl: '60s' });
   const { server, addr } = await serve('from here');
   const program = spawn(join(folder, 'naming'), [endpoints.join(','), 'app/users']);
   try {
-    let said = '';
+    let stderr = '';
     program.stderr.on('data', (chunk: Buffer) => {
-      said += chunk.toString();
+      stderr += chunk.toString();
     });
     const lines = createInterface(program.stdout)[Symbol.asyncIterator]();
-    const ask = async (line: string): Promise<string> => {
+    const request = async (line: string): Promise<string> => {
       program.stdin.write(`${line}\n`);
       const { value, done } = await lines.next();
-      if (done === true) throw new Error(`the Go program ended: ${said}`);
+      if (done === true) throw new Error(`the Go program ended: ${stderr}`);
       return value;
     };
     await using _me = await registry.register('app/users', { addr, metadata: { zone: 'a' } });
-    expect(await ask('list')).toBe(`app/users/${addr} ${addr} {"zone":"a"}`);
-    expect(await ask('who')).toBe('from here');
-    expect(await ask('add app/users/of-go 127.0.0.1:1')).toBe('added');
+    expect(await request('list')).toBe(`app/users/${addr} ${addr} {"zone":"a"}`);
+    expect(await request('who')).toBe('from here');
+    expect(await request('add app/users/of-go 127.0.0.1:1')).toBe('added');
     const found = await registry.instances('app/users');
     expect(found.map(({ id, addr, metadata }) => [id, addr, metadata])).toEqual([
       [addr, addr, { zone: 'a' }],

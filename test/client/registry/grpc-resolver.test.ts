@@ -1,4 +1,4 @@
-/** grpc-js finds instances by name and follows them: as it is installed, with real channels and real servers. */
+/** Tests the resolver with the installed grpc-js, real channels and real servers. */
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { Client, registerGrpcResolver } from '../../../src/client/client.ts';
@@ -6,7 +6,7 @@ import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;
 let client: Client;
-let spaces = 0;
+let namespaceCount = 0;
 const open: { close(): void }[] = [];
 
 beforeAll(async () => {
@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => target.stop());
 beforeEach(() => {
-  client = new Client({ endpoints: target.endpoints, namespace: `/resolver${spaces++}/` });
+  client = new Client({ endpoints: target.endpoints, namespace: `/resolver${namespaceCount++}/` });
 });
 afterEach(async () => {
   for (const one of open.splice(0).reverse()) one.close();
@@ -24,7 +24,7 @@ afterEach(async () => {
 const method = { path: '/test.Names/Who', requestStream: false, responseStream: false } as const;
 const bytes = (value: Buffer): Buffer => value;
 
-/** A server that answers with its own address. */
+/** Starts a server that responds with its own address. */
 async function serve(): Promise<string> {
   const server = new grpc.Server();
   let addr = '';
@@ -36,7 +36,7 @@ async function serve(): Promise<string> {
   };
   server.addService(
     { who: { ...method, ...codec } },
-    { who: (_call: unknown, answer: grpc.sendUnaryData<Buffer>) => answer(null, Buffer.from(addr)) },
+    { who: (_call: unknown, callback: grpc.sendUnaryData<Buffer>) => callback(null, Buffer.from(addr)) },
   );
   const port = await new Promise<number>((resolve, reject) => {
     server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), (error, bound) =>
@@ -50,29 +50,31 @@ async function serve(): Promise<string> {
 
 const roundRobin = { 'grpc.service_config': JSON.stringify({ loadBalancingConfig: [{ round_robin: {} }] }) };
 
-/** Asks who is there: the address, or the status. */
-function asker(name: string, config: grpc.ChannelOptions = roundRobin): (waitMs?: number) => Promise<string> {
+/** Returns a function that calls the service, and resolves to the responder's address or the error status. */
+function createCaller(name: string, config: grpc.ChannelOptions = roundRobin): (waitMs?: number) => Promise<string> {
   const stub = new grpc.Client(name, grpc.credentials.createInsecure(), config);
   open.push(stub);
   return (waitMs) =>
     new Promise((resolve) => {
       const options = waitMs === undefined ? {} : { deadline: Date.now() + waitMs };
       const metadata = new grpc.Metadata({ waitForReady: waitMs !== undefined });
-      stub.makeUnaryRequest(method.path, bytes, bytes, Buffer.from(''), metadata, options, (error, answer) =>
-        resolve(error === null ? String(answer) : `${grpc.status[error.code]}: ${error.details}`),
+      stub.makeUnaryRequest(method.path, bytes, bytes, Buffer.from(''), metadata, options, (error, response) =>
+        resolve(error === null ? String(response) : `${grpc.status[error.code]}: ${error.details}`),
       );
     });
 }
 
-/** Who answers, as soon as it is those and no others in several calls. */
-async function answered(ask: () => Promise<string>, by: readonly string[]): Promise<void> {
-  const wanted = [...by].sort();
+/** Waits until several consecutive calls reach exactly the given servers. */
+async function expectResponders(call: () => Promise<string>, by: readonly string[]): Promise<void> {
+  const expected = [...by].sort();
   await expect
-    .poll(async () => [...new Set([await ask(), await ask(), await ask(), await ask()])].sort(), { timeout: 15_000 })
-    .toEqual(wanted);
+    .poll(async () => [...new Set([await call(), await call(), await call(), await call()])].sort(), {
+      timeout: 15_000,
+    })
+    .toEqual(expected);
 }
 
-test('the installed grpc-js has what the resolver stands on', () => {
+test('the installed grpc-js has the APIs that the resolver needs', () => {
   const { experimental } = grpc;
   expect(typeof experimental.registerResolver).toBe('function');
   expect(experimental.splitHostPort('[::1]:5')).toEqual({ host: '::1', port: 5 });
@@ -82,63 +84,63 @@ test('the installed grpc-js has what the resolver stands on', () => {
 test('endpoints follow instances as they come and go', async () => {
   registerGrpcResolver(client);
   const registry = client.registry({ ttl: '10s' });
-  const ask = asker('leasehold:///users');
+  const call = createCaller('leasehold:///users');
   const [a, b] = [await serve(), await serve()];
   const one = await registry.register('users', { addr: a });
-  expect(await ask(20_000)).toBe(a);
+  expect(await call(20_000)).toBe(a);
   await using _two = await registry.register('users', { addr: b });
-  await answered(ask, [a, b]);
+  await expectResponders(call, [a, b]);
   await client.put('users/no-address', '{"Addr":"nowhere"}');
   await one.close();
-  await answered(ask, [b]);
+  await expectResponders(call, [b]);
 });
 
-test('no instances: calls fail at once and say so, until there is one, and when there is none any more', async () => {
+test('calls fail immediately while there are no instances', async () => {
   registerGrpcResolver(client, { scheme: 'kratos', registry: { format: 'kratos', ttl: '10s' } });
   const registry = client.registry({ format: 'kratos', ttl: '10s' });
   const none = 'UNAVAILABLE: no instances of users: none is registered';
-  // Round robin, and what grpc-js does unasked: it stays with the first that works.
+  // The default policy, pick_first, stays with its first working connection.
   for (const config of [roundRobin, {}]) {
-    const ask = asker('kratos:///users', config);
-    expect(await ask()).toBe(none);
+    const call = createCaller('kratos:///users', config);
+    expect(await call()).toBe(none);
     const addr = await serve();
     const me = await registry.register('users', { addr });
-    await answered(ask, [addr]);
+    await expectResponders(call, [addr]);
     await me.close();
-    await answered(ask, [config === roundRobin ? none : addr]);
+    await expectResponders(call, [config === roundRobin ? none : addr]);
   }
 });
 
-test('while the cluster is away the instances known last are used, by channels that know some', {
+test('channels keep their last known instances while the cluster is down', {
   tags: ['slow'],
 }, async () => {
   registerGrpcResolver(client, { registry: client.registry({ ttl: '60s' }) });
-  const ask = asker('leasehold:///users');
+  const call = createCaller('leasehold:///users');
   const addr = await serve();
   await client.put('users/a', JSON.stringify({ Addr: addr }));
-  await answered(ask, [addr]);
+  await expectResponders(call, [addr]);
   await target.kill(0);
   try {
-    for (let calls = 0; calls < 5; calls++) expect(await ask()).toBe(addr);
-    expect(await asker('leasehold:///others')()).toMatch(/^UNAVAILABLE: .*others/);
+    for (let calls = 0; calls < 5; calls++) expect(await call()).toBe(addr);
+    expect(await createCaller('leasehold:///others')()).toMatch(/^UNAVAILABLE: .*others/);
   } finally {
     await target.restart(0);
   }
   const second = await serve();
   await client.put('users/b', JSON.stringify({ Addr: second }));
-  await answered(ask, [addr, second]);
+  await expectResponders(call, [addr, second]);
 });
 
-test('a client that is closed leaves channels what they have', async () => {
+test('channels keep their instances after the client is closed', async () => {
   registerGrpcResolver(client);
-  const ask = asker('leasehold:///users');
+  const call = createCaller('leasehold:///users');
   const addr = await serve();
   await client.put('users/a', JSON.stringify({ Addr: addr }));
-  await answered(ask, [addr]);
+  await expectResponders(call, [addr]);
   await client.close();
-  for (let calls = 0; calls < 5; calls++) expect(await ask()).toBe(addr);
+  for (let calls = 0; calls < 5; calls++) expect(await call()).toBe(addr);
 });
 
-test('a scheme that cannot be one is refused', () => {
-  expect(() => registerGrpcResolver(client, { scheme: 'No Scheme' })).toThrow(/cannot begin a target/);
+test('rejects an invalid scheme', () => {
+  expect(() => registerGrpcResolver(client, { scheme: 'No Scheme' })).toThrow(/is not a valid URI scheme/);
 });

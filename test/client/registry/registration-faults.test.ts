@@ -1,22 +1,22 @@
-/** Registrations in trouble, on time that the test moves: processes that stop, members that are away, meddlers. */
+/** Tests registrations in virtual time, under process pauses, outages and interference by other clients. */
 import { expect, test } from 'vitest';
 import type { Registration, RegistrationLostReason } from '../../../src/client/client.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 
-function eventsOf(registration: Registration<string | Uint8Array>): string[] {
+function recordEvents(registration: Registration<string | Uint8Array>): string[] {
   const events: string[] = [];
   registration.addEventListener('lost', ({ reason }) => events.push(reason satisfies RegistrationLostReason));
   registration.addEventListener('registered', () => events.push('registered'));
   return events;
 }
 
-test('a process that was stopped too long knows at its first look, and registers again under another lease', async () => {
+test('detects the loss after a long pause, and registers again under a new lease', async () => {
   await using cluster = await TestCluster.start({ members: 3 });
   const other = cluster.client();
   await cluster.until(async () => {
     const process = cluster.process();
     const me = await process.client().register('a', 'x', { ttl: '5s' });
-    const events = eventsOf(me);
+    const events = recordEvents(me);
     const first = me.lease;
     process.pause();
     await cluster.advance('8s');
@@ -36,13 +36,13 @@ test('a process that was stopped too long knows at its first look, and registers
   });
 });
 
-test('cut off, it is lost before the key can end, and put again as soon as members are back', async () => {
+test('in a partition, reports the loss before the key expires and registers again afterwards', async () => {
   await using cluster = await TestCluster.start({ members: 3 });
   const other = cluster.client();
   await cluster.until(async () => {
     const process = cluster.process();
     const me = await process.client().register('a', 'x', { ttl: '5s' });
-    const events = eventsOf(me);
+    const events = recordEvents(me);
     process.isolate();
     process.disconnect();
     for (let waitedMs = 0; me.registered; waitedMs += 50) {
@@ -62,11 +62,11 @@ test('cut off, it is lost before the key can end, and put again as soon as membe
   });
 });
 
-test('all members away for minutes: there again when they are', async () => {
+test('registers again after an outage of several minutes', async () => {
   await using cluster = await TestCluster.start({ members: 3 });
   await cluster.until(async () => {
     const me = await cluster.client().register('a', 'x', { ttl: '5s' });
-    const events = eventsOf(me);
+    const events = recordEvents(me);
     for (const index of [0, 1, 2]) cluster.kill(index);
     await cluster.advance('3m');
     expect(me.registered).toBe(false);
@@ -77,9 +77,9 @@ test('all members away for minutes: there again when they are', async () => {
   });
 });
 
-test('two that name one key do not fight, even when they lose their leases at once', { tags: ['slow'] }, async () => {
+test('two registrations of one key do not keep overwriting each other', { tags: ['slow'] }, async () => {
   await using cluster = await TestCluster.start({ members: 1 });
-  const eyes = cluster.client();
+  const observer = cluster.client();
   await cluster.until(
     async () => {
       const processes = [cluster.process(), cluster.process()];
@@ -91,7 +91,7 @@ test('two that name one key do not fight, even when they lose their leases at on
       const before = cluster.status(0).revision;
       await cluster.advance('10m');
       expect(cluster.status(0).revision).toBe(before);
-      expect((await eyes.get('a'))?.text).toBe('young');
+      expect((await observer.get('a'))?.text).toBe('young');
       for (const process of processes) process.pause();
       await cluster.advance('20s');
       for (const process of processes) process.resume();
@@ -108,14 +108,14 @@ test('two that name one key do not fight, even when they lose their leases at on
   );
 });
 
-test('somebody deletes it again and again: it is put again less and less often', async () => {
+test('backs off when its key is deleted repeatedly', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
-  const foe = cluster.client();
+  const other = cluster.client();
   await cluster.until(async () => {
     const me = await cluster.process().client().register('a', 'x', { ttl: '5s' });
-    const events = eventsOf(me);
+    const events = recordEvents(me);
     for (let passedMs = 0; passedMs < 120_000; passedMs += 100) {
-      await foe.delete('a');
+      await other.delete('a');
       await cluster.advance(100);
     }
     const puts = events.filter((event) => event === 'registered').length;
@@ -123,13 +123,13 @@ test('somebody deletes it again and again: it is put again less and less often',
     expect(puts).toBeLessThan(60);
     await cluster.advance('10s');
     expect(me.registered).toBe(true);
-    expect((await foe.get('a'))?.version).toBe(1n);
+    expect((await other.get('a'))?.version).toBe(1n);
   });
 });
 
-test('closed under a session while nobody can be told: the key goes as soon as somebody can, the session stays', async () => {
+test('closing during a partition deletes the key later and keeps the session', async () => {
   await using cluster = await TestCluster.start({ members: 3 });
-  const eyes = cluster.client();
+  const observer = cluster.client();
   await cluster.until(async () => {
     const process = cluster.process();
     const client = process.client({ timeout: '2s' });
@@ -138,11 +138,11 @@ test('closed under a session while nobody can be told: the key goes as soon as s
     process.isolate();
     process.disconnect();
     await me.close();
-    expect(await eyes.get('a')).toBeDefined();
+    expect(await observer.get('a')).toBeDefined();
     await cluster.advance('30s');
     process.heal();
     await cluster.advance('20s');
-    expect(await eyes.get('a')).toBeUndefined();
+    expect(await observer.get('a')).toBeUndefined();
     expect(session.held()).toBe(true);
   });
 });

@@ -1,29 +1,29 @@
-/** Registrations against real members: there while their process is, again when they are lost, and never in a fight. */
+/** Tests registrations against a real member. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { Client, json, type Registration } from '../../../src/client/client.ts';
 import type { Connect } from '../../../src/client/transport/channel.ts';
-import { until } from '../../services/wire-client.ts';
-import { lost, meddled, txnPath } from '../lock/hall.ts';
+import { until } from '../../api/wire-client.ts';
+import { intercept, lostResponse, txnPath } from '../lock/fixture.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;
 let client: Client;
 let other: Client;
-let spaces = 0;
+let namespaceCount = 0;
 
 beforeAll(async () => {
   target = await startTarget();
 });
 afterAll(() => target.stop());
 beforeEach(() => {
-  const options = { endpoints: target.endpoints, namespace: `/registration${spaces++}/` };
+  const options = { endpoints: target.endpoints, namespace: `/registration${namespaceCount++}/` };
   client = new Client(options);
   other = new Client(options);
   return () => Promise.all([client.close(), other.close()]);
 });
 
-/** What its listeners were told, in order. */
-function eventsOf(registration: Registration<string | Uint8Array>): string[] {
+/** Records the registration's events in order. */
+function recordEvents(registration: Registration<string | Uint8Array>): string[] {
   const events: string[] = [];
   registration.addEventListener('lost', ({ reason }) => events.push(reason));
   registration.addEventListener('registered', () => events.push('registered'));
@@ -32,7 +32,7 @@ function eventsOf(registration: Registration<string | Uint8Array>): string[] {
 
 const valueAt = async (key: string): Promise<string | undefined> => (await other.get(key))?.text;
 
-test('it is there under a lease that is kept, changes its value, and goes with close', { tags: ['slow'] }, async () => {
+test('keeps its key alive, updates its value, and deletes it on close', { tags: ['slow'] }, async () => {
   const me = await client.register('workers/7', { at: 1 }, { ttl: '2s', codec: json<{ at: number }>() });
   expect(me.registered).toBe(true);
   expect(me.key).toBe('workers/7');
@@ -52,12 +52,12 @@ test('it is there under a lease that is kept, changes its value, and goes with c
   await me.close();
 });
 
-test('deleted by somebody, its lease revoked by somebody: it is there again, with its newest value', async () => {
+test('registers its latest value again after a delete or revoke', async () => {
   await using me = await client.register('a', 'one', { ttl: '10s' });
-  const events = eventsOf(me);
+  const events = recordEvents(me);
   const first = me.lease;
   await other.delete('a');
-  await until(() => events.length === 2, 'it is told that it is put again');
+  await until(() => events.length === 2, 'it is notified that it is put again');
   expect(await valueAt('a')).toBe('one');
   expect(me.lease).toBe(first);
   await me.update('two');
@@ -70,11 +70,11 @@ test('deleted by somebody, its lease revoked by somebody: it is there again, wit
   expect(events.at(-1)).toBe('registered');
 });
 
-test('whoever registers takes the key; whose it was leaves it, and has it again when it is free', async () => {
+test('a new registration takes the key, and the old one regains it when it is free', async () => {
   await using old = await client.register('a', 'old', { ttl: '10s' });
-  const events = eventsOf(old);
+  const events = recordEvents(old);
   const young = await other.register('a', 'young', { ttl: '10s' });
-  await until(() => events.length > 0, 'the old one is told');
+  await until(() => events.length > 0, 'the old one is notified');
   expect(events).toEqual(['replaced']);
   expect(old.registered).toBe(false);
   expect(old.key).toBeUndefined();
@@ -85,7 +85,7 @@ test('whoever registers takes the key; whose it was leaves it, and has it again 
   await young.close();
   await late;
   expect(await valueAt('a')).toBe('older');
-  await until(() => events.length > 1, 'the old one is told again');
+  await until(() => events.length > 1, 'the old one is notified again');
   expect(events).toEqual(['replaced', 'registered']);
 });
 
@@ -102,12 +102,12 @@ test('a value that cannot be written in time is written later', async () => {
   expect(await valueAt('a')).toBe('newest');
 });
 
-test('under a session: put again while that lasts, and ends with it; others of the session stay', async () => {
+test('under a session, registers again until the session ends and deletes only its own key', async () => {
   const session = await client.session({ ttl: '10s' });
   const one = await client.register('one', 'x', { session });
   const two = await client.register('two', 'y', { session });
   expect([one.lease, two.lease]).toEqual([session.id, session.id]);
-  const events = eventsOf(two);
+  const events = recordEvents(two);
   await other.delete('two');
   await until(() => events.length === 2, 'it is put again');
   expect((await other.get('two'))?.lease).toBe(session.id);
@@ -115,7 +115,7 @@ test('under a session: put again while that lasts, and ends with it; others of t
   expect(await valueAt('one')).toBeUndefined();
   expect(await valueAt('two')).toBe('y');
   await session.close();
-  await until(() => events.length === 4, 'it is told');
+  await until(() => events.length === 4, 'it is notified');
   expect(events.slice(1)).toEqual(['registered', 'revoked', 'closed']);
   await expect(two.update('z')).rejects.toMatchObject({ code: 'closed' });
   await expect(client.register('two', 'y', { session })).rejects.toMatchObject({ code: 'lease_lost' });
@@ -123,7 +123,7 @@ test('under a session: put again while that lasts, and ends with it; others of t
   expect(await other.count({ all: true })).toBe(0);
 });
 
-test('what cannot be registered is refused, and leaves nothing', async () => {
+test('rejects invalid registrations and leaves nothing behind', async () => {
   const before = (await client.leases()).length;
   await expect(client.register('', 'x')).rejects.toMatchObject({ code: 'invalid_argument' });
   await expect(client.register('a', 'x', { ttl: 0 })).rejects.toMatchObject({ code: 'invalid_argument' });
@@ -133,37 +133,37 @@ test('what cannot be registered is refused, and leaves nothing', async () => {
   expect(await client.count({ all: true })).toBe(0);
 });
 
-test('it ends with its client, and says so', async () => {
+test('reports closed when the client is closed', async () => {
   const me = await client.register('a', 'x', { ttl: '10s' });
-  const events = eventsOf(me);
+  const events = recordEvents(me);
   await client.close();
-  await until(() => events.length > 0, 'it is told');
+  await until(() => events.length > 0, 'it is notified');
   expect(events).toEqual(['closed']);
   await expect(me.update('y')).rejects.toMatchObject({ code: 'closed' });
   await me.close();
 });
 
-/** Of the next txns, `lose` are answered to nobody. Only the first `arrive` of those reach a member. */
-function forgetful(): { lose: number; arrive: number; readonly connect: Connect } {
-  const state: ReturnType<typeof forgetful> = {
+/** A transport that drops the responses of the next `lose` txns. Only the first `arrive` of those reach a member. */
+function lossyTransport(): { lose: number; arrive: number; readonly connect: Connect } {
+  const state: ReturnType<typeof lossyTransport> = {
     lose: 0,
     arrive: Number.POSITIVE_INFINITY,
-    connect: meddled((path, pass) => {
+    connect: intercept((path, pass) => {
       if (path !== txnPath || state.lose === 0) return undefined;
       state.lose--;
-      return state.arrive-- > 0 ? pass().then(() => Promise.reject(lost())) : Promise.reject(lost());
+      return state.arrive-- > 0 ? pass().then(() => Promise.reject(lostResponse())) : Promise.reject(lostResponse());
     }),
   };
   return state;
 }
 
-test('answers that are lost: what was written is known by what it left, and is written once', async () => {
-  const net = forgetful();
-  const namespace = `/registration${spaces - 1}/`;
+test('writes each value once despite lost responses', async () => {
+  const net = lossyTransport();
+  const namespace = `/registration${namespaceCount - 1}/`;
   await using cut = new Client({ endpoints: target.endpoints, namespace, connect: net.connect });
   net.lose = 2;
   await using me = await cut.register('a', 'one', { ttl: '10s' });
-  const events = eventsOf(me);
+  const events = recordEvents(me);
   expect(net.lose).toBe(0);
   expect((await other.get('a'))?.version).toBe(1n);
   net.lose = 2;
@@ -173,9 +173,9 @@ test('answers that are lost: what was written is known by what it left, and is w
   expect([me.registered, events]).toEqual([true, []]);
 });
 
-test('a first registering that fails leaves nothing, though it was written', async () => {
-  const net = forgetful();
-  const namespace = `/registration${spaces - 1}/`;
+test('a failed first registration deletes the key that it wrote', async () => {
+  const net = lossyTransport();
+  const namespace = `/registration${namespaceCount - 1}/`;
   await using cut = new Client({ endpoints: target.endpoints, namespace, connect: net.connect });
   await using session = await cut.session({ ttl: '60s' });
   for (const settings of [{ ttl: '60s' }, { session }]) {

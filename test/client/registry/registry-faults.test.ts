@@ -1,12 +1,12 @@
-/** Who follows a service while members, connections and history come and go: on time that the test moves. */
+/** Tests `registry.watch` in virtual time, under member failures, broken connections and compaction. */
 import { expect, test } from 'vitest';
 import type { Client, Instance, LeaseError } from '../../../src/client/client.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 
-/** The newest list of a watch, read as soon as there is one. */
-function followed(client: Client, signal?: AbortSignal) {
-  const seen = { lists: 0, addrs: undefined as readonly string[] | undefined, troubles: [] as LeaseError[] };
-  const troubled = (error: LeaseError): void => void seen.troubles.push(error);
+/** Watches a service and records its latest instance list. */
+function watchService(client: Client, signal?: AbortSignal) {
+  const seen = { lists: 0, addrs: undefined as readonly string[] | undefined, errors: [] as LeaseError[] };
+  const troubled = (error: LeaseError): void => void seen.errors.push(error);
   const lists = client.registry().watch('users', { signal, troubled });
   const read = async (): Promise<void> => {
     for await (const instances of lists) {
@@ -14,10 +14,10 @@ function followed(client: Client, signal?: AbortSignal) {
       seen.addrs = instances.map(({ addr }: Instance) => addr);
     }
   };
-  return Object.assign(seen, { over: read() });
+  return Object.assign(seen, { done: read() });
 }
 
-test('connections break, members die, history is compacted: the last list holds, and the next is right', {
+test('keeps the last list during faults and catches up afterwards', {
   tags: ['slow'],
 }, async () => {
   await using cluster = await TestCluster.start({ members: 3 });
@@ -26,7 +26,7 @@ test('connections break, members die, history is compacted: the last list holds,
     async () => {
       const process = cluster.process();
       const stop = new AbortController();
-      const seen = followed(process.client(), stop.signal);
+      const seen = watchService(process.client(), stop.signal);
       const registry = other.registry({ ttl: '60s' });
       const first = await registry.register('users', { addr: 'h:1' });
       await cluster.advance('1s');
@@ -57,39 +57,39 @@ test('connections break, members die, history is compacted: the last list holds,
       expect(seen.addrs).toEqual(['h:2', 'h:3', 'h:4']);
       expect(seen.lists).toBe(lists + 1);
       stop.abort();
-      await seen.over;
+      await seen.done;
     },
     { within: '1h' },
   );
 });
 
-test('begun while nobody is there: it says so, and goes on until somebody is', async () => {
+test('reports errors and retries if started during an outage', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   await cluster.until(async () => {
     await cluster.client().put('users/a', '{"Addr":"h:1"}');
     cluster.kill(0);
     const client = cluster.process().client();
-    const seen = followed(client);
+    const seen = watchService(client);
     await cluster.advance('30s');
     expect(seen.lists).toBe(0);
-    expect(seen.troubles.length).toBeGreaterThan(1);
-    expect(seen.troubles.every(({ retryable }) => retryable)).toBe(true);
+    expect(seen.errors.length).toBeGreaterThan(1);
+    expect(seen.errors.every(({ retryable }) => retryable)).toBe(true);
     cluster.restart(0);
     await cluster.advance('10s');
     expect(seen.addrs).toEqual(['h:1']);
-    const over = expect(seen.over).rejects.toMatchObject({ code: 'closed' });
+    const done = expect(seen.done).rejects.toMatchObject({ code: 'closed' });
     await client.close();
-    await over;
+    await done;
   });
 });
 
-test('a thousand that come and go at once are a few lists', async () => {
+test('coalesces a thousand concurrent changes into a few lists', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   await cluster.until(async () => {
     const other = cluster.client();
     const { id } = await other.grant('10s');
     const stop = new AbortController();
-    const seen = followed(cluster.process().client(), stop.signal);
+    const seen = watchService(cluster.process().client(), stop.signal);
     await cluster.advance('1s');
     for (let i = 0; i < 1_000; i += 100)
       await other
@@ -106,6 +106,6 @@ test('a thousand that come and go at once are a few lists', async () => {
     expect(seen.addrs).toEqual([]);
     expect(seen.lists).toBe(lists + 1);
     stop.abort();
-    await seen.over;
+    await seen.done;
   });
 });

@@ -1,33 +1,33 @@
-/** The registry against real members: who registers is found and followed, in the layouts of others too. */
+/** Tests registering, listing and watching instances against a real member, in each layout. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { Client, type Instance, type Layout } from '../../../src/client/client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;
 let client: Client;
-let spaces = 0;
+let namespaceCount = 0;
 
 beforeAll(async () => {
   target = await startTarget();
 });
 afterAll(() => target.stop());
 beforeEach(() => {
-  client = new Client({ endpoints: target.endpoints, namespace: `/registry${spaces++}/` });
+  client = new Client({ endpoints: target.endpoints, namespace: `/registry${namespaceCount++}/` });
   return () => client.close();
 });
 
 const addrs = (instances: readonly Instance[] | undefined): readonly string[] | undefined =>
   instances?.map(({ addr }) => addr);
 
-test('instances are found with all that was said of them, and are gone when they are closed', async () => {
+test('lists instances with all their fields until they are closed', async () => {
   const registry = client.registry({ ttl: '10s' });
   expect(await registry.instances('users')).toEqual([]);
   const one = await registry.register('users', { addr: 'h:1', metadata: { zone: 'a' } });
   await using two = await registry.register('users', { addr: 'h:2', id: 'e2' });
   await using _elsewhere = await registry.register('users2', { addr: 'h:3' });
   expect(await registry.instances('users')).toEqual([
-    { ...instanceOf('e2', 'h:2'), lease: two.lease },
-    { ...instanceOf('h:1', 'h:1'), metadata: { zone: 'a' }, lease: one.lease },
+    { ...expectedInstance('e2', 'h:2'), lease: two.lease },
+    { ...expectedInstance('h:1', 'h:1'), metadata: { zone: 'a' }, lease: one.lease },
   ]);
   await one.update({ addr: 'h:1', metadata: { zone: 'b' } });
   expect((await registry.instances('users'))[1]?.metadata).toEqual({ zone: 'b' });
@@ -35,11 +35,11 @@ test('instances are found with all that was said of them, and are gone when they
   expect(addrs(await registry.instances('users'))).toEqual(['h:2']);
 });
 
-function instanceOf(id: string, addr: string): Omit<Instance, 'lease'> {
+function expectedInstance(id: string, addr: string): Omit<Instance, 'lease'> {
   return { service: 'users', id, addr, metadata: undefined, version: '', endpoints: [], key: `users/${id}` };
 }
 
-test('what stands among them and is none is left out', async () => {
+test('skips entries that are not instances', async () => {
   const registry = client.registry();
   await client.put('users/', 'x');
   await client.put('users/b', Uint8Array.of(0xff));
@@ -49,7 +49,7 @@ test('what stands among them and is none is left out', async () => {
   ]);
 });
 
-test('go-zero: the key names the lease, and is another one under another lease', async () => {
+test('go-zero: the key contains the lease id and changes with it', async () => {
   const registry = client.registry({ format: 'go-zero', ttl: '10s' });
   await using me = await registry.register('users.rpc', { addr: 'h:1' });
   const first = me.lease as bigint;
@@ -62,7 +62,7 @@ test('go-zero: the key names the lease, and is another one under another lease',
   ]);
 });
 
-test('Kratos: found under its prefix or another', async () => {
+test('Kratos: supports the default and a custom prefix', async () => {
   for (const prefix of [undefined, 'mine/']) {
     const registry = client.registry({ format: 'kratos', prefix });
     await using _me = await registry.register('users', { addr: 'h:1', id: 'e1', version: 'v2' });
@@ -73,7 +73,7 @@ test('Kratos: found under its prefix or another', async () => {
   }
 });
 
-test('a layout of one own', async () => {
+test('supports a custom layout', async () => {
   const layout: Layout = {
     prefix: 'svc:',
     idOf: ({ addr }) => addr,
@@ -86,7 +86,7 @@ test('a layout of one own', async () => {
   expect(addrs(await registry.instances('users'))).toEqual(['h:1']);
 });
 
-test('a watch gives all instances, and again all after each change, until its signal', async () => {
+test('watch yields the full list after each change until its signal aborts', async () => {
   const registry = client.registry({ ttl: '10s' });
   const stop = new AbortController();
   const lists = registry.watch('users', { signal: stop.signal });
@@ -96,7 +96,7 @@ test('a watch gives all instances, and again all after each change, until its si
   expect(await next()).toEqual(['h:1']);
   const two = await registry.register('users', { addr: 'h:2' });
   await one.close();
-  // Who is slow finds the newest list, once.
+  // A slow consumer gets only the latest list.
   let list = await next();
   if (list?.length === 2) list = await next();
   expect(list).toEqual(['h:2']);
@@ -110,16 +110,16 @@ test('a watch gives all instances, and again all after each change, until its si
   expect(await next()).toBeUndefined();
 });
 
-test('what cannot be named is refused', async () => {
+test('rejects an empty service name or address', async () => {
   const registry = client.registry();
-  const refused = { code: 'invalid_argument' };
-  await expect(registry.register('', { addr: 'h:1' })).rejects.toMatchObject(refused);
-  await expect(registry.register('users', { addr: '' })).rejects.toMatchObject(refused);
-  await expect(registry.instances('')).rejects.toMatchObject(refused);
-  await expect(registry.watch('').next()).rejects.toMatchObject(refused);
+  const invalid = { code: 'invalid_argument' };
+  await expect(registry.register('', { addr: 'h:1' })).rejects.toMatchObject(invalid);
+  await expect(registry.register('users', { addr: '' })).rejects.toMatchObject(invalid);
+  await expect(registry.instances('')).rejects.toMatchObject(invalid);
+  await expect(registry.watch('').next()).rejects.toMatchObject(invalid);
 });
 
-test('a watch of a client that is closed says so', async () => {
+test('watch throws when the client is closed', async () => {
   const lists = client.registry().watch('users');
   await lists.next();
   const next = lists.next();

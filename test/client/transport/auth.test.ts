@@ -1,5 +1,5 @@
 /**
- * User and password, against a real etcd whose tokens are short-lived.
+ * Tests password authentication against a real etcd with short-lived tokens.
  * @module-tag etcd
  */
 import { setTimeout as pause } from 'node:timers/promises';
@@ -7,19 +7,19 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { systemClock } from '../../../src/client/clock.ts';
 import { CallFailure, LeaseError } from '../../../src/client/errors.ts';
+import { Balancer } from '../../../src/client/transport/balancer.ts';
 import { Calls } from '../../../src/client/transport/calls.ts';
 import type { Channel, Connect, Metadata } from '../../../src/client/transport/channel.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
-import { Members } from '../../../src/client/transport/members.ts';
 import { Streams } from '../../../src/client/transport/streams.ts';
 import { Tokens } from '../../../src/client/transport/tokens.ts';
 import { decode, encode } from '../../../src/client/wire/codec.ts';
-import { until } from '../../services/wire-client.ts';
+import { until } from '../../api/wire-client.ts';
 import { RealEtcd } from '../../support/real-etcd.ts';
 
 const auth = { user: 'root', password: 'secret' };
 
-/** After this a token of one second has run out. Asking whether it has would make it live on. */
+/** A one-second token has expired after this time. Polling for that would extend it. */
 const tokenMsMax = 2_600;
 
 /** Fields 1 and 2 as strings: how etcd's user and role requests begin. */
@@ -36,82 +36,82 @@ async function admin(etcd: RealEtcd, path: string, request: Uint8Array, token?: 
   channel.close();
 }
 
-async function secured(etcd: RealEtcd): Promise<void> {
+async function enableAuth(etcd: RealEtcd): Promise<void> {
   await admin(etcd, 'UserAdd', strings(auth.user, auth.password));
   await admin(etcd, 'RoleAdd', strings('root'));
   await admin(etcd, 'UserGrantRole', strings('root', 'root'));
   await admin(etcd, 'AuthEnable', new Uint8Array());
 }
 
-/** Counts what is asked. */
-function counting(): { connect: Connect; asked: string[]; tokens: Set<string | undefined> } {
-  const asked: string[] = [];
+/** Returns a transport that records methods and tokens. */
+function recordingTransport(): { connect: Connect; requests: string[]; tokens: Set<string | undefined> } {
+  const requests: string[] = [];
   const tokens = new Set<string | undefined>();
   const inner = grpcConnect({ pingMs: 6_000 });
   const connect: Connect = (endpoint) => {
     const channel = inner(endpoint);
-    const note = (path: string, metadata: Metadata): void => {
-      asked.push(path.replace(/.*\//, ''));
+    const record = (path: string, metadata: Metadata): void => {
+      requests.push(path.replace(/.*\//, ''));
       tokens.add(metadata['token']);
     };
     return {
       endpoint,
       ready: (...args) => channel.ready(...args),
       unary: (path, request, options) => {
-        note(path, options.metadata);
+        record(path, options.metadata);
         return channel.unary(path, request, options);
       },
       stream: (path, metadata, sink) => {
-        note(path, metadata);
+        record(path, metadata);
         return channel.stream(path, metadata, sink);
       },
       close: () => channel.close(),
     };
   };
-  return { connect, asked, tokens };
+  return { connect, requests, tokens };
 }
 
-const count = (asked: readonly string[], name: string): number => asked.filter((each) => each === name).length;
+const count = (requests: readonly string[], name: string): number => requests.filter((each) => each === name).length;
 
-describe('with authentication on, tokens of one second', () => {
+describe('with authentication enabled and one-second tokens', () => {
   let etcd: RealEtcd;
   beforeAll(async () => {
     etcd = await RealEtcd.start({ 'auth-token-ttl': '1', 'bcrypt-cost': '4' });
-    await secured(etcd);
+    await enableAuth(etcd);
   }, 60_000);
   afterAll(() => etcd?.stop());
 
-  test('calls bring a token, fetched once for all who come together', async () => {
-    const { connect, asked } = counting();
+  test('concurrent calls share one token fetch', async () => {
+    const { connect, requests } = recordingTransport();
     await using client = new Client({ endpoints: [etcd.address], auth, connect });
     await Promise.all(Array.from({ length: 100 }, () => client.leases()));
-    expect(count(asked, 'Authenticate')).toBe(1);
+    expect(count(requests, 'Authenticate')).toBe(1);
   });
 
-  test('a token that has run out: the calls do not notice, and it is fetched once', async () => {
-    const { connect, asked } = counting();
+  test('an expired token is replaced once, transparently', async () => {
+    const { connect, requests } = recordingTransport();
     const calls = rawCalls(connect, true);
     await calls.put();
     await pause(tokenMsMax);
-    // Writes that may be made once only: one that was refused for its token was not applied.
+    // Even non-idempotent writes are retried, because a write rejected for its token was not applied.
     await Promise.all(Array.from({ length: 100 }, () => calls.put()));
-    expect(count(asked, 'Authenticate')).toBe(2);
-    expect(count(asked, 'Put')).toBeGreaterThan(101);
+    expect(count(requests, 'Authenticate')).toBe(2);
+    expect(count(requests, 'Put')).toBeGreaterThan(101);
     calls.close();
   });
 
-  test('users and roles have changed: tokens of before are refused, and the calls do not notice', async () => {
-    const { connect, asked } = counting();
+  test('a token invalidated by a user change is replaced transparently', async () => {
+    const { connect, requests } = recordingTransport();
     const calls = rawCalls(connect, true);
     await calls.put();
     await calls.call('UserChangePassword', strings(auth.user, auth.password));
     await Promise.all(Array.from({ length: 20 }, () => calls.put()));
-    expect(count(asked, 'Authenticate')).toBeLessThanOrEqual(3);
+    expect(count(requests, 'Authenticate')).toBeLessThanOrEqual(3);
     calls.close();
   });
 
-  test('a wrong password: at once, without a second try, and the same for all who wait', async () => {
-    const { connect, asked } = counting();
+  test('a wrong password fails all waiting calls without a retry', async () => {
+    const { connect, requests } = recordingTransport();
     const wrong = { user: 'root', password: 'wrong' };
     await using client = new Client({ endpoints: [etcd.address], auth: wrong, connect, timeout: '30s' });
     const ends = await Promise.allSettled(Array.from({ length: 20 }, () => client.grant('10s')));
@@ -119,38 +119,38 @@ describe('with authentication on, tokens of one second', () => {
       expect(end).toMatchObject({
         reason: { code: 'auth_failed', retryable: false, mayHaveApplied: false },
       });
-    expect(count(asked, 'Authenticate')).toBe(1);
-    expect(count(asked, 'LeaseGrant')).toBe(0);
+    expect(count(requests, 'Authenticate')).toBe(1);
+    expect(count(requests, 'LeaseGrant')).toBe(0);
   });
 
-  test('no name at all: refused, and not tried again', async () => {
-    const { connect, asked } = counting();
+  test('a call without credentials is rejected and not retried', async () => {
+    const { connect, requests } = recordingTransport();
     const calls = rawCalls(connect);
     await expect(calls.put()).rejects.toMatchObject({ code: 'permission_denied', mayHaveApplied: false });
-    expect(count(asked, 'Put')).toBe(1);
+    expect(count(requests, 'Put')).toBe(1);
     calls.close();
   });
 
-  test('streams: one that was refused for its token is opened again with another', async () => {
-    const { connect, tokens } = counting();
+  test('a stream rejected for its token is reopened with a new one', async () => {
+    const { connect, tokens } = recordingTransport();
     const { members, streams, close } = rawCalls(connect, true);
     const watch = async (): Promise<string> => {
-      const heard: string[] = [];
+      const received: string[] = [];
       const sink = {
         message: (bytes: Uint8Array) => {
           const { canceled, cancelReason } = decode('WatchResponse', bytes);
-          heard.push(canceled ? cancelReason : 'created');
+          received.push(canceled ? cancelReason : 'created');
         },
-        end: () => heard.push('ended'),
+        end: () => received.push('ended'),
       };
       const stream = await streams.open('watch', sink, { timeoutMs: 10_000 });
       stream.call.write(encode('WatchRequest', { createRequest: { key: Buffer.from('k') } }));
-      await until(() => heard.length > 0, 'an answer');
+      await until(() => received.length > 0, 'an answer');
       stream.call.cancel();
-      if (heard[0] !== 'created') streams.failed(stream.channel, refusal);
-      return heard[0] ?? '';
+      if (received[0] !== 'created') streams.reportFailure(stream.channel, rejection);
+      return received[0] ?? '';
     };
-    const refusal = new LeaseError('invalid_auth_token', 'etcdserver: invalid auth token', { retryable: true });
+    const rejection = new LeaseError('invalid_auth_token', 'etcdserver: invalid auth token', { retryable: true });
     expect(await watch()).toBe('created');
     await pause(tokenMsMax);
     expect(await watch()).not.toBe('created');
@@ -162,12 +162,12 @@ describe('with authentication on, tokens of one second', () => {
   });
 
   /** The layers below a client, for calls that it has no method for. */
-  function rawCalls(connect: Connect, named = false) {
-    const members = new Members([etcd.address], connect, systemClock);
-    const tokens = named ? new Tokens(members, auth, systemClock) : undefined;
+  function rawCalls(connect: Connect, withCredentials = false) {
+    const members = new Balancer([etcd.address], connect, systemClock);
+    const tokens = withCredentials ? new Tokens(members, auth, systemClock) : undefined;
     const calls = new Calls(members, systemClock, tokens, 10_000);
     const put = () => calls.call('put', { key: Buffer.from('k') }, { kind: 'once' });
-    /** As the user, for what the library has no call for. */
+    /** Sends an authenticated Auth RPC. */
     const call = async (path: string, request: Uint8Array) => {
       const metadata = await calls.metadata({ withoutLeader: true, timeoutMs: 10_000 });
       const channel = await members.choose({ timeoutMs: 10_000 });
@@ -178,18 +178,18 @@ describe('with authentication on, tokens of one second', () => {
 });
 
 describe('with authentication off', () => {
-  test('a name is no harm, and asked for no more; once it is switched on, a token is fetched', async () => {
+  test('credentials are tried once, and a token is fetched after authentication is enabled', async () => {
     const etcd = await RealEtcd.start({ 'bcrypt-cost': '4' });
-    const { connect, asked } = counting();
-    const members = new Members([etcd.address], connect, systemClock);
+    const { connect, requests } = recordingTransport();
+    const members = new Balancer([etcd.address], connect, systemClock);
     try {
       const calls = new Calls(members, systemClock, new Tokens(members, auth, systemClock), 10_000);
       const put = () => calls.call('put', { key: Buffer.from('k') }, { kind: 'once' });
       for (let more = 0; more < 5; more++) await put();
-      expect(count(asked, 'Authenticate')).toBe(1);
-      await secured(etcd);
+      expect(count(requests, 'Authenticate')).toBe(1);
+      await enableAuth(etcd);
       await put();
-      expect(count(asked, 'Authenticate')).toBe(2);
+      expect(count(requests, 'Authenticate')).toBe(2);
     } finally {
       members.close();
       etcd.stop();
@@ -198,72 +198,72 @@ describe('with authentication off', () => {
 });
 
 describe('tokens', () => {
-  /** A member that gives out `t1`, `t2`, … when the test says so. */
+  /** A fake member that issues `t1`, `t2`, … on demand. */
   function scripted() {
-    let given = 0;
+    let issued = 0;
     const waiting: (() => void)[] = [];
     const channel = {
       endpoint: 'a',
       ready: async () => {},
       unary: async () => {
         await new Promise<void>((resolve) => waiting.push(resolve));
-        return encode('AuthenticateResponse', { token: `t${++given}` });
+        return encode('AuthenticateResponse', { token: `t${++issued}` });
       },
       close: () => {},
     } as Partial<Channel> as Channel;
-    const members = new Members(['a'], () => channel, systemClock);
-    const give = async (): Promise<void> => {
+    const members = new Balancer(['a'], () => channel, systemClock);
+    const issue = async (): Promise<void> => {
       await until(() => waiting.length > 0, 'a token is asked for');
       waiting.shift()?.();
     };
-    return { tokens: new Tokens(members, auth, systemClock), waiting, give };
+    return { tokens: new Tokens(members, auth, systemClock), waiting, issue };
   }
-  const patience = { timeoutMs: 10_000 };
+  const limit = { timeoutMs: 10_000 };
 
-  test('the refusal of an old one does not throw away a newer one', async () => {
-    const { tokens, waiting, give } = scripted();
-    const first = tokens.current(patience);
-    await give();
+  test('invalidating an old token keeps a newer one', async () => {
+    const { tokens, waiting, issue } = scripted();
+    const first = tokens.current(limit);
+    await issue();
     expect(await first).toBe('t1');
-    tokens.refused('t1');
-    tokens.refused('t1');
-    const second = Promise.all([tokens.current(patience), tokens.current(patience)]);
-    await give();
+    tokens.invalidate('t1');
+    tokens.invalidate('t1');
+    const second = Promise.all([tokens.current(limit), tokens.current(limit)]);
+    await issue();
     expect(await second).toEqual(['t2', 't2']);
-    tokens.refused('t1');
-    expect(await tokens.current(patience)).toBe('t2');
+    tokens.invalidate('t1');
+    expect(await tokens.current(limit)).toBe('t2');
     expect(waiting).toHaveLength(0);
   });
 
-  test('one that came from elsewhere is shown once, as there is no other', async () => {
-    let asked = 0;
+  test('a static token is not retried', async () => {
+    let requests = 0;
     const channel = {
       endpoint: 'a',
       ready: async () => {},
       unary: async () => {
-        asked++;
+        requests++;
         throw new CallFailure(16, 'etcdserver: invalid auth token', true);
       },
       close: () => {},
     } as Partial<Channel> as Channel;
-    const members = new Members(['a'], () => channel, systemClock);
+    const members = new Balancer(['a'], () => channel, systemClock);
     const calls = new Calls(members, systemClock, new Tokens(members, { token: 'a.b.c' }, systemClock), 10_000);
-    const refusal = { code: 'invalid_auth_token' };
-    await expect(calls.call('memberList', {}, { kind: 'read' })).rejects.toMatchObject(refusal);
-    expect(asked).toBe(1);
+    const rejection = { code: 'invalid_auth_token' };
+    await expect(calls.call('memberList', {}, { kind: 'read' })).rejects.toMatchObject(rejection);
+    expect(requests).toBe(1);
   });
 
-  test('who waits goes when his time is over or he is cancelled; the others get it all the same', async () => {
-    const { tokens, give } = scripted();
+  test('a timeout or cancellation does not affect other waiters', async () => {
+    const { tokens, issue } = scripted();
     const abort = new AbortController();
     const short = expect(tokens.current({ timeoutMs: 30 })).rejects.toMatchObject({ code: 'unavailable' });
     const cancelled = expect(tokens.current({ timeoutMs: 10_000, signal: abort.signal })).rejects.toMatchObject({
       code: 'cancelled',
     });
-    const long = tokens.current(patience);
+    const long = tokens.current(limit);
     abort.abort();
     await Promise.all([short, cancelled]);
-    await give();
+    await issue();
     expect(await long).toBe('t1');
   });
 });

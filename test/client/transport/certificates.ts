@@ -1,4 +1,4 @@
-/** Certificates for tests, made with openssl in a folder that is removed again. Undefined where there is no openssl. */
+/** Creates test certificates with openssl in a temporary directory. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 
 export const opensslInstalled: boolean = spawnSync('openssl', ['version']).status === 0;
 
-/** An authority, and what it signed. Paths are for servers, which read files. */
+/** A CA and the certificates that it has signed. */
 export class Authority {
   readonly #folder = mkdtempSync(join(tmpdir(), 'certificates-'));
 

@@ -1,5 +1,5 @@
 /**
- * Closing at any stage: nothing hangs, nothing is left that keeps the process, nothing is rejected unheard.
+ * Tests that closing a client at any stage does not hang, keep the process alive or cause an unhandled rejection.
  * @module-tag slow
  */
 import { spawn } from 'node:child_process';
@@ -8,10 +8,10 @@ import { connect } from 'node:net';
 import { Worker } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
 import { type ClientTarget, startTarget } from '../target.ts';
-import { StrangeMember } from './strange-member.ts';
+import { StubMember } from './stub-member.ts';
 
 let target: ClientTarget | undefined;
-let silent: StrangeMember | undefined;
+let silent: StubMember | undefined;
 afterEach(async () => {
   await target?.stop();
   silent?.stop();
@@ -19,8 +19,8 @@ afterEach(async () => {
   silent = undefined;
 });
 
-/** Runs `steps` in a process of its own, in which `client` is one of these endpoints; resolves with what it wrote. */
-async function ended(endpoints: readonly string[], options: string, steps: string): Promise<string> {
+/** Runs `steps` in a child process with a `client` for these endpoints, and returns its output. */
+async function runScript(endpoints: readonly string[], options: string, steps: string): Promise<string> {
   const source = `
     import { Client } from '${new URL('../../../src/client/client.ts', import.meta.url).href}';
     process.on('unhandledRejection', (error) => { console.log('UNHANDLED', error); process.exit(3); });
@@ -33,21 +33,21 @@ async function ended(endpoints: readonly string[], options: string, steps: strin
     stdio: ['ignore', 'pipe', 'pipe'],
     timeout: 30_000,
   });
-  let written = '';
+  let output = '';
   child.stdout.on('data', (chunk) => {
-    written += chunk;
+    output += chunk;
   });
   child.stderr.on('data', (chunk) => {
-    written += chunk;
+    output += chunk;
   });
   const [exit] = await once(child, 'close');
-  expect(exit, written).toBe(0);
-  return written.trim();
+  expect(exit, output).toBe(0);
+  return output.trim();
 }
 
 const all = `prefer: 'leader', discover: true, timeout: '60s'`;
 
-test('in use, between calls, and before the first: the process comes to its end by itself', async () => {
+test('the process exits after closing a used or unused client', async () => {
   target = await startTarget({ members: 1 });
   const used = `
     console.log(await code(client.leases()));
@@ -55,19 +55,19 @@ test('in use, between calls, and before the first: the process comes to its end 
     await client.close();
     console.log(await last, await code(client.leases()));
     await client.close();`;
-  expect(await ended(target.endpoints, all, used)).toMatch(/^done\n(closed false|done) closed false$/);
-  expect(await ended(target.endpoints, all, 'await client.close(); console.log(await code(client.leases()))')).toBe(
+  expect(await runScript(target.endpoints, all, used)).toMatch(/^done\n(closed false|done) closed false$/);
+  expect(await runScript(target.endpoints, all, 'await client.close(); console.log(await code(client.leases()))')).toBe(
     'closed false',
   );
 }, 60_000);
 
-test('an idle client that nobody closes does not keep the process either', async () => {
+test('an idle client does not keep the process alive', async () => {
   target = await startTarget({ members: 1 });
-  expect(await ended(target.endpoints, all, 'console.log(await code(client.leases()))')).toBe('done');
+  expect(await runScript(target.endpoints, all, 'console.log(await code(client.leases()))')).toBe('done');
 }, 60_000);
 
-test('while it connects to members that are silent or refuse', async () => {
-  silent = await StrangeMember.socket();
+test('closes while connecting to unresponsive or unreachable members', async () => {
+  silent = await StubMember.socket();
   const endpoints = [silent.endpoint, '127.0.0.1:1'];
   const steps = `
     const calls = [code(client.leases()), code(client.grant('10s')), code(client.members())];
@@ -76,19 +76,19 @@ test('while it connects to members that are silent or refuse', async () => {
     console.log((await Promise.all(calls)).join());`;
   const auth = `auth: { user: 'u', password: 'p' }`;
   const end = 'closed false,closed false,closed false';
-  expect(await ended(endpoints, all, steps)).toBe(end);
-  expect(await ended(endpoints, `${all}, ${auth}`, steps)).toBe(end);
+  expect(await runScript(endpoints, all, steps)).toBe(end);
+  expect(await runScript(endpoints, `${all}, ${auth}`, steps)).toBe(end);
 }, 60_000);
 
-test('while calls are under way on a member that does not answer: a write may have been applied, a read not', async () => {
-  silent = await StrangeMember.serving(() => {});
+test('closing with calls in flight sets mayHaveApplied only on writes', async () => {
+  silent = await StubMember.start(() => {});
   const member = silent;
-  const running = ended(
+  const running = runScript(
     [member.endpoint],
     `timeout: '60s'`,
     `
     const calls = [code(client.leases()), code(client.revoke(1n))];
-    // The member hears of them before the client is closed: a third call is asked only to wait for that.
+    // The third call only gives the first two time to reach the member.
     await code(client.leases({ timeout: '2s' }));
     await client.close();
     console.log((await Promise.all(calls)).join());`,
@@ -102,8 +102,8 @@ const closeAfterTimeout = `
   await client.close();`;
 
 test('the process exits while a TLS handshake gets no response', { timeout: 60_000 }, async () => {
-  silent = await StrangeMember.socket();
-  expect(await ended([`https://${silent.endpoint}`], '', closeAfterTimeout)).toBe('timeout false');
+  silent = await StubMember.socket();
+  expect(await runScript([`https://${silent.endpoint}`], '', closeAfterTimeout)).toBe('timeout false');
 });
 
 test('the process exits while a TCP handshake gets no response', { timeout: 60_000 }, async ({ onTestFinished }) => {
@@ -121,5 +121,5 @@ test('the process exits while a TCP handshake gets no response', { timeout: 60_0
     for (const socket of backlog) socket.destroy();
     await listener.terminate();
   });
-  expect(await ended([`127.0.0.1:${port}`], '', closeAfterTimeout)).toBe('timeout false');
+  expect(await runScript([`127.0.0.1:${port}`], '', closeAfterTimeout)).toBe('timeout false');
 });

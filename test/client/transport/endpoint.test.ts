@@ -1,4 +1,4 @@
-/** Endpoints in the spellings of etcd's own clients, and a call through a socket in the file system. */
+/** Tests endpoint parsing and Unix socket connections. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ test.each([
   expect(parseEndpoint(endpoint, false)).toEqual({ endpoint, target, secure });
 });
 
-test.each(['', 'h', 'h:port', 'ftp://h:1', 'h:1/path', '::1:2379', 'http://', 'h :1'])('%j is none', (endpoint) => {
+test.each(['', 'h', 'h:port', 'ftp://h:1', 'h:1/path', '::1:2379', 'http://', 'h :1'])('rejects %j', (endpoint) => {
   expect(() => parseEndpoint(endpoint, false)).toThrow(/^endpoint /);
 });
 
@@ -49,8 +49,8 @@ test('a call through a Unix socket', { tags: ['posix'] }, async () => {
   await new Promise((resolve) => server.bindAsync(`unix:${path}`, ServerCredentials.createInsecure(), resolve));
   const channel = grpcConnect({ pingMs: 60_000 })(`unix://${path}`);
   try {
-    const answer = await channel.unary(echo.path, Buffer.from('hello'), { metadata: {}, timeoutMs: 10_000 });
-    expect(Buffer.from(answer).toString()).toBe('hello');
+    const response = await channel.unary(echo.path, Buffer.from('hello'), { metadata: {}, timeoutMs: 10_000 });
+    expect(Buffer.from(response).toString()).toBe('hello');
   } finally {
     channel.close();
     server.forceShutdown();

@@ -1,17 +1,17 @@
 /** The choice of a member when one keeps its connection open but no longer responds. */
 import { expect, onTestFinished, test } from 'vitest';
-import { TcpProxy } from '../../../cluster/links.ts';
+import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { systemClock } from '../../../src/client/clock.ts';
 import { grpcCodes } from '../../../src/client/errors.ts';
+import { Balancer } from '../../../src/client/transport/balancer.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
-import { Members } from '../../../src/client/transport/members.ts';
-import { StrangeMember } from './strange-member.ts';
+import { StubMember } from './stub-member.ts';
 
 /** Opens two connections to a server, then stalls the first. */
 async function connect() {
-  const server = await StrangeMember.serving(() => {});
+  const server = await StubMember.start(() => {});
   const proxy = new TcpProxy({ host: '127.0.0.1', port: Number(server.endpoint.split(':')[1]) });
-  const members = new Members(
+  const members = new Balancer(
     [`127.0.0.1:${await proxy.listen()}`, server.endpoint],
     grpcConnect({ pingMs: 60_000 }),
     systemClock,
@@ -29,7 +29,7 @@ async function connect() {
 
 test('a member that has just returned an error is chosen before a frozen one', async () => {
   const { members, running } = await connect();
-  members.failed(running);
+  members.reportFailure(running);
   expect((await members.choose({ timeoutMs: 20_000 })).endpoint).toBe(running.endpoint);
 });
 

@@ -1,15 +1,15 @@
 /**
- * What a channel says of calls that fail, by real sockets: above all whether any of the request can have left (`sent`).
+ * Tests how the gRPC channel reports failures over real sockets, especially whether the request may have been sent.
  * @module-tag slow
  */
 import { constants } from 'node:http2';
 import { afterEach, describe, expect, test } from 'vitest';
-import { TcpProxy } from '../../../cluster/links.ts';
+import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
-import { callFailureOf, grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
-import { until } from '../../services/wire-client.ts';
-import { answer, framed, type OnCall, StrangeMember, whenAsked } from './strange-member.ts';
+import { grpcConnect, toCallFailure } from '../../../src/client/transport/grpc-channel.ts';
+import { until } from '../../api/wire-client.ts';
+import { afterRequest, frameMessage, type OnCall, respond, StubMember } from './stub-member.ts';
 
 const open: { stop(): void }[] = [];
 afterEach(() => {
@@ -21,13 +21,13 @@ function channelTo(endpoint: string, pingMs = 60_000): Channel {
   open.push({ stop: () => channel.close() });
   return channel;
 }
-async function serving(onCall: OnCall, host?: string): Promise<StrangeMember> {
-  const member = await StrangeMember.serving(onCall, host);
+async function startMember(onCall: OnCall, host?: string): Promise<StubMember> {
+  const member = await StubMember.start(onCall, host);
   open.push(member);
   return member;
 }
-async function sockets(onConnection?: Parameters<typeof StrangeMember.socket>[0]): Promise<StrangeMember> {
-  const member = await StrangeMember.socket(onConnection);
+async function startTcpServer(onConnection?: Parameters<typeof StubMember.socket>[0]): Promise<StubMember> {
+  const member = await StubMember.socket(onConnection);
   open.push(member);
   return member;
 }
@@ -35,7 +35,7 @@ async function sockets(onConnection?: Parameters<typeof StrangeMember.socket>[0]
 const request = Buffer.from('request');
 const call = (channel: Channel, timeoutMs = 10_000, signal?: AbortSignal): Promise<Uint8Array> =>
   channel.unary('/test.Service/Method', request, { metadata: {}, timeoutMs, signal });
-async function failureOf(step: Promise<unknown>): Promise<{ code: number; sent: boolean; text: string }> {
+async function catchFailure(step: Promise<unknown>): Promise<{ code: number; sent: boolean; text: string }> {
   const failure = await step.then(
     () => undefined,
     (error: unknown) => error,
@@ -44,54 +44,54 @@ async function failureOf(step: Promise<unknown>): Promise<{ code: number; sent: 
   return { code: failure.grpcCode, sent: failure.sent, text: failure.message };
 }
 
-describe('what certainly never left', () => {
+describe('failures before sending', () => {
   test('a refused connection', async () => {
-    const gone = await sockets();
+    const gone = await startTcpServer();
     gone.stop();
-    const failure = await failureOf(call(channelTo(gone.endpoint)));
+    const failure = await catchFailure(call(channelTo(gone.endpoint)));
     expect(failure).toMatchObject({ code: grpcCodes.unavailable, sent: false });
     expect(failure.text).toMatch(/ECONNREFUSED/);
   });
 
-  test('a name that there is none of', async () => {
-    const failure = await failureOf(call(channelTo('no.such.host.invalid:2379')));
+  test('an unresolvable host name', async () => {
+    const failure = await catchFailure(call(channelTo('no.such.host.invalid:2379')));
     expect(failure).toMatchObject({ code: grpcCodes.unavailable, sent: false });
-    expect(failure.text).toMatch(/no\.such\.host\.invalid cannot be looked up: E/);
+    expect(failure.text).toMatch(/no\.such\.host\.invalid cannot be resolved: E/);
   });
 
-  test('a connection that is cut before it is one', async () => {
-    const member = await sockets((socket) => socket.resetAndDestroy());
-    expect(await failureOf(call(channelTo(member.endpoint)))).toMatchObject({
+  test('a connection reset during the handshake', async () => {
+    const member = await startTcpServer((socket) => socket.resetAndDestroy());
+    expect(await catchFailure(call(channelTo(member.endpoint)))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: false,
     });
   });
 
-  test('a deadline that passes before there is a connection: the member takes it, and is silent', async () => {
-    const member = await sockets();
-    const failure = await failureOf(call(channelTo(member.endpoint), 200));
+  test('a deadline during the handshake', async () => {
+    const member = await startTcpServer();
+    const failure = await catchFailure(call(channelTo(member.endpoint), 200));
     expect(failure).toMatchObject({ code: grpcCodes.deadlineExceeded, sent: false });
     expect(member.connections).toBe(1);
   });
 
   test('a call cancelled before there is a connection, and one cancelled before it began', async () => {
-    const member = await sockets();
+    const member = await startTcpServer();
     const abort = new AbortController();
-    const failing = failureOf(call(channelTo(member.endpoint), 10_000, abort.signal));
+    const failing = catchFailure(call(channelTo(member.endpoint), 10_000, abort.signal));
     await until(() => member.connections === 1, 'it connects');
     abort.abort();
     expect(await failing).toMatchObject({ code: grpcCodes.cancelled, sent: false });
-    const late = failureOf(call(channelTo(member.endpoint), 10_000, abort.signal));
+    const late = catchFailure(call(channelTo(member.endpoint), 10_000, abort.signal));
     expect(await late).toMatchObject({ code: grpcCodes.cancelled, sent: false });
   });
 
   test('a channel that is closed', async () => {
-    const member = await serving((stream) => whenAsked(stream, () => answer(stream, request)));
+    const member = await startMember((stream) => afterRequest(stream, () => respond(stream, request)));
     const channel = channelTo(member.endpoint);
     expect(await call(channel)).toHaveLength(request.length);
     channel.close();
-    expect(await failureOf(call(channel))).toMatchObject({ sent: false });
-    expect(await failureOf(channel.ready(1_000))).toMatchObject({ sent: false });
+    expect(await catchFailure(call(channel))).toMatchObject({ sent: false });
+    expect(await catchFailure(channel.ready(1_000))).toMatchObject({ sent: false });
     const ends: (CallFailure | undefined)[] = [];
     const stream = channel.stream('/test.Service/Method', {}, { message: () => {}, end: (end) => ends.push(end) });
     stream.write(request);
@@ -102,46 +102,49 @@ describe('what certainly never left', () => {
     expect(member.calls).toHaveLength(1);
   });
 
-  test('a stream that the member refuses, which HTTP/2 allows only before it is looked at', async () => {
-    const member = await serving((stream) => stream.close(constants.NGHTTP2_REFUSED_STREAM));
-    const failure = await failureOf(call(channelTo(member.endpoint)));
+  test('REFUSED_STREAM, which HTTP/2 allows only before processing', async () => {
+    const member = await startMember((stream) => stream.close(constants.NGHTTP2_REFUSED_STREAM));
+    const failure = await catchFailure(call(channelTo(member.endpoint)));
     expect(failure).toMatchObject({ code: grpcCodes.unavailable, sent: false });
   });
 });
 
-describe('what may have been applied', () => {
-  test('a connection cut while the request is under way', async () => {
-    const member = await serving(() => member.cut());
-    const failure = await failureOf(call(channelTo(member.endpoint)));
+describe('failures after sending', () => {
+  test('a connection reset while the request is in flight', async () => {
+    const member = await startMember(() => member.cut());
+    const failure = await catchFailure(call(channelTo(member.endpoint)));
     expect(failure).toMatchObject({ code: grpcCodes.unavailable, sent: true });
   });
 
-  test('a connection cut after the request, and in the middle of the answer', async () => {
-    const whole = await serving((stream) => whenAsked(stream, () => whole.cut()));
-    expect(await failureOf(call(channelTo(whole.endpoint)))).toMatchObject({
+  test('a connection reset after the request or during the response', async () => {
+    const whole = await startMember((stream) => afterRequest(stream, () => whole.cut()));
+    expect(await catchFailure(call(channelTo(whole.endpoint)))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: true,
     });
-    const half = await serving((stream) =>
-      whenAsked(stream, () => {
+    const half = await startMember((stream) =>
+      afterRequest(stream, () => {
         stream.respond({ ':status': 200, 'content-type': 'application/grpc' });
-        stream.write(framed(request).subarray(0, 7), () => half.cut());
+        stream.write(frameMessage(request).subarray(0, 7), () => half.cut());
       }),
     );
-    expect(await failureOf(call(channelTo(half.endpoint)))).toMatchObject({ code: grpcCodes.unavailable, sent: true });
+    expect(await catchFailure(call(channelTo(half.endpoint)))).toMatchObject({
+      code: grpcCodes.unavailable,
+      sent: true,
+    });
   });
 
-  test('a member that takes the request and is silent until the deadline', async () => {
-    const member = await serving(() => {});
-    const failure = await failureOf(call(channelTo(member.endpoint), 300));
+  test('no response before the deadline', async () => {
+    const member = await startMember(() => {});
+    const failure = await catchFailure(call(channelTo(member.endpoint), 300));
     expect(failure).toMatchObject({ code: grpcCodes.deadlineExceeded, sent: true });
     expect(member.calls).toHaveLength(1);
   });
 
-  test('a call cancelled under way', async () => {
+  test('a call cancelled in flight', async () => {
     const abort = new AbortController();
-    const member = await serving(() => abort.abort());
-    const failure = await failureOf(call(channelTo(member.endpoint), 10_000, abort.signal));
+    const member = await startMember(() => abort.abort());
+    const failure = await catchFailure(call(channelTo(member.endpoint), 10_000, abort.signal));
     expect(failure).toMatchObject({ code: grpcCodes.cancelled, sent: true });
   });
 
@@ -150,17 +153,17 @@ describe('what may have been applied', () => {
     ['PROTOCOL_ERROR', constants.NGHTTP2_PROTOCOL_ERROR],
     ['NO_ERROR without a status', constants.NGHTTP2_NO_ERROR],
   ])('a stream that is reset with %s', async (_name, code) => {
-    const member = await serving((stream) => whenAsked(stream, () => stream.close(code)));
-    expect(await failureOf(call(channelTo(member.endpoint)))).toMatchObject({
+    const member = await startMember((stream) => afterRequest(stream, () => stream.close(code)));
+    expect(await catchFailure(call(channelTo(member.endpoint)))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: true,
     });
   });
 
-  test('a status whose text is that of a call that never left', async () => {
+  test('a server status whose message resembles a connection error', async () => {
     for (const text of ['No connection established', 'Channel closed before call started', 'Name resolution failed']) {
-      const member = await serving((stream) => answer(stream, request, grpcCodes.unavailable, text));
-      expect(await failureOf(call(channelTo(member.endpoint)))).toEqual({
+      const member = await startMember((stream) => respond(stream, request, grpcCodes.unavailable, text));
+      expect(await catchFailure(call(channelTo(member.endpoint)))).toEqual({
         code: grpcCodes.unavailable,
         sent: true,
         text,
@@ -168,35 +171,35 @@ describe('what may have been applied', () => {
     }
   });
 
-  test('an answer without a message', async () => {
-    const member = await serving((stream) =>
+  test('a response without a message', async () => {
+    const member = await startMember((stream) =>
       stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '0' }, { endStream: true }),
     );
-    expect(await failureOf(call(channelTo(member.endpoint)))).toMatchObject({ sent: true });
+    expect(await catchFailure(call(channelTo(member.endpoint)))).toMatchObject({ sent: true });
   });
 
-  test('a web server that is no member at all', async () => {
-    const member = await serving((stream) => {
+  test('a server that does not speak gRPC', async () => {
+    const member = await startMember((stream) => {
       stream.respond({ ':status': 503, 'content-type': 'text/html' });
       stream.end('<h1>Service Unavailable</h1>');
     });
-    expect(await failureOf(call(channelTo(member.endpoint)))).toMatchObject({
+    expect(await catchFailure(call(channelTo(member.endpoint)))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: true,
     });
   });
 });
 
-test('GOAWAY: what it had taken is answered, the next call comes on a new connection', async () => {
+test('after GOAWAY, accepted calls complete and the next uses a new connection', async () => {
   let firstSession: unknown;
-  const member = await serving((stream) =>
-    whenAsked(stream, () => {
+  const member = await startMember((stream) =>
+    afterRequest(stream, () => {
       if (firstSession === undefined) {
         firstSession = stream.session;
         stream.session?.goaway(constants.NGHTTP2_NO_ERROR);
         stream.session?.close();
       }
-      setImmediate(() => answer(stream, request));
+      setImmediate(() => respond(stream, request));
     }),
   );
   const channel = channelTo(member.endpoint);
@@ -207,26 +210,26 @@ test('GOAWAY: what it had taken is answered, the next call comes on a new connec
   expect(member.sessions.has(firstSession as never)).toBe(false);
 });
 
-test('pings: a connection with a call on it, gone without a word, is given up', async () => {
-  const member = await serving(() => {});
+test('pings detect a dead connection with a pending call', async () => {
+  const member = await startMember(() => {});
   const proxy = new TcpProxy({ host: '127.0.0.1', port: Number(member.endpoint.split(':')[1]) });
   await proxy.listen();
   open.push({ stop: () => void proxy.close() });
   const channel = channelTo(`127.0.0.1:${proxy.port}`, 200);
-  const failing = failureOf(call(channel, 30_000));
-  await until(() => member.calls.length === 1, 'it is asked');
+  const failing = catchFailure(call(channel, 30_000));
+  await until(() => member.calls.length === 1, 'the request arrives');
   proxy.stall();
   expect(await failing).toMatchObject({ code: grpcCodes.unavailable, sent: true });
 });
 
 test('IPv6, names that grpc-js takes for schemes, and proxies in the environment', async () => {
-  const six = await serving((stream) => whenAsked(stream, () => answer(stream, request)), '::1');
+  const six = await startMember((stream) => afterRequest(stream, () => respond(stream, request)), '::1');
   expect(six.endpoint).toMatch(/^\[::1\]:\d+$/);
   expect(await call(channelTo(six.endpoint))).toHaveLength(request.length);
   expect(await call(channelTo(`http://${six.endpoint}/`))).toHaveLength(request.length);
   for (const name of ['unix', 'xds', 'ipv4'])
-    expect(await failureOf(call(channelTo(`${name}:2379`), 3_000))).toMatchObject({ sent: false });
-  const four = await serving((stream) => whenAsked(stream, () => answer(stream, request)));
+    expect(await catchFailure(call(channelTo(`${name}:2379`), 3_000))).toMatchObject({ sent: false });
+  const four = await startMember((stream) => afterRequest(stream, () => respond(stream, request)));
   expect(await call(channelTo(four.endpoint.replace('127.0.0.1', 'localhost')))).toHaveLength(request.length);
   const before = process.env['http_proxy'];
   process.env['http_proxy'] = 'http://127.0.0.1:1';
@@ -239,36 +242,36 @@ test('IPv6, names that grpc-js takes for schemes, and proxies in the environment
 });
 
 describe('ready', () => {
-  test('says why not, and does not wait for its time to pass', async () => {
-    const gone = await sockets();
+  test('reports a connection error without waiting for the timeout', async () => {
+    const gone = await startTcpServer();
     gone.stop();
-    const failure = await failureOf(channelTo(gone.endpoint).ready(20_000));
+    const failure = await catchFailure(channelTo(gone.endpoint).ready(20_000));
     expect(failure).toMatchObject({ code: grpcCodes.unavailable, sent: false });
     expect(failure.text).toBe(`no connection to ${gone.endpoint}: connect ECONNREFUSED ${gone.endpoint}`);
   });
 
-  test('a silent member: not in time, or until it is cancelled', async () => {
-    const member = await sockets();
-    const failure = await failureOf(channelTo(member.endpoint).ready(200));
+  test('waits for an unresponsive member until the timeout or cancellation', async () => {
+    const member = await startTcpServer();
+    const failure = await catchFailure(channelTo(member.endpoint).ready(200));
     expect(failure.text).toBe(`no connection to ${member.endpoint} in time`);
     const abort = new AbortController();
-    const failing = failureOf(channelTo(member.endpoint).ready(20_000, abort.signal));
+    const failing = catchFailure(channelTo(member.endpoint).ready(20_000, abort.signal));
     abort.abort();
     expect(await failing).toMatchObject({ code: grpcCodes.cancelled, sent: false });
     const channel = channelTo(member.endpoint);
-    const closing = failureOf(channel.ready(20_000));
+    const closing = catchFailure(channel.ready(20_000));
     channel.close();
     expect(await closing).toMatchObject({ sent: false });
   });
 
-  test('a member that comes back is found', async () => {
-    const gone = await sockets();
+  test('reconnects to a restarted member', async () => {
+    const gone = await startTcpServer();
     gone.stop();
     const channel = channelTo(gone.endpoint);
-    await failureOf(channel.ready(1_000));
+    await catchFailure(channel.ready(1_000));
     const port = Number(gone.endpoint.split(':')[1]);
     const { createServer } = await import('node:http2');
-    const server = createServer().on('stream', (stream) => answer(stream, new Uint8Array()));
+    const server = createServer().on('stream', (stream) => respond(stream, new Uint8Array()));
     await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
     open.push({ stop: () => server.close() });
     let isReady = false;
@@ -285,43 +288,44 @@ describe('ready', () => {
 describe('streams', () => {
   test('messages that wait for `resume` come before the end', async () => {
     const count = 100;
-    const member = await serving((stream) => {
+    const member = await startMember((stream) => {
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
       stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
-      for (let sent = 0; sent < count; sent++) stream.write(framed(Buffer.from([sent])));
+      for (let sent = 0; sent < count; sent++) stream.write(frameMessage(Buffer.from([sent])));
       stream.end();
     });
-    const heard: (number | string)[] = [];
+    const received: (number | string)[] = [];
     const stream = channelTo(member.endpoint).stream(
       '/test.Service/Method',
       {},
       {
         message: (bytes) => {
-          heard.push(bytes[0] ?? -1);
+          received.push(bytes[0] ?? -1);
           stream.pause();
           setImmediate(() => stream.resume());
         },
-        end: (failure) => heard.push(failure === undefined ? 'end' : failure.message),
+        end: (failure) => received.push(failure === undefined ? 'end' : failure.message),
       },
     );
-    await until(() => heard.includes('end'), 'it ends');
-    expect(heard).toEqual([...Array(count).keys(), 'end']);
+    await until(() => received.includes('end'), 'it ends');
+    expect(received).toEqual([...Array(count).keys(), 'end']);
   });
 
-  test('each end is told once: a status, a cut, a cancel, a close', async () => {
-    const member = await serving((stream, path) => {
-      if (path.endsWith('Status')) answer(stream, request, grpcCodes.notFound, 'etcdserver: requested lease not found');
+  test('reports the end once after a status, reset, cancel or close', async () => {
+    const member = await startMember((stream, path) => {
+      if (path.endsWith('Status'))
+        respond(stream, request, grpcCodes.notFound, 'etcdserver: requested lease not found');
     });
     const channel = channelTo(member.endpoint);
-    const told: Record<string, (string | undefined)[]> = {};
+    const received: Record<string, (string | undefined)[]> = {};
     const begin = (name: string) => {
-      told[name] = [];
+      received[name] = [];
       return channel.stream(
         `/test.Service/${name}`,
         {},
         {
           message: () => {},
-          end: (failure) => told[name]?.push(failure && `${failure.grpcCode} ${failure.message}`),
+          end: (failure) => received[name]?.push(failure && `${failure.grpcCode} ${failure.message}`),
         },
       );
     };
@@ -332,14 +336,14 @@ describe('streams', () => {
     cancelled.cancel();
     cancelled.cancel();
     expect(cancelled.write(request)).toBe(true);
-    await until(() => told['Cancel']?.length === 1 && told['Status']?.length === 1, 'two have ended');
+    await until(() => received['Cancel']?.length === 1 && received['Status']?.length === 1, 'two have ended');
     member.cut();
-    await until(() => told['Cut']?.length === 1, 'the third has ended');
+    await until(() => received['Cut']?.length === 1, 'the third has ended');
     begin('Close');
     await until(() => member.calls.length === 4, 'the last is there');
     channel.close();
-    await until(() => told['Close']?.length === 1, 'the last has ended');
-    expect(told).toEqual({
+    await until(() => received['Close']?.length === 1, 'the last has ended');
+    expect(received).toEqual({
       Status: ['5 etcdserver: requested lease not found'],
       Cancel: [expect.stringMatching(/^1 /)],
       Cut: [expect.stringMatching(/^14 /)],
@@ -347,9 +351,9 @@ describe('streams', () => {
     });
   });
 
-  test('back-pressure: a reader that does not read is not written to without end', async () => {
+  test('applies backpressure when the server does not read', async () => {
     let taken = 0;
-    const member = await serving((stream) => {
+    const member = await startMember((stream) => {
       stream.on('data', (chunk: Buffer) => {
         taken += chunk.length;
       });
@@ -369,8 +373,8 @@ describe('streams', () => {
   });
 });
 
-test('a call that began as its connection went away was not sent, and may be made again', () => {
+test('a call started on a closing connection counts as not sent', () => {
   const details = 'Failed to start HTTP/2 stream with error New streams cannot be created after receiving a GOAWAY';
-  const failure = callFailureOf({ code: grpcCodes.internal, details }, true);
+  const failure = toCallFailure({ code: grpcCodes.internal, details }, true);
   expect(failure).toMatchObject({ grpcCode: grpcCodes.unavailable, sent: false });
 });

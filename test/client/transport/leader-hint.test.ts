@@ -1,17 +1,17 @@
-/** The hint to the leader, by members that say what a test wants; and when the cluster is looked at, on a clock that it moves. */
+/** Tests leader preference with stub members, and the polling schedule with a manual clock. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { type Clock, systemClock } from '../../../src/client/clock.ts';
+import { Balancer } from '../../../src/client/transport/balancer.ts';
 import { Calls } from '../../../src/client/transport/calls.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
 import { preferLeader } from '../../../src/client/transport/leader-hint.ts';
-import { Members } from '../../../src/client/transport/members.ts';
-import { Rounds } from '../../../src/client/transport/rounds.ts';
+import { Poller } from '../../../src/client/transport/poller.ts';
 import { encode } from '../../../src/client/wire/codec.ts';
-import { until } from '../../services/wire-client.ts';
-import { answer, StrangeMember, whenAsked } from './strange-member.ts';
+import { until } from '../../api/wire-client.ts';
+import { afterRequest, respond, StubMember } from './stub-member.ts';
 
-interface Says {
+interface StubStatus {
   id: bigint;
   leader: bigint;
   term: bigint;
@@ -23,22 +23,22 @@ afterEach(() => {
   for (const each of open.splice(0)) each.stop();
 });
 
-async function saying(says: Says): Promise<StrangeMember> {
-  const member = await StrangeMember.serving((stream, path) => {
-    const { id, leader, term, isLearner = false } = says;
+async function startMember(stub: StubStatus): Promise<StubMember> {
+  const member = await StubMember.start((stream, path) => {
+    const { id, leader, term, isLearner = false } = stub;
     const status = { header: { memberId: id }, leader, raftTerm: term, isLearner };
     const reply = path.endsWith('Status') ? encode('StatusResponse', status) : encode('PutResponse', {});
-    whenAsked(stream, () => answer(stream, reply));
+    afterRequest(stream, () => respond(stream, reply));
   });
   open.push(member);
   return member;
 }
 
-const puts = ({ calls }: StrangeMember): number => calls.filter((path) => path.endsWith('Put')).length;
+const puts = ({ calls }: StubMember): number => calls.filter((path) => path.endsWith('Put')).length;
 
-/** Calls until one goes to that member, and then to see whether they stay there. */
-async function allGoTo(wanted: StrangeMember, ...members: readonly StrangeMember[]): Promise<void> {
-  const pool = new Members(
+/** Sends calls until they reach `expected`, then checks that they stay there. */
+async function expectCallsGoTo(expected: StubMember, ...members: readonly StubMember[]): Promise<void> {
+  const pool = new Balancer(
     members.map(({ endpoint }) => endpoint),
     grpcConnect({ pingMs: 6_000 }),
     systemClock,
@@ -47,35 +47,35 @@ async function allGoTo(wanted: StrangeMember, ...members: readonly StrangeMember
   const calls = new Calls(pool, systemClock, undefined, 10_000);
   preferLeader(systemClock, pool, calls);
   const put = () => calls.call('put', { key: Buffer.from('k') }, { kind: 'once' });
-  for (let tries = 0; tries < 2_000 && puts(wanted) < 20; tries++) await put();
-  const before = puts(wanted);
+  for (let tries = 0; tries < 2_000 && puts(expected) < 20; tries++) await put();
+  const before = puts(expected);
   for (let more = 0; more < 20; more++) await put();
-  expect(puts(wanted) - before).toBe(20);
+  expect(puts(expected) - before).toBe(20);
 }
 
-describe('the leader', () => {
-  test('is who leads in the newest term, whatever one of an older term believes', async () => {
-    const stale = await saying({ id: 1n, leader: 1n, term: 4n });
-    const leader = await saying({ id: 2n, leader: 2n, term: 5n });
-    const lost = await saying({ id: 3n, leader: 0n, term: 9n });
-    await allGoTo(leader, stale, leader, lost);
+describe('leader preference', () => {
+  test('chooses the leader of the highest term', async () => {
+    const stale = await startMember({ id: 1n, leader: 1n, term: 4n });
+    const leader = await startMember({ id: 2n, leader: 2n, term: 5n });
+    const lost = await startMember({ id: 3n, leader: 0n, term: 9n });
+    await expectCallsGoTo(leader, stale, leader, lost);
   });
 
   test('a learner is avoided', async () => {
-    const learner = await saying({ id: 1n, leader: 2n, term: 4n, isLearner: true });
-    const leader = await saying({ id: 2n, leader: 2n, term: 4n });
-    await allGoTo(leader, learner, leader);
+    const learner = await startMember({ id: 1n, leader: 2n, term: 4n, isLearner: true });
+    const leader = await startMember({ id: 2n, leader: 2n, term: 4n });
+    await expectCallsGoTo(leader, learner, leader);
   });
 
-  test('one that cannot be reached leaves calls where they are', async () => {
-    const follower = await saying({ id: 1n, leader: 9n, term: 4n });
-    await allGoTo(follower, follower);
+  test('stays on the current member if the leader is unreachable', async () => {
+    const follower = await startMember({ id: 1n, leader: 9n, term: 4n });
+    await expectCallsGoTo(follower, follower);
   });
 });
 
-describe('rounds', () => {
-  /** A clock that stands, and the delays that were asked for. */
-  function standing(): { clock: Clock; delays: number[]; next(): Promise<void> } {
+describe('Poller', () => {
+  /** A manual clock that records the requested delays. */
+  function manualClock(): { clock: Clock; delays: number[]; next(): Promise<void> } {
     const delays: number[] = [];
     let waiting: (() => void) | undefined;
     const clock: Clock = {
@@ -94,7 +94,7 @@ describe('rounds', () => {
     const next = async (): Promise<void> => {
       const step = waiting;
       waiting = undefined;
-      if (step === undefined) throw new Error('nothing is waited for');
+      if (step === undefined) throw new Error('no timer is pending');
       step();
       for (let turns = 0; turns < 5; turns++) await new Promise((resolve) => setImmediate(resolve));
     };
@@ -104,13 +104,13 @@ describe('rounds', () => {
   const connect = (endpoint: string): Channel =>
     ({ endpoint, ready: async () => {}, close: () => {} }) as Partial<Channel> as Channel;
 
-  test('at first use and after a failure soon, in vain ever later, else rarely; none once it is closed', async () => {
-    const { clock, delays, next } = standing();
-    const members = new Members(['a'], connect, systemClock);
+  test('polls soon after a change, backs off on failure, and stops on close', async () => {
+    const { clock, delays, next } = manualClock();
+    const members = new Balancer(['a'], connect, systemClock);
     let found = false;
-    let looks = 0;
-    const rounds = new Rounds(clock, members, 60_000, async () => {
-      looks++;
+    let polls = 0;
+    const rounds = new Poller(clock, members, 60_000, async () => {
+      polls++;
       return found;
     });
     expect(rounds).toBeDefined();
@@ -121,26 +121,26 @@ describe('rounds', () => {
     found = true;
     await next();
     expect(delays.at(-1)).toBe(60_000);
-    members.failed(channel);
+    members.reportFailure(channel);
     expect(delays.at(-1)).toBe(25);
     await next();
-    expect(looks).toBe(12);
+    expect(polls).toBe(12);
     members.close();
-    await expect(next()).rejects.toThrow('nothing is waited for');
+    await expect(next()).rejects.toThrow('no timer is pending');
   });
 
-  test('what changes during a look makes for another one soon', async () => {
-    const { clock, delays, next } = standing();
-    const members = new Members(['a'], connect, systemClock);
+  test('polls again soon after a change during a poll', async () => {
+    const { clock, delays, next } = manualClock();
+    const members = new Balancer(['a'], connect, systemClock);
     let finish: ((found: boolean) => void) | undefined;
-    const look = () => new Promise<boolean>((resolve) => (finish = resolve));
-    expect(new Rounds(clock, members, 60_000, look)).toBeDefined();
+    const poll = () => new Promise<boolean>((resolve) => (finish = resolve));
+    expect(new Poller(clock, members, 60_000, poll)).toBeDefined();
     const channel = await members.choose({ timeoutMs: 1_000 });
     await next();
-    members.failed(channel);
+    members.reportFailure(channel);
     expect(delays).toEqual([25]);
     finish?.(true);
-    await until(() => delays.length === 2, 'the next is waited for');
+    await until(() => delays.length === 2, 'the next poll is scheduled');
     expect(delays[1]).toBe(250);
     members.close();
   });

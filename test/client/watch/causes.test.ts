@@ -1,11 +1,11 @@
-/** What a watch and a registry say of the end of keys, with members of ours in memory, and with a server that does not know. */
+/** Tests deletion causes in watches and the registry, and the fallback for servers without them. */
 import { expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { grpcCodes } from '../../../src/client/errors.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
-import { FakeClock, FakeMembers, settled } from '../fake-members.ts';
+import { FakeClock, FakeMembers, flush } from '../fake-members.ts';
 
-test('a deletion says why, also to a watch that comes later', async () => {
+test('delete events have a cause, also when replayed from history', async () => {
   await using cluster = await TestCluster.start({ members: 3 });
   const client = cluster.client();
   await cluster.until(async () => {
@@ -31,7 +31,7 @@ test('a deletion says why, also to a watch that comes later', async () => {
   });
 });
 
-test('a registry tells who left from who is lost', async () => {
+test('the registry distinguishes deregistered from expired instances', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   const [client, dying] = [cluster.client(), cluster.client()];
   await cluster.until(async () => {
@@ -53,16 +53,16 @@ test('a registry tells who left from who is lost', async () => {
   });
 });
 
-test("a server without causes is asked in etcd's way at once, on the same connection", async () => {
+test('falls back to the etcd Watch service immediately', async () => {
   const members = new FakeMembers();
   const client = new Client({ endpoints: ['a:1', 'b:1'], clock: new FakeClock(), connect: members.connect });
   const watch = client.watch('k');
-  await settled();
+  await flush();
   const first = members.stream;
   first.break(grpcCodes.unimplemented, 'unknown service leasehold.v1.Watch');
-  await settled();
+  await flush();
   expect(members.stream).not.toBe(first);
-  members.stream.created(7n, 10n);
+  members.stream.sendCreated(7n, 10n);
   await expect(watch.started()).resolves.toBe(11n);
   client.close();
 });

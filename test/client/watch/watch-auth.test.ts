@@ -1,17 +1,17 @@
 /**
- * A watch that is not allowed, and one whose token the member no longer knows after a restart: on a member of ours and on a real etcd.
+ * Tests a denied watch, and a token that a restart invalidates, against leasehold and etcd.
  * @module-tag etcd
  */
 import { spawnSync } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
-import { startOurs } from '../../real-clients/targets.ts';
+import { startLeasehold } from '../../real-clients/targets.ts';
 import { EtcdCluster, type Target } from '../../support/etcd-cluster.ts';
 
 const cheap = ['--bcrypt-cost=4'];
 const targets = {
-  leasehold: () => startOurs({ members: 1, flags: cheap }),
+  leasehold: () => startLeasehold({ members: 1, flags: cheap }),
   etcd: () => EtcdCluster.start(cheap, 1),
 };
 
@@ -52,8 +52,8 @@ describe.each(Object.keys(targets) as (keyof typeof targets)[])('%s with users',
     await expect(user.watch('others/a')[Symbol.asyncIterator]().next()).rejects.toMatchObject({
       code: 'permission_denied',
     });
-    const told = await mine.next();
-    expect(told.value).toMatchObject({ type: 'put', revision: first });
+    const received = await mine.next();
+    expect(received.value).toMatchObject({ type: 'put', revision: first });
     // A killed etcd still knows its newest tokens: those of the last 100 ms, which it applies again from its log.
     await pause(400);
     await target.kill(0);

@@ -1,5 +1,5 @@
 /**
- * Watches and views over members that die: no gap, no repetition, and an honest listing where what came between is compacted.
+ * Tests that watches and views have no gaps or duplicates when members die, and resync after a compaction.
  * @module-tag slow
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -8,7 +8,7 @@ import { LeaseError } from '../../../src/client/errors.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
 import { calls } from '../../../src/client/wire/schema.ts';
-import { until } from '../../services/wire-client.ts';
+import { until } from '../../api/wire-client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;
@@ -23,7 +23,7 @@ afterAll(async () => {
   await target.stop();
 });
 
-/** A client of which it is known where its newest watch stream goes. */
+/** Creates a client that records which member its latest watch stream uses. */
 function tracked(): { readonly client: Client; member(): number } {
   let endpoint = '';
   const connect = (to: string): Channel => {
@@ -44,7 +44,7 @@ function tracked(): { readonly client: Client; member(): number } {
   return { client, member: () => target.endpoints.indexOf(endpoint) };
 }
 
-/** What was written may have happened though it failed; the watch says. */
+/** Tolerates an unknown outcome. The watch shows whether the write was applied. */
 async function write(key: string, value: string): Promise<void> {
   try {
     await writer.put(key, value);
@@ -53,8 +53,8 @@ async function write(key: string, value: string): Promise<void> {
   }
 }
 
-/** Done at least once: for writes where twice is as good. */
-async function surely<T>(call: () => Promise<T>): Promise<T> {
+/** Retries a write that is safe to apply twice. */
+async function retry<T>(call: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries++) {
     try {
       return await call();
@@ -64,7 +64,7 @@ async function surely<T>(call: () => Promise<T>): Promise<T> {
   }
 }
 
-test('members die under a watch, one after another, over 2,000 revisions', async () => {
+test('delivers 2,000 revisions while members are killed in turn', async () => {
   const { client, member } = tracked();
   const watch = client.watch({ prefix: 'k' }, { prevKv: true });
   const first = await watch.started();
@@ -83,7 +83,11 @@ test('members die under a watch, one after another, over 2,000 revisions', async
     await Promise.all(Array.from({ length: 10 }, (_, j) => write(`k${(i + j) % 50}`, String(i + j))));
   }
   const { revision, items } = await writer.list({ prefix: 'k' });
-  await until(() => (revisions.at(-1) ?? 0n) >= revision && view.revision >= revision, 'all is told', 20_000);
+  await until(
+    () => (revisions.at(-1) ?? 0n) >= revision && view.revision >= revision,
+    'all events are delivered',
+    20_000,
+  );
   expect(revisions).toEqual(Array.from({ length: Number(revision - first) + 1 }, (_, i) => first + BigInt(i)));
   expect(revisions.length).toBeGreaterThanOrEqual(1_900);
   expect(view.entries().map(({ keyText, text }) => [keyText, text])).toEqual(
@@ -94,40 +98,40 @@ test('members die under a watch, one after another, over 2,000 revisions', async
   await expect(reading).rejects.toMatchObject({ code: 'closed' });
 }, 180_000);
 
-test('compacted while the member was away: a listing at one revision, then what follows; a view tells what differs', async () => {
-  await surely(() => writer.put('c/gone', 'before'));
-  await surely(() => writer.put('c/same', 'before'));
+test('after a compaction during an outage, a watch resyncs and a view yields the diff', async () => {
+  await retry(() => writer.put('c/gone', 'before'));
+  await retry(() => writer.put('c/same', 'before'));
   const client = new Client({ endpoints: target.endpoints.slice(0, 1), namespace: '/n/' });
   const events = client.watch({ prefix: 'c/' })[Symbol.asyncIterator]();
-  /** The first that is wanted: what was written twice is told twice. */
-  const told = async (wanted: (event: WatchEvent) => boolean): Promise<WatchEvent> => {
+  /** Returns the next matching event. Retried writes may produce extra events. */
+  const nextEvent = async (matches: (event: WatchEvent) => boolean): Promise<WatchEvent> => {
     for (;;) {
       const { value, done } = await events.next();
       if (done === true) throw new Error('the watch ended in silence');
-      if (wanted(value)) return value;
+      if (matches(value)) return value;
     }
   };
   const view = await client.view({ prefix: 'c/' });
-  const { revision: seen } = await surely(() => writer.put('c/same', 'now'));
-  await told((event) => event.revision === seen);
+  const { revision: seen } = await retry(() => writer.put('c/same', 'now'));
+  await nextEvent((event) => event.revision === seen);
   await until(() => view.revision >= seen, 'the view has it');
   const changes = view.changes();
   const change = changes.next();
   await target.kill(0);
   const others = new Client({ endpoints: target.endpoints.slice(1), namespace: '/n/', timeout: '20s' });
-  await surely(() => others.put('c/new', 'meanwhile'));
-  const { revision } = await surely(() => others.delete('c/gone'));
+  await retry(() => others.put('c/new', 'meanwhile'));
+  const { revision } = await retry(() => others.delete('c/gone'));
   await others.compact(revision);
   await target.restart(0);
-  const resync = await told(({ type }) => type !== 'put');
+  const resync = await nextEvent(({ type }) => type !== 'put');
   expect(resync).toMatchObject({ type: 'resync', items: [{ keyText: 'c/new' }, { keyText: 'c/same' }] });
   expect(resync.revision).toBeGreaterThanOrEqual(revision);
   expect([(await change).value, (await changes.next()).value]).toMatchObject([
     { type: 'put', keyText: 'c/new', prev: undefined },
     { type: 'delete', keyText: 'c/gone', prev: { text: 'before' } },
   ]);
-  const after = await surely(() => others.put('c/after', '1'));
-  await told((event) => event.type === 'put' && event.keyText === 'c/after' && event.revision === after.revision);
+  const after = await retry(() => others.put('c/after', '1'));
+  await nextEvent((event) => event.type === 'put' && event.keyText === 'c/after' && event.revision === after.revision);
   await others.close();
   await client.close();
 }, 120_000);

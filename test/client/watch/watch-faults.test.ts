@@ -1,6 +1,6 @@
 /**
- * Watches and views over a whole cluster on time that the test moves, while members are killed, cut off and compacted, and readers dawdle:
- * every watch tells every revision once, or says that it listed anew, and every view is in the end what there is.
+ * Tests watches and views in virtual time under kills, partitions, compactions and slow consumers. Every watch must deliver each revision
+ * once or resync, and every view must converge to the stored keys.
  * @module-tag slow
  */
 import { expect, test } from 'vitest';
@@ -9,8 +9,8 @@ import type { Client, View, Watch } from '../../../src/client/client.ts';
 import { LeaseError } from '../../../src/client/errors.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 
-/** What a reader has been told, folded; throws at what a watch may not tell. */
-class Fold {
+/** Rebuilds the state from a watch's events, and asserts their order. */
+class Mirror {
   readonly values = new Map<string, string>();
   revision: bigint;
   resyncs = 0;
@@ -19,7 +19,7 @@ class Fold {
     this.revision = from - 1n;
   }
 
-  async read(watch: Watch, dawdle: () => Promise<void>): Promise<void> {
+  async read(watch: Watch, delay: () => Promise<void>): Promise<void> {
     for await (const event of watch) {
       if (event.type === 'resync') {
         expect(event.revision).toBeGreaterThanOrEqual(this.revision);
@@ -33,12 +33,12 @@ class Fold {
         else if (event.type === 'delete') this.values.delete(event.keyText);
       }
       this.revision = event.revision;
-      await dawdle();
+      await delay();
     }
   }
 }
 
-async function unlessUnknown(call: Promise<unknown>): Promise<void> {
+async function ignoreRetryable(call: Promise<unknown>): Promise<void> {
   try {
     await call;
   } catch (error) {
@@ -53,18 +53,18 @@ async function run(seed: number): Promise<{ readonly resyncs: number; readonly r
     async () => {
       const client = (): Client => cluster.client({ namespace: '/n/', timeout: '20s' });
       const writer = client();
-      // Clients of one member each, so that its end is felt.
+      // Each client uses a single member, so that it is affected by that member's faults.
       const readers = cluster.endpoints.map((endpoint) => cluster.client({ namespace: '/n/', endpoints: [endpoint] }));
       const watches = readers.map((reader) => reader.watch({ all: true }));
-      const folds: Fold[] = [];
+      const mirrors: Mirror[] = [];
       const readings: Promise<void>[] = [];
       for (const [i, watch] of watches.entries()) {
-        const fold = new Fold(await watch.started());
-        folds.push(fold);
-        const dawdle = async (): Promise<void> => {
+        const mirror = new Mirror(await watch.started());
+        mirrors.push(mirror);
+        const delay = async (): Promise<void> => {
           if (i === 2 && prng.between(0, 20) === 0) await cluster.advance(prng.between(1, 500));
         };
-        readings.push(fold.read(watch, dawdle));
+        readings.push(mirror.read(watch, delay));
       }
       const views: View[] = [];
       for (const reader of readers) views.push(await reader.view({ all: true }, undefined, { timeout: '20s' }));
@@ -75,29 +75,29 @@ async function run(seed: number): Promise<{ readonly resyncs: number; readonly r
         else if (fault === 1) cluster.isolate(member);
         for (let i = 0; i < 15; i++) {
           const key = `k${prng.between(0, 9)}`;
-          await unlessUnknown(writer.put(key, `${round}/${i}`));
-          if (prng.between(0, 4) === 0) await unlessUnknown(writer.delete(`k${prng.between(0, 9)}`));
+          await ignoreRetryable(writer.put(key, `${round}/${i}`));
+          if (prng.between(0, 4) === 0) await ignoreRetryable(writer.delete(`k${prng.between(0, 9)}`));
         }
         if (prng.between(0, 2) === 0) {
           const { revision } = await writer.list('k0', { timeout: '60s' });
-          await unlessUnknown(writer.compact(revision));
+          await ignoreRetryable(writer.compact(revision));
         }
         if (fault === 0) cluster.restart(member);
         else cluster.heal();
         await cluster.advance(prng.between(0, 4_000));
       }
       const { items, revision } = await writer.list({ all: true }, { timeout: '60s' });
-      const there = items.map(({ keyText, text }) => [keyText, text]);
-      for (let waited = 0; waited < 300 && folds.some((fold) => fold.revision < revision); waited++)
+      const expected = items.map(({ keyText, text }) => [keyText, text]);
+      for (let waited = 0; waited < 300 && mirrors.some((mirror) => mirror.revision < revision); waited++)
         await cluster.advance(100);
-      for (const fold of folds) {
-        expect(fold.revision).toBe(revision);
-        expect([...fold.values].sort()).toEqual(there);
+      for (const mirror of mirrors) {
+        expect(mirror.revision).toBe(revision);
+        expect([...mirror.values].sort()).toEqual(expected);
       }
-      for (const view of views) expect(view.entries().map(({ keyText, text }) => [keyText, text])).toEqual(there);
+      for (const view of views) expect(view.entries().map(({ keyText, text }) => [keyText, text])).toEqual(expected);
       for (const watch of watches) watch.close();
       await Promise.all(readings);
-      return { resyncs: folds.reduce((sum, { resyncs }) => sum + resyncs, 0), revisions: Number(revision) };
+      return { resyncs: mirrors.reduce((sum, { resyncs }) => sum + resyncs, 0), revisions: Number(revision) };
     },
     { within: '1h' },
   );
@@ -105,7 +105,7 @@ async function run(seed: number): Promise<{ readonly resyncs: number; readonly r
 
 const seeds = Number(process.env['LEASEHOLD_WATCH_SEEDS'] ?? 4);
 
-test(`faults of ${seeds} seeds`, { timeout: 600_000 }, async () => {
+test(`watches converge under faults for ${seeds} seeds`, { timeout: 600_000 }, async () => {
   let resyncs = 0;
   for (let seed = 1; seed <= seeds; seed++) {
     try {

@@ -1,16 +1,16 @@
 /**
- * Watches that come and go leave nothing: no watcher on the member, no listener on a signal that lives on, no memory.
+ * Tests that closed watches leak no server-side watchers, abort listeners or memory.
  * @module-tag slow
  */
 import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
-import { until } from '../../services/wire-client.ts';
+import { until } from '../../api/wire-client.ts';
 import { collectGarbage } from '../../support/collect-garbage.ts';
-import { FakeClock, FakeMembers, settled } from '../fake-members.ts';
+import { FakeClock, FakeMembers, flush } from '../fake-members.ts';
 import { startTarget } from '../target.ts';
 
-test('on a member: 1,000 watches made and left, before and after they stood, read and not', async () => {
+test('1,000 watches closed at various stages leave no watcher on the member', async () => {
   const target = await startTarget();
   const client = new Client({ endpoints: target.endpoints });
   const stop = new AbortController();
@@ -46,7 +46,7 @@ test('on a member: 1,000 watches made and left, before and after they stood, rea
   await target.stop();
 });
 
-test('in the process: 10,000 watches, views and clients that came and went', async () => {
+test('10,000 watches, views and clients leak no memory', async () => {
   const clock = new FakeClock();
   const members = new FakeMembers();
   const { signal } = new AbortController();
@@ -62,12 +62,12 @@ test('in the process: 10,000 watches, views and clients that came and went', asy
     else watch.close();
     await reading;
     members.streams.length = 0;
-    members.asked.length = 0;
+    members.unaryCalls.length = 0;
     members.ranges.length = 0;
   };
   const heap = async (cycles: number): Promise<number> => {
     for (let i = 0; i < cycles; i++) await cycle(i);
-    await settled();
+    await flush();
     collectGarbage();
     return process.memoryUsage().heapUsed;
   };

@@ -1,12 +1,12 @@
-/** Watches and views against a member: what is written is told, filtered, decoded, listed anew after a compaction. */
+/** Tests watches and views against a real member. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { Client, json, type WatchEvent } from '../../../src/client/client.ts';
-import { until } from '../../services/wire-client.ts';
+import { until } from '../../api/wire-client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
 let target: ClientTarget;
 let client: Client;
-let spaces = 0;
+let namespaceCount = 0;
 
 beforeAll(async () => {
   target = await startTarget();
@@ -14,7 +14,7 @@ beforeAll(async () => {
 afterAll(() => target.stop());
 /** Each test has a namespace of its own. */
 beforeEach(() => {
-  client = new Client({ endpoints: target.endpoints, namespace: `/watch${spaces++}/` });
+  client = new Client({ endpoints: target.endpoints, namespace: `/watch${namespaceCount++}/` });
   return () => client.close();
 });
 
@@ -27,7 +27,7 @@ async function take<T>(events: AsyncIterable<T>, count: number): Promise<T[]> {
   return taken;
 }
 
-test('puts and deletes, with what was before, from now on or from a revision on', async () => {
+test('delivers puts and deletes with previous values, from now or from a revision', async () => {
   const watch = client.watch({ prefix: 'k/' }, { prevKv: true, codec: json<number>() });
   const from = await watch.started();
   await client.put('other', '0');
@@ -45,7 +45,7 @@ test('puts and deletes, with what was before, from now on or from a revision on'
   expect(past).toMatchObject([{ type: 'delete', revision: revision + 1n }]);
 });
 
-test('many watches share what there is, each with its own; the txn that ends a lease is one revision', async () => {
+test('each of many watches gets its own events, and a revoke is one revision', async () => {
   const watches = Array.from({ length: 50 }, (_, i) => client.watch(`k${i}`));
   await Promise.all(watches.map((watch) => watch.started()));
   const { id } = await client.grant('60s');
@@ -61,7 +61,7 @@ test('many watches share what there is, each with its own; the txn that ends a l
   expect(revisions.size).toBe(1);
 });
 
-test('from a compacted revision: what there is, then what follows', async () => {
+test('a watch from a compacted revision resyncs and continues', async () => {
   const { revision: old } = await client.put('a', '1');
   await client.put('a', '2');
   await client.put('b', '3');
@@ -76,7 +76,7 @@ test('from a compacted revision: what there is, then what follows', async () => 
   await events.return();
 });
 
-test('values of megabytes arrive, in fragments where they must', async () => {
+test('delivers large values in fragments', async () => {
   const watch = client.watch({ all: true }, { prevKv: true });
   await watch.started();
   const value = Buffer.alloc(400_000, 'x');
@@ -93,12 +93,12 @@ test('values of megabytes arrive, in fragments where they must', async () => {
   expect(events.map((event) => event.type === 'put' && event.kv.text.slice(-1))).toEqual([...'000111222']);
 });
 
-test('a range that is none is refused when it is read', async () => {
+test('an empty range fails on the first read', async () => {
   const events = client.watch({ from: 'b', to: 'a' })[Symbol.asyncIterator]();
   await expect(events.next()).rejects.toMatchObject({ code: 'invalid_argument' });
 });
 
-test('a view mirrors its range, tells the newest of each change, and is over when it is closed', async () => {
+test('a view mirrors its range and yields changes until it is closed', async () => {
   for (const key of ['c/b', 'c/a', 'd']) await client.put(key, JSON.stringify(key));
   const view = await client.view({ prefix: 'c/' }, json<string>());
   expect(view.entries().map(({ keyText, value }) => [keyText, value])).toEqual([

@@ -1,26 +1,26 @@
 /**
- * Reads and lease questions while they are under way: a leader answers its own clients only after a quorum round begun since they
- * called (R12), and a linearizable read shows at least all that was committed anywhere when it was sent (K1).
+ * Checks reads and lease queries as they complete. A leader responds to its own clients only after a quorum round that began after the
+ * request (R12). A linearizable read reflects everything that was committed when it was sent (K1).
  */
 import type { CallRecord } from '../history.ts';
-import type { Watched } from '../observer.ts';
+import type { ObservedMember } from '../observer.ts';
 import { fail } from './fail.ts';
-import type { RaftChecks } from './raft-checks.ts';
-import type { Mark, RoundChecks } from './round-checks.ts';
+import type { RaftChecks } from './raft/raft-checks.ts';
+import type { Arrival, RoundChecks } from './raft/round-checks.ts';
 import type { StateChecks } from './state-checks.ts';
 
-interface Sent {
+interface PendingCall {
   readonly committed: number;
   readonly boot: number;
-  /** It was sent to who led then. */
-  readonly mark: Mark | undefined;
+  /** Set if the request was sent to the leader. */
+  readonly arrival: Arrival | undefined;
 }
 
 export class CallChecks {
   readonly #raft: RaftChecks;
   readonly #rounds: RoundChecks;
   readonly #state: StateChecks;
-  readonly #sent = new Map<number, Sent>();
+  readonly #pending = new Map<number, PendingCall>();
 
   constructor(raft: RaftChecks, rounds: RoundChecks, state: StateChecks) {
     this.#raft = raft;
@@ -28,26 +28,31 @@ export class CallChecks {
     this.#state = state;
   }
 
-  called({ number, call }: CallRecord, { id, node, boot }: Watched): void {
+  called({ number, call }: CallRecord, { id, node, boot }: ObservedMember): void {
     if (call.type === 'command' || (call.type === 'range' && call.serializable)) return;
     const raft = node?.raft;
-    const mark = raft?.role === 'leader' ? this.#rounds.mark(id, raft) : undefined;
-    this.#sent.set(number, { committed: this.#raft.committed, boot, mark });
+    const arrival = raft?.role === 'leader' ? this.#rounds.arrival(id, raft) : undefined;
+    this.#pending.set(number, { committed: this.#raft.committed, boot, arrival });
   }
 
-  answered({ number, result }: CallRecord, { id, node, boot }: Watched): void {
-    const sent = this.#sent.get(number);
-    this.#sent.delete(number);
-    if (sent === undefined || result === undefined || result.type === 'unavailable') return;
+  responded({ number, result }: CallRecord, { id, node, boot }: ObservedMember): void {
+    const pending = this.#pending.get(number);
+    this.#pending.delete(number);
+    if (pending === undefined || result === undefined || result.type === 'unavailable') return;
     if (result.type === 'range' || result.type === 'rangeRefused') {
-      const must = this.#state.places[sent.committed - 1]?.revisionAfter ?? 1;
-      if (result.revision < must)
-        fail('K1', `read #${number} shows revision ${result.revision}, ${must} was committed when it was sent`);
+      const minimum = this.#state.log[pending.committed - 1]?.revisionAfter ?? 1;
+      if (result.revision < minimum)
+        fail('K1', `read #${number} shows revision ${result.revision}, ${minimum} was committed when it was sent`);
     }
     const raft = node?.raft;
-    if (sent.mark === undefined || raft?.role !== 'leader' || raft.term !== sent.mark.term || boot !== sent.boot)
+    if (
+      pending.arrival === undefined ||
+      raft?.role !== 'leader' ||
+      raft.term !== pending.arrival.term ||
+      boot !== pending.boot
+    )
       return;
-    if (!this.#rounds.covers(sent.mark, id, raft))
+    if (!this.#rounds.covers(pending.arrival, id, raft))
       fail('R12', `leader ${id} answered #${number}, no quorum round began since it was sent`);
   }
 }

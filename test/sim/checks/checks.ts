@@ -1,54 +1,54 @@
 /**
- * All checks of a run, told of everything by the world: hands each event to those it concerns, in the order in which they rest on
- * each other, and judges whole histories in the end. The checks themselves are in the files beside this one.
+ * The simulator's observer. It passes each event to the individual invariant checkers in dependency order, and checks the complete history
+ * at the end of a run.
  */
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import type { Finding } from '../../../src/node/ports.ts';
-import { decodeCommand } from '../../../src/state/codec.ts';
-import type { EventView } from '../../../src/state/events.ts';
-import type { Machine } from '../../../src/state/machine.ts';
-import type { AppliedCommand, Outcome } from '../../../src/state/outcome.ts';
-import type { Entry, MemberId, WriteGroup } from '../../../src/store/entry.ts';
+import type { Diagnostic } from '../../../src/node/ports.ts';
+import { decodeCommand } from '../../../src/state/commands/codec.ts';
+import type { AppliedCommand, Outcome } from '../../../src/state/commands/outcome.ts';
+import type { EventView } from '../../../src/state/mvcc/events.ts';
+import type { StateMachine } from '../../../src/state/state-machine.ts';
+import type { Entry, MemberId, WriteGroup } from '../../../src/storage/format/entry.ts';
 import { type CallRecord, type LockRecord, offeredIds, type WatchRecord } from '../history.ts';
-import type { Observer, RunContext, Watched } from '../observer.ts';
+import type { ObservedMember, Observer, RunContext } from '../observer.ts';
 import { CallChecks } from './call-checks.ts';
-import { DutyChecks } from './duty-checks.ts';
 import { fail } from './fail.ts';
-import { FreezeChecks } from './freeze-checks.ts';
-import { LeaseChecks } from './lease-checks.ts';
-import { LessorTimes } from './lessor-time.ts';
-import { Lives } from './lives.ts';
+import { ExpiryChecks } from './lease/expiry-checks.ts';
+import { FreezeChecks } from './lease/freeze-checks.ts';
+import { Incarnations } from './lease/incarnations.ts';
+import { LeaseChecks } from './lease/lease-checks.ts';
+import { LeaseEndChecks } from './lease/lease-end-checks.ts';
+import { LessorTimes } from './lease/lessor-time.ts';
+import { PromotionDeadlines } from './lease/promotion-deadlines.ts';
+import { Tenures } from './lease/tenures.ts';
+import { checkHistory } from './linearizability/history-checks.ts';
 import { LockChecks } from './lock-checks.ts';
-import { MessageChecks } from './message-checks.ts';
-import { NoteChecks } from './note-checks.ts';
-import { RaftChecks, type RaftWatched } from './raft-checks.ts';
-import { Reigns } from './reigns.ts';
-import { isPrimaryCommand, type Place, StateChecks } from './state-checks.ts';
-import { TimeKnown } from './time-known.ts';
+import { MessageChecks } from './raft/message-checks.ts';
+import { type ObservedRaftMember, RaftChecks } from './raft/raft-checks.ts';
+import { type EntryRecord, isPrimaryCommand, StateChecks } from './state-checks.ts';
 import { WatchChecks } from './watch-checks.ts';
-import { checkWhole } from './whole-checks.ts';
 
-/** Who takes longer from one reading to the next may still be on its way when a run ends. */
+/** A watcher that reads less often than this may not have caught up when the run ends. */
 const lagMsMax = 1_000;
 
 export class Checks implements Observer {
   readonly #context: RunContext;
-  readonly #views = new Map<MemberId, RaftWatched>();
-  readonly #all: readonly RaftWatched[];
+  readonly #views = new Map<MemberId, ObservedRaftMember>();
+  readonly #all: readonly ObservedRaftMember[];
   readonly raft: RaftChecks;
   readonly state = new StateChecks();
-  readonly lives = new Lives();
+  readonly incarnations = new Incarnations();
   readonly leases: LeaseChecks;
   readonly #messages: MessageChecks;
   readonly #times = new LessorTimes();
   readonly #freeze = new FreezeChecks();
-  readonly #known: TimeKnown;
-  readonly #reigns: Reigns;
-  readonly #duty: DutyChecks;
+  readonly #promotionDeadlines: PromotionDeadlines;
+  readonly #tenures: Tenures;
+  readonly #expiry: ExpiryChecks;
   readonly #calls: CallChecks;
   readonly #watching: WatchChecks;
   readonly #locks: LockChecks;
-  readonly #notes = new NoteChecks();
+  readonly #leaseEnds = new LeaseEndChecks();
   readonly #records: CallRecord[] = [];
   /** Responses to lease queries that are not checked yet, each with the highest commit index at its time. */
   readonly #unchecked: { readonly record: CallRecord; readonly committed: number }[] = [];
@@ -57,15 +57,15 @@ export class Checks implements Observer {
   constructor(context: RunContext) {
     const { members, first, electionTimeoutMs, tickMs, clocksInSpec } = context;
     this.#context = context;
-    this.#all = members.map((member) => new View(member));
+    this.#all = members.map((member) => new RaftMemberView(member));
     for (const view of this.#all) this.#views.set(view.id, view);
     this.raft = new RaftChecks(first);
     this.#messages = new MessageChecks(this.raft, electionTimeoutMs);
-    this.leases = new LeaseChecks(this.lives, { electionTimeoutMs, clocksInSpec });
+    this.leases = new LeaseChecks(this.incarnations, { electionTimeoutMs, clocksInSpec });
     const graceMs = electionTimeoutMs / 2;
-    this.#known = new TimeKnown(this.#times);
-    this.#reigns = new Reigns(this.#times, this.#known, graceMs);
-    this.#duty = new DutyChecks({ graceMs, tickMs }, this.#times, this.lives, this.#reigns);
+    this.#promotionDeadlines = new PromotionDeadlines(this.#times);
+    this.#tenures = new Tenures(this.#times, this.#promotionDeadlines, graceMs);
+    this.#expiry = new ExpiryChecks({ graceMs, tickMs }, this.#times, this.incarnations, this.#tenures);
     this.#calls = new CallChecks(this.raft, this.#messages.rounds, this.state);
     this.#watching = new WatchChecks(this.state.model);
     this.#locks = new LockChecks(this.state.model);
@@ -78,50 +78,51 @@ export class Checks implements Observer {
 
   // ── members ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  booted(member: Watched): void {
+  booted(member: ObservedMember): void {
     const view = this.#view(member);
     this.#times.booted(member.id, () => member.monoMs);
-    this.#lookForFreeze(member);
+    this.#trackFreeze(member);
     this.state.booted(member.id);
     this.raft.booted(view);
     this.#messages.booted(view);
   }
 
   crashed(): void {
-    // What it stood at is judged when it comes back.
+    // The member's state is checked when it restarts.
   }
 
-  restored({ id, node }: Watched): void {
+  restored({ id, node }: ObservedMember): void {
     this.#times.turn(id);
-    this.#known.restored(id);
+    this.#promotionDeadlines.restored(id);
     if (node !== undefined) this.state.restored({ id, machine: node.machine });
   }
 
-  found(finding: Finding, { id, altered }: Watched): void {
-    if (finding.type === 'unsound' && !altered) fail('D6', `member ${id} takes its memory for changed, and it is not`);
+  found(finding: Diagnostic, { id, isMemoryCorrupt }: ObservedMember): void {
+    if (finding.type === 'memoryCorrupt' && !isMemoryCorrupt)
+      fail('D6', `member ${id} takes its memory for changed, and it is not`);
     this.state.found(finding);
   }
 
-  turned(member: Watched): void {
+  turned(member: ObservedMember): void {
     const { node, id, nowMs } = member;
     if (node === undefined) return;
     const view = this.#view(member);
     this.#times.turn(id);
     this.raft.after(view, this.#all);
     this.#messages.after(view, nowMs);
-    this.#lookForFreeze(member);
-    if (!node.machine.isWhole) {
-      this.#known.applying(id);
+    this.#trackFreeze(member);
+    if (!node.machine.isBetweenEntries) {
+      this.#promotionDeadlines.applying(id);
       this.state.applying(node.machine, nowMs);
     }
-    this.#onDuty(member);
+    this.#trackPrimary(member);
   }
 
-  #lookForFreeze({ id, node }: Watched): void {
-    if (node !== undefined) this.#times.froze(id, node.machine.numbers.get('frozenMs') > 0);
+  #trackFreeze({ id, node }: ObservedMember): void {
+    if (node !== undefined) this.#times.setFrozen(id, node.machine.scalars.get('frozenMs') > 0);
   }
 
-  sent(message: PeerMessage, member: Watched): void {
+  sent(message: PeerMessage, member: ObservedMember): void {
     switch (message.type) {
       case 'forwardCommands':
         for (const encoded of message.commands) {
@@ -131,7 +132,7 @@ export class Checks implements Observer {
         }
         return;
       case 'forwardReplies':
-        this.#messages.rounds.answering(message, this.#view(member));
+        this.#messages.rounds.repliesSent(message, this.#view(member));
         return;
       case 'forwardQueries':
       case 'forwardRefused':
@@ -142,20 +143,20 @@ export class Checks implements Observer {
       case 'handOver':
         return;
       default:
-        // A leader that dies in this turn has told others of its commit.
+        // Record the commit now, because the leader may crash before the turn ends.
         if ('commit' in message && message.commit > this.raft.committed) this.raft.after(this.#view(member), this.#all);
         this.#messages.sent(message, this.#view(member));
     }
   }
 
-  stepping(message: PeerMessage, member: Watched): undefined {
+  stepping(message: PeerMessage, member: ObservedMember): undefined {
     const { node, id, nowMs } = member;
     if (node === undefined) return;
     switch (message.type) {
       case 'forwardQueries':
-        this.#messages.rounds.questioned(message, id, node.raft);
-        for (const question of message.questions)
-          if (question.kind === 'keepAlive') this.#duty.touched(question.id, message.term);
+        this.#messages.rounds.queriesReceived(message, id, node.raft);
+        for (const query of message.queries)
+          if (query.kind === 'keepAlive') this.#expiry.keepAliveArrived(query.id, message.term);
         return;
       case 'forwardCommands':
       case 'forwardReplies':
@@ -167,80 +168,80 @@ export class Checks implements Observer {
         return;
       case 'handOver':
         this.#times.turn(id);
-        if (node.dutyTerm === undefined)
-          this.#known.heard(message, id, (lease) => node.machine.lessor.slotOf(lease) >= 0);
+        if (node.primaryTerm === undefined)
+          this.#promotionDeadlines.transferReceived(message, id, (lease) => node.machine.lessor.slotOf(lease) >= 0);
         return;
       default:
         this.#messages.stepping(message, this.#view(member), nowMs);
     }
   }
 
-  linkLost(peer: MemberId, { id }: Watched): void {
+  linkLost(peer: MemberId, { id }: ObservedMember): void {
     this.#messages.linkLost(peer, id);
   }
 
-  written({ entries }: WriteGroup, member: Watched): void {
+  written({ entries }: WriteGroup, member: ObservedMember): void {
     this.raft.written(entries, this.#view(member));
   }
 
   synced(): void {
-    // `durable` says it.
+    // The checks read `durable` instead.
   }
 
-  applied(entry: Entry, commands: readonly AppliedCommand[], member: Watched): void {
-    const { node, id, nowMs, altered } = member;
+  applied(entry: Entry, commands: readonly AppliedCommand[], member: ObservedMember): void {
+    const { node, id, nowMs, isMemoryCorrupt } = member;
     if (node === undefined) return;
     this.#times.turn(id);
-    // A leader applies in the turn in which it commits, before `turned` tells of the commit.
+    // A leader applies in the same turn in which it commits, before the end of the turn is reported.
     if (entry.index > this.raft.committed) this.raft.after(this.#view(member), this.#all);
     this.raft.applied(entry);
-    const { machine, dutyTerm } = node;
+    const { machine, primaryTerm } = node;
     const leader = this.raft.leaderOf(entry.term);
-    const place = this.state.appliedOn({ id, machine, altered }, entry, commands, nowMs, leader);
-    if (dutyTerm !== undefined) this.#onDuty(member);
-    this.#reigns.appliedBy(id, entry.index, entry.term);
-    if (place !== undefined) this.#goesOn(place, nowMs);
-    this.#known.appliedBy(id, entry.index);
-    if (dutyTerm === entry.term) this.#bornOn(dutyTerm, entry, commands);
-    if (altered) this.#notes.passOver(node.notes);
-    else this.#notes.appliedBy(`member ${id}`, node.notes, entry, machine.revision);
+    const record = this.state.appliedOn({ id, machine, altered: isMemoryCorrupt }, entry, commands, nowMs, leader);
+    if (primaryTerm !== undefined) this.#trackPrimary(member);
+    this.#tenures.appliedBy(id, entry.index, entry.term);
+    if (record !== undefined) this.#onFirstApply(record, nowMs);
+    this.#promotionDeadlines.appliedBy(id, entry.index);
+    if (primaryTerm === entry.term) this.#trackGrants(primaryTerm, entry, commands);
+    if (isMemoryCorrupt) this.#leaseEnds.skip(node.leaseHistory);
+    else this.#leaseEnds.appliedBy(`member ${id}`, node.leaseHistory, entry, machine.revision);
   }
 
-  /** The log is one entry longer. */
-  #goesOn(place: Place, nowMs: number): void {
-    const { entry } = place;
-    const before = this.state.places.at(-2);
+  /** Called when an entry is applied for the first time on any member. */
+  #onFirstApply(record: EntryRecord, nowMs: number): void {
+    const { entry } = record;
+    const before = this.state.log.at(-2);
     if (entry.term > (before?.entry.term ?? 0))
-      this.#reigns.termOpened(entry.term, this.lives.alive, entry.index - 1, before?.entry.term ?? 0);
-    const events = this.lives.applied(place);
-    this.#known.recorded(entry.index, events.checkpointed);
-    this.#reigns.applied(entry.index, entry.term);
+      this.#tenures.termOpened(entry.term, this.incarnations.alive, entry.index - 1, before?.entry.term ?? 0);
+    const events = this.incarnations.applied(record);
+    this.#promotionDeadlines.checkpointed(entry.index, events.checkpointed);
+    this.#tenures.applied(entry.index, entry.term);
     this.leases.applied(events, nowMs);
-    this.#notes.applied(entry.index, events.ended);
-    this.#duty.applied(place, events);
+    this.#leaseEnds.applied(entry.index, events.ended);
+    this.#expiry.applied(record, events);
     const wasFrozen = this.#freeze.isFrozen;
-    this.#freeze.applied(place);
-    if (wasFrozen || this.#freeze.isFrozen) this.#reigns.frozenAt(entry.index, entry.term);
+    this.#freeze.applied(record);
+    if (wasFrozen || this.#freeze.isFrozen) this.#tenures.frozenAt(entry.index, entry.term);
     this.#checkLeaseResponses();
   }
 
-  #bornOn(term: number, entry: Entry, commands: readonly AppliedCommand[]): void {
-    const reign = this.#reigns.of(term);
-    if (reign === undefined) return;
+  #trackGrants(term: number, entry: Entry, commands: readonly AppliedCommand[]): void {
+    const tenure = this.#tenures.of(term);
+    if (tenure === undefined) return;
     for (const id of commands.flatMap(({ command }) => offeredIds(command))) {
-      const life = this.lives.alive.get(id);
-      if (life?.bornIndex === entry.index) this.#duty.bornOnLeader(life, reign);
+      const incarnation = this.incarnations.alive.get(id);
+      if (incarnation?.grantIndex === entry.index) this.#expiry.grantedOnPrimary(incarnation, tenure);
     }
   }
 
-  #onDuty({ id, node, nowMs }: Watched): void {
+  #trackPrimary({ id, node, nowMs }: ObservedMember): void {
     if (node === undefined) return;
-    const { raft, dutyTerm, machine } = node;
-    this.#reigns.turned({ id, raft, dutyTerm, appliedTerm: machine.appliedTerm }, nowMs);
+    const { raft, primaryTerm, machine } = node;
+    this.#tenures.turned({ id, raft, primaryTerm, appliedTerm: machine.appliedTerm }, nowMs);
   }
 
-  #view({ id }: Watched): RaftWatched {
-    return this.#views.get(id) as RaftWatched;
+  #view({ id }: ObservedMember): ObservedRaftMember {
+    return this.#views.get(id) as ObservedRaftMember;
   }
 
   // ── clients ──────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -248,33 +249,33 @@ export class Checks implements Observer {
   called(record: CallRecord): void {
     this.#records.push(record);
     this.leases.called(record);
-    this.#calls.called(record, this.#context.members[record.member] as Watched);
-    if (record.call.type === 'keepAlive') this.#duty.keepAliveSent(record.number, record.call.id);
+    this.#calls.called(record, this.#context.members[record.member] as ObservedMember);
+    if (record.call.type === 'keepAlive') this.#expiry.keepAliveSent(record.number, record.call.id);
   }
 
   reached({ call }: CallRecord): void {
-    if (call.type === 'keepAlive') this.#duty.keepAliveWaits(call.id);
+    if (call.type === 'keepAlive') this.#expiry.keepAlivePending(call.id);
   }
 
   settled({ call, member }: CallRecord): void {
     if (call.type !== 'keepAlive') return;
     const raft = this.#context.members[member]?.node?.raft;
-    this.#duty.keepAliveLeaves(call.id, raft?.role === 'leader' ? raft.term : 0);
+    this.#expiry.keepAliveSettled(call.id, raft?.role === 'leader' ? raft.term : 0);
   }
 
   answered(record: CallRecord): void {
-    this.#calls.answered(record, this.#context.members[record.member] as Watched);
+    this.#calls.responded(record, this.#context.members[record.member] as ObservedMember);
     if (record.call.type !== 'keepAlive' && record.call.type !== 'timeToLive') return;
     this.#unchecked.push({ record, committed: this.raft.committed });
     this.#checkLeaseResponses();
   }
 
-  /** A response may rest on a committed clear, or on an entry that is applied in part (L19). The checks learn of both only later. */
+  /** A response may depend on a committed clear or a partly applied entry (L19), so it is checked only once that entry is applied. */
   #checkLeaseResponses(): void {
     const count = this.#unchecked.findLastIndex(({ committed }) => committed <= this.state.applied) + 1;
     for (const { record } of this.#unchecked.splice(0, count)) {
-      const life = this.leases.answered(record);
-      if (record.call.type === 'keepAlive') this.#duty.keepAliveEnded(record.number, record.call.id, life);
+      const incarnation = this.leases.responded(record);
+      if (record.call.type === 'keepAlive') this.#expiry.keepAliveEnded(record.number, record.call.id, incarnation);
     }
   }
 
@@ -283,9 +284,9 @@ export class Checks implements Observer {
     this.#watching.opened(watch);
   }
 
-  watched(watch: WatchRecord, events: readonly EventView[], member: Watched): void {
+  watched(watch: WatchRecord, events: readonly EventView[], member: ObservedMember): void {
     const machine = member.node?.machine;
-    const compacting = machine?.isWhole === false ? machine.compactRevision : -1;
+    const compacting = machine?.isBetweenEntries === false ? machine.compactRevision : -1;
     this.#watching.watched(watch, events, machine?.revision ?? this.state.model.revision, compacting);
   }
 
@@ -313,34 +314,34 @@ export class Checks implements Observer {
   // ── the end ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   fault(): void {
-    // What a fault may do is told by disks, messages and times.
+    // The checks see the effects of faults through disks, messages and clocks.
   }
 
   healed(): void {
-    // The liveness bounds are the run's.
+    // The run itself checks the liveness bounds.
   }
 
-  finished(core: readonly Watched[], revision: number): void {
-    const standing: { readonly id: MemberId; readonly machine: Machine }[] = [];
-    for (const { id, node } of core) if (node !== undefined) standing.push({ id, machine: node.machine });
-    this.state.finished(standing, this.#context.atlas);
-    if (core.length > 0) this.#duty.finished();
+  finished(core: readonly ObservedMember[], revision: number): void {
+    const running: { readonly id: MemberId; readonly machine: StateMachine }[] = [];
+    for (const { id, node } of core) if (node !== undefined) running.push({ id, machine: node.machine });
+    this.state.finished(running, this.#context.isDamageLimited);
+    if (core.length > 0) this.#expiry.finished();
     for (const watch of this.#watches)
       if (watch.connections.length > 0 && keepsUp(watch)) this.#watching.complete(watch, revision);
-    checkWhole(this.#context, this.#records, this.state, this.lives);
+    checkHistory(this.#context, this.#records, this.state, this.incarnations);
   }
 }
 
-/** Whether the client reads fast enough to see everything. One that moves on after a read or two does not. */
+/** Whether the client reads fast enough to see everything. A client that switches members after one or two reads does not. */
 function keepsUp({ slowMs, moveMs }: WatchRecord): boolean {
   return slowMs <= lagMsMax && (moveMs === 0 || moveMs >= 2 * slowMs);
 }
 
 /** A member as the Raft checks see it. */
-class View implements RaftWatched {
-  readonly #member: Watched;
+class RaftMemberView implements ObservedRaftMember {
+  readonly #member: ObservedMember;
 
-  constructor(member: Watched) {
+  constructor(member: ObservedMember) {
     this.#member = member;
   }
 
@@ -348,11 +349,11 @@ class View implements RaftWatched {
     return this.#member.id;
   }
 
-  get raft(): RaftWatched['raft'] {
+  get raft(): ObservedRaftMember['raft'] {
     return this.#member.node?.raft;
   }
 
-  get durable(): RaftWatched['durable'] {
+  get durable(): ObservedRaftMember['durable'] {
     return this.#member.durable;
   }
 }

@@ -14,7 +14,7 @@ export function isEqual(a: unknown, b: unknown): boolean {
   return true;
 }
 
-/** For messages: a value in one line. */
+/** Formats a value on one line, for failure messages. */
 export function show(value: unknown): string {
   const text = JSON.stringify(value, (_, each: unknown) => {
     if (typeof each === 'bigint') return `${each}n`;

@@ -1,6 +1,6 @@
-/** How every check fails. */
+/** Reports an invariant violation. */
 import { Violation } from '../violation.ts';
 
-export function fail(invariant: string, what: string): never {
-  throw new Violation(invariant, what);
+export function fail(invariant: string, message: string): never {
+  throw new Violation(invariant, message);
 }

@@ -1,35 +1,34 @@
 /**
- * The one true log and what it makes of the state. At its first application anywhere an entry goes through an independent model
- * of the state machine (`test/state/model.ts`): every outcome, event and lease it touches must be the model's (K2, K6, L5 with its
- * order of keys, L6, L8, L9, L10, L13, L18), and no command comes twice (K3). Every later application, on whichever member and
- * after whatever restart or snapshot, must say and leave the same (R5, D1, D3, R11), and in the end nothing is missing (S1).
+ * Records the committed log and checks the state machine against it. When an entry is first applied, its outcomes, events and leases must
+ * match an independent `Model` (K2, K6, L5, L6, L8, L9, L10, L13, L18), and no command may appear twice (K3). Every later application, on
+ * any member and after any restart or snapshot, must have the same result (R5, D1, D3, R11). At the end, nothing may be missing (S1).
  */
-import type { Finding } from '../../../src/node/ports.ts';
+import type { Diagnostic } from '../../../src/node/ports.ts';
 import type { Caller } from '../../../src/state/auth/caller.ts';
-import { unpackCommands } from '../../../src/state/codec.ts';
-import type { Command, LeaseId } from '../../../src/state/command.ts';
-import type { Machine } from '../../../src/state/machine.ts';
-import type { AppliedCommand } from '../../../src/state/outcome.ts';
-import type { Entry, Index, MemberId, Term } from '../../../src/store/entry.ts';
-import { isDenial } from '../../state/auth/model-users.ts';
-import { Model, type ModelEvent, type TxnLeaseChanges } from '../../state/model.ts';
-import { answerOf } from '../../state/shapes.ts';
-import { offeredIds, type TruthEntry } from '../history.ts';
+import { unpackCommands } from '../../../src/state/commands/codec.ts';
+import type { Command, LeaseId } from '../../../src/state/commands/command.ts';
+import type { AppliedCommand } from '../../../src/state/commands/outcome.ts';
+import type { StateMachine } from '../../../src/state/state-machine.ts';
+import type { Entry, Index, MemberId, Term } from '../../../src/storage/format/entry.ts';
+import { isDenial } from '../../state/auth/auth-model.ts';
+import { Model, type ModelEvent, type TxnLeaseChanges } from '../../state/support/model.ts';
+import { toModelOutcome } from '../../state/support/model-format.ts';
+import { type CommittedEntry, offeredIds } from '../history.ts';
 import { isEqual, show } from './equal.ts';
 import { fail } from './fail.ts';
-import { differsInEvents, differsInLease, type LeaseView, leaseView, wholeDiffers, wrongCause } from './state-view.ts';
+import { diffEvents, diffLease, diffState, type LeaseView, leaseView, wrongCause } from './state-diff.ts';
 
-/** One index of the log as it must be everywhere. */
-export interface Place extends TruthEntry {
+/** A log entry and the state that every member must have after it. */
+export interface EntryRecord extends CommittedEntry {
   readonly revisionBefore: number;
-  /** What is compacted after it. */
+  /** The compacted revision after the entry. */
   readonly compacted: number;
-  /** Undefined while only a member whose memory flipped a bit has applied it. */
+  /** Undefined while only members with injected memory corruption have applied the entry. */
   digest: string | undefined;
   readonly counts: Counts;
-  /** The leases it touched, as they are after it. */
+  /** The leases that the entry affected, in their resulting state. */
   readonly touched: readonly LeaseView[];
-  /** By command. */
+  /** One element per command. */
   readonly txnLeases: readonly TxnLeaseChanges[];
 }
 
@@ -39,149 +38,150 @@ interface Counts {
   readonly attached: number;
 }
 
-/** What these checks need of a member. */
-export interface StateWatched {
+export interface ObservedState {
   readonly id: MemberId;
-  readonly machine: Machine;
-  /** As `Watched.altered`. */
+  readonly machine: StateMachine;
+  /** Whether the simulator has corrupted the member's memory. */
   readonly altered?: boolean;
 }
 
-interface Seen {
-  machine: Machine;
+interface MemberProgress {
+  machine: StateMachine;
   applied: Index;
 }
 
 export class StateChecks {
   readonly model = new Model();
   /** By index - 1. */
-  readonly places: Place[] = [];
-  readonly #seen = new Map<MemberId, Seen>();
+  readonly log: EntryRecord[] = [];
+  readonly #progress = new Map<MemberId, MemberProgress>();
   readonly #origins = new Set<string>();
   #attached = 0;
-  /** Since when some member has applied a part of the next entry. */
+  /** When any member first started applying the next entry. */
   #beganMs: number | undefined;
 
   /** The highest index applied anywhere. */
   get applied(): Index {
-    return this.places.length;
+    return this.log.length;
   }
 
-  /** A member starts: whatever it stood at is void. */
+  /** Forgets the member's previous position. */
   booted(id: MemberId): void {
-    this.#seen.delete(id);
+    this.#progress.delete(id);
   }
 
-  /** A machine made from an image: at boot (D3), or of a snapshot (R11). */
-  restored({ id, machine }: StateWatched): void {
-    const seen = this.#seen.get(id);
-    // The first entry on a new state may be under way already; `applied` looks at both then.
-    if (seen?.machine === machine || !machine.isWhole) return;
-    const invariant = seen === undefined ? 'D3' : 'R11';
+  /** Checks a state loaded from the backend at boot (D3) or from a snapshot (R11). */
+  restored({ id, machine }: ObservedState): void {
+    const progress = this.#progress.get(id);
+    // If the new state is already applying an entry, `appliedOn` checks it instead.
+    if (progress?.machine === machine || !machine.isBetweenEntries) return;
+    const invariant = progress === undefined ? 'D3' : 'R11';
     const { appliedIndex } = machine;
-    if (seen !== undefined && appliedIndex < seen.applied)
-      fail('R11', `a snapshot took member ${id} from ${seen.applied} back to ${appliedIndex}`);
+    if (progress !== undefined && appliedIndex < progress.applied)
+      fail('R11', `a snapshot took member ${id} from ${progress.applied} back to ${appliedIndex}`);
     if (appliedIndex > this.applied)
       fail(invariant, `member ${id} begins at ${appliedIndex}, which nobody has applied`);
-    const place = this.places[appliedIndex - 1];
-    if (place !== undefined) this.#stands(machine, place, invariant, `restored on member ${id}`);
-    this.#seen.set(id, { machine, applied: appliedIndex });
+    const record = this.log[appliedIndex - 1];
+    if (record !== undefined) this.#checkState(machine, record, invariant, `restored on member ${id}`);
+    this.#progress.set(id, { machine, applied: appliedIndex });
   }
 
   /** A turn has ended in the middle of an entry. */
-  applying({ appliedIndex }: Machine, nowMs: number): void {
+  applying({ appliedIndex }: StateMachine, nowMs: number): void {
     if (appliedIndex === this.applied) this.#beganMs ??= nowMs;
   }
 
-  /** An entry was applied. Returns its place if nobody had applied it before. `leader`: who leads in its term. */
+  /** Checks an applied entry, and returns its record if this was the first application. `leader` is the leader of its term. */
   appliedOn(
-    member: StateWatched,
+    member: ObservedState,
     entry: Entry,
     commands: readonly AppliedCommand[],
     nowMs: number,
     leader: MemberId | undefined,
-  ): Place | undefined {
+  ): EntryRecord | undefined {
     const { id, machine, altered = false } = member;
-    let seen = this.#seen.get(id);
-    if (seen?.machine !== machine) {
-      // A snapshot took the place of the machine in this very turn, and the entry is the first one after it.
-      if (seen !== undefined && entry.index <= seen.applied) fail('R11', `member ${id} applies ${entry.index} again`);
-      seen = { machine, applied: entry.index - 1 };
-      this.#seen.set(id, seen);
+    let progress = this.#progress.get(id);
+    if (progress?.machine !== machine) {
+      // A snapshot replaced the state machine earlier in this turn.
+      if (progress !== undefined && entry.index <= progress.applied)
+        fail('R11', `member ${id} applies ${entry.index} again`);
+      progress = { machine, applied: entry.index - 1 };
+      this.#progress.set(id, progress);
     }
-    if (entry.index !== seen.applied + 1) fail('R5', `member ${id} applies ${entry.index} after ${seen.applied}`);
-    seen.applied = entry.index;
+    if (entry.index !== progress.applied + 1)
+      fail('R5', `member ${id} applies ${entry.index} after ${progress.applied}`);
+    progress.applied = entry.index;
     if (entry.index > this.applied + 1) fail('R5', `member ${id} applies ${entry.index}, the one before is unknown`);
-    const known = this.places[entry.index - 1];
-    if (known === undefined) return this.#first(machine, altered, entry, commands, nowMs, leader);
-    this.#isSame(known, entry, commands, id);
+    const known = this.log[entry.index - 1];
+    if (known === undefined) return this.#checkFirstApply(machine, altered, entry, commands, nowMs, leader);
+    this.#checkSameOutcomes(known, entry, commands, id);
     if (!altered) known.digest ??= machine.digest();
-    this.#stands(machine, known, 'D1', `on member ${id}`, altered);
+    this.#checkState(machine, known, 'D1', `on member ${id}`, altered);
     return undefined;
   }
 
-  /** D6: whoever is said to differ does, and from the state that the log makes. */
-  found(finding: Finding): void {
-    if (finding.type !== 'wrong' && finding.type !== 'wrongHere') return;
+  /** D6: a member reported as diverged must really differ from the correct state. */
+  found(finding: Diagnostic): void {
+    if (finding.type !== 'peerMismatch' && finding.type !== 'localMismatch') return;
     const { member, index, digest, majority } = finding;
-    const truth = this.places[index - 1]?.digest;
-    if (truth !== majority || truth === digest)
-      fail('D6', `member ${member} is said to differ at ${index}: ${digest} from ${majority}, it must be ${truth}`);
+    const expected = this.log[index - 1]?.digest;
+    if (expected !== majority || expected === digest)
+      fail('D6', `member ${member} is said to differ at ${index}: ${digest} from ${majority}, it must be ${expected}`);
   }
 
-  /** The run is over: these members stand where the log ends (S1), all alike (V2), and as the model says in every detail. */
-  finished(members: readonly StateWatched[], mustConverge: boolean): void {
+  /** Checks that the members have reached the end of the log (S1, V2) and match the model completely. */
+  finished(members: readonly ObservedState[], mustConverge: boolean): void {
     for (const { id, machine } of members) {
       if (machine.appliedIndex !== this.applied) {
         if (mustConverge) fail('V2', `member ${id} ends at ${machine.appliedIndex}, ${this.applied} was applied`);
         continue;
       }
-      const difference = wholeDiffers(machine, this.model);
+      const difference = diffState(machine, this.model);
       if (difference !== undefined) fail('D1', `at the end, member ${id}: ${difference}`);
     }
   }
 
   // ── the first time ───────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #first(
-    machine: Machine,
+  #checkFirstApply(
+    machine: StateMachine,
     altered: boolean,
     entry: Entry,
     commands: readonly AppliedCommand[],
     nowMs: number,
     leader: MemberId | undefined,
-  ): Place {
+  ): EntryRecord {
     const { model } = this;
     const revisionBefore = model.revision;
     const ids = new Set<LeaseId>();
     const txnLeases: TxnLeaseChanges[] = [];
-    const callers = this.#callersOf(entry, commands);
+    const callers = this.#decodeCallers(entry, commands);
     for (const [i, applied] of commands.entries()) {
       const { origin, command, outcome } = applied;
-      this.#isNew(applied, entry.index);
+      this.#checkUnique(applied, entry.index);
       if (isPrimaryCommand(command) && outcome.ok && leader !== undefined && origin.member !== leader)
         fail(
           'L13',
           `a ${command.type} of member ${origin.member} takes effect in term ${entry.term}, led by ${leader}`,
         );
-      this.#recordsLess(command, entry.term);
+      this.#checkCheckpoint(command, entry.term);
       const before = model.revision;
       const expected = model.apply(command, entry.term, callers[i]);
-      const actual = answerOf(outcome);
+      const actual = toModelOutcome(outcome);
       if (!isEqual(actual, expected))
         fail(
           invariantOf(command, actual, expected),
           `${command.type} at ${entry.index}: ${show(actual)}, must be ${show(expected)}`,
         );
-      this.#touches(command, before, ids);
+      this.#collectLeases(command, before, ids);
       txnLeases.push(model.txnLeases);
     }
     if (machine.revision !== model.revision)
       fail('K2', `revision ${machine.revision} after ${entry.index}, must be ${model.revision}`);
-    const place: Place = {
+    const record: EntryRecord = {
       entry,
       commands,
-      beganMs: this.#beganMs ?? nowMs,
+      startMs: this.#beganMs ?? nowMs,
       atMs: nowMs,
       revisionBefore,
       revisionAfter: model.revision,
@@ -191,15 +191,15 @@ export class StateChecks {
       touched: [...ids].map((id) => leaseView(model, id)),
       txnLeases,
     };
-    this.#hasTxnLeases(machine, place);
-    this.#stands(machine, place, invariantOfState(commands), 'at its first application', altered);
-    this.places.push(place);
+    this.#checkTxnLeases(machine, record);
+    this.#checkState(machine, record, invariantOfState(commands), 'at its first application', altered);
+    this.log.push(record);
     this.#beganMs = undefined;
-    return place;
+    return record;
   }
 
-  /** L18: of the leases that txns brought, and those that end with their keys, the model's live and no others. */
-  #hasTxnLeases({ lessor }: Machine, { entry, commands, touched, txnLeases }: Place): void {
+  /** L18: exactly the same txn-granted leases exist as in the model. */
+  #checkTxnLeases({ lessor }: StateMachine, { entry, commands, touched, txnLeases }: EntryRecord): void {
     const { leases } = this.model;
     const ids = [
       ...commands.flatMap(({ command }) => (command.type === 'txn' ? offeredIds(command) : [])),
@@ -211,22 +211,22 @@ export class StateChecks {
         fail('L18', `after ${entry.index} lease ${id} must ${leases.has(id) ? 'live' : 'be gone'}`);
   }
 
-  /** In whose names the commands are, if that can matter. */
-  #callersOf({ kind, payload }: Entry, commands: readonly AppliedCommand[]): readonly (Caller | undefined)[] {
+  /** Decodes the callers of the commands if authentication may be enabled. */
+  #decodeCallers({ kind, payload }: Entry, commands: readonly AppliedCommand[]): readonly (Caller | undefined)[] {
     const mayMatter = this.model.users.enabled || commands.some(({ command }) => command.type === 'authChange');
     return kind === 'commands' && mayMatter ? unpackCommands(payload).map(({ caller }) => caller) : [];
   }
 
   /** K3. */
-  #isNew({ origin, command }: AppliedCommand, index: Index): void {
+  #checkUnique({ origin, command }: AppliedCommand, index: Index): void {
     if (origin.seq === 0) return;
     const name = `${origin.member}/${origin.boot}/${origin.seq}`;
     if (this.#origins.has(name)) fail('K3', `the ${command.type} ${name} is applied a second time at ${index}`);
     this.#origins.add(name);
   }
 
-  /** L6: between two renewals, that is, under one stamp, what is recorded never grows. */
-  #recordsLess(command: Command, term: Term): void {
+  /** L6: the checkpointed TTL never increases under one stamp. */
+  #checkCheckpoint(command: Command, term: Term): void {
     if (command.type !== 'checkpoint' || command.term !== term) return;
     for (const { id, stamp, remainingMs } of command.leases) {
       const lease = this.model.leases.get(id);
@@ -236,8 +236,8 @@ export class StateChecks {
     }
   }
 
-  /** Collects the leases that a command, whose revisions follow `before`, has to do with. */
-  #touches(command: Command, before: number, ids: Set<LeaseId>): void {
+  /** Collects the leases affected by a command. `before` is the revision before it. */
+  #collectLeases(command: Command, before: number, ids: Set<LeaseId>): void {
     if (command.type === 'grant' || command.type === 'revoke') ids.add(command.id);
     else if (isPrimaryCommand(command)) for (const { id } of command.leases) ids.add(id);
     for (let revision = before + 1; revision <= this.model.revision; revision++) {
@@ -255,7 +255,7 @@ export class StateChecks {
 
   // ── every time ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #isSame(known: Place, entry: Entry, commands: readonly AppliedCommand[], id: MemberId): void {
+  #checkSameOutcomes(known: EntryRecord, entry: Entry, commands: readonly AppliedCommand[], id: MemberId): void {
     const same =
       known.entry === entry ||
       (known.entry.term === entry.term &&
@@ -272,17 +272,17 @@ export class StateChecks {
     });
   }
 
-  /** What can be seen of the machine right after the entry of `place`. */
-  #stands(machine: Machine, place: Place, invariant: string, where: string, altered = false): void {
-    const { revisionBefore, revisionAfter, compacted, counts, touched, digest } = place;
-    const at = `index ${place.entry.index}, ${where}`;
+  /** Checks the state directly after the entry of `record`. */
+  #checkState(machine: StateMachine, record: EntryRecord, invariant: string, where: string, altered = false): void {
+    const { revisionBefore, revisionAfter, compacted, counts, touched, digest } = record;
+    const at = `index ${record.entry.index}, ${where}`;
     for (let revision = revisionBefore + 1; revision <= revisionAfter; revision++) {
-      const difference = differsInEvents(machine, revision, this.model.eventsOf(revision, compacted));
+      const difference = diffEvents(machine, revision, this.model.eventsOf(revision, compacted));
       if (difference === undefined) continue;
       fail(difference.startsWith(wrongCause) ? 'W13' : invariant, `${at}: revision ${revision}: ${difference}`);
     }
     for (const view of touched) {
-      const difference = differsInLease(machine, view);
+      const difference = diffLease(machine, view);
       if (difference !== undefined) fail(invariant, `${at}: lease ${view.id}: ${difference}`);
     }
     const { lessor } = machine;
@@ -304,10 +304,10 @@ export function isPrimaryCommand(
   return command.type === 'expire' || command.type === 'checkpoint' || command.type === 'clear';
 }
 
-/** Which promise a wrong outcome breaks. */
+/** Returns the invariant that a wrong outcome violates. */
 function invariantOf(command: Command, actual: unknown, expected: unknown): string {
   if (isDenial(actual) || isDenial(expected)) return 'A1';
-  const refusals = [actual, expected].map((answer) => (answer as { refusal?: string }).refusal);
+  const reasons = [actual, expected].map((outcome) => (outcome as { reason?: string }).reason);
   switch (command.type) {
     case 'grant':
       return 'L10';
@@ -316,24 +316,24 @@ function invariantOf(command: Command, actual: unknown, expected: unknown): stri
     case 'expire':
     case 'checkpoint':
     case 'clear':
-      if (refusals.includes('wrongTerm')) return 'L13';
+      if (reasons.includes('wrongTerm')) return 'L13';
       if (isEqual((actual as { result: unknown }).result, (expected as { result: unknown }).result)) return 'L5';
       return 'L8';
     case 'put':
-      return refusals.includes('leaseNotFound') ? 'L9' : 'K2';
+      return reasons.includes('leaseNotFound') ? 'L9' : 'K2';
     case 'compact':
       return 'K6';
     case 'sweep':
       return 'D1';
     case 'txn':
-      if (refusals.includes('leaseExists')) return 'L18';
-      return refusals.includes('leaseNotFound') ? 'L9' : 'K6';
+      if (reasons.includes('leaseExists')) return 'L18';
+      return reasons.includes('leaseNotFound') ? 'L9' : 'K6';
     default:
       return 'K2';
   }
 }
 
-/** Which promise a wrong state breaks, by what made it. */
+/** Returns the invariant that a wrong state violates, based on the commands that produced it. */
 function invariantOfState(commands: readonly AppliedCommand[]): string {
   if (commands.length > 0 && commands.every(({ outcome }) => isDenial(outcome))) return 'A2';
   const types = new Set(commands.map(({ command }) => command.type));

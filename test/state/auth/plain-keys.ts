@@ -1,9 +1,6 @@
 /** Ranges as plain sets of keys. */
 
-/**
- * The keys that matter among ranges whose ends are all in `ends`: these, and what lies right behind each. A range that has all of them has
- * all keys there are.
- */
+/** The given boundary keys and their immediate successors. These suffice to test containment among ranges with those boundaries. */
 export class PlainKeys {
   readonly #all: readonly string[];
 
@@ -17,8 +14,8 @@ export class PlainKeys {
     return this.#all.filter((each) => each >= key && (end === '\0' || each < end));
   }
 
-  /** Whether `keys` has all of the range; of an empty one, its first key. */
-  holds(keys: ReadonlySet<string>, key: string, end: string): boolean {
+  /** Whether `keys` contains the whole range. An empty range is treated as its start key. */
+  containsRange(keys: ReadonlySet<string>, key: string, end: string): boolean {
     return [key, ...this.of(key, end)].every((each) => keys.has(each));
   }
 }

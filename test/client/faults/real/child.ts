@@ -1,4 +1,4 @@
-/** A process of the real rounds: its lines as they come, its standard input as the word to end. Ended by its id, whatever happens. */
+/** A child process of the real-time rounds. Its output is read line by line, and closing its standard input stops it. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
@@ -7,15 +7,15 @@ const root = fileURLToPath(new URL('../../../..', import.meta.url));
 
 export class Child {
   readonly #child: ChildProcess;
-  readonly #gone: Promise<number | null>;
+  readonly #exited: Promise<number | null>;
 
-  /** `script` stands beside this file. */
-  constructor(script: string, args: readonly string[], heard: (line: string) => void) {
+  /** `script` is relative to this file. */
+  constructor(script: string, args: readonly string[], onLine: (line: string) => void) {
     const path = fileURLToPath(new URL(script, import.meta.url));
     const stdio = ['pipe', 'pipe', 'inherit'] as const;
     this.#child = spawn(process.execPath, ['--import', 'tsx', path, ...args], { cwd: root, stdio: [...stdio] });
-    if (this.#child.stdout !== null) createInterface({ input: this.#child.stdout }).on('line', heard);
-    this.#gone = new Promise((resolve) => this.#child.on('close', resolve));
+    if (this.#child.stdout !== null) createInterface({ input: this.#child.stdout }).on('line', onLine);
+    this.#exited = new Promise((resolve) => this.#child.on('close', resolve));
   }
 
   get running(): boolean {
@@ -26,13 +26,13 @@ export class Child {
     if (this.running) this.#child.kill(signal);
   }
 
-  /** Tells it to end and waits; kills it if it does not. */
+  /** Asks the process to exit, and kills it after `withinMs`. */
   async end(withinMs = 10_000): Promise<number | null> {
     this.signal('SIGCONT');
     this.#child.stdin?.end();
-    const late = setTimeout(() => this.#child.kill('SIGKILL'), withinMs);
-    const code = await this.#gone;
-    clearTimeout(late);
+    const killTimer = setTimeout(() => this.#child.kill('SIGKILL'), withinMs);
+    const code = await this.#exited;
+    clearTimeout(killTimer);
     return code;
   }
 }

@@ -1,11 +1,11 @@
 /**
- * What holders on real time say of themselves, one JSON object a line. All times are milliseconds of the machine's monotonic clock
- * (`process.hrtime`), which its processes have in common.
+ * The events that real-time holders report, one JSON object per line. Times are in milliseconds of the machine's monotonic clock
+ * (`process.hrtime`), which all processes share.
  */
-export type Said =
-  /** A lock is held, from now on. */
+export type HolderEvent =
+  /** The lock was acquired. */
   | { readonly type: 'held'; readonly lock: string; readonly token: string; readonly atMs: number }
-  /** The signal of a hold aborted, or its holder is done with it: from now on it does not believe. */
+  /** The hold's signal aborted, or the holder finished. It no longer considers the lock held. */
   | {
       readonly type: 'over';
       readonly lock: string;
@@ -13,21 +13,21 @@ export type Said =
       readonly atMs: number;
       readonly why: string;
     }
-  /** A write left; `atMs` was read before the look that allowed it. */
+  /** A write was sent. `atMs` was read before the check that allowed it. */
   | { readonly type: 'write'; readonly lock: string; readonly token: string; readonly atMs: number }
-  /** The process did not run in between; and what its first look said of each hold. */
-  | { readonly type: 'stood'; readonly fromMs: number; readonly toMs: number; readonly looks: readonly FirstLook[] };
+  /** The process was paused in this interval. `checks` has the first check of each hold afterwards. */
+  | { readonly type: 'paused'; readonly fromMs: number; readonly toMs: number; readonly checks: readonly FirstCheck[] };
 
-export interface FirstLook {
+export interface FirstCheck {
   readonly lock: string;
   readonly token: string;
   readonly held: boolean;
 }
 
-/** A holder's line, with its name. */
-export type HolderSaid = Said & { readonly who: string };
+/** An event with the name of its holder. */
+export type HolderRecord = HolderEvent & { readonly who: string };
 
-/** The cluster let this token in, as seen by a watch: a moment later than it did. */
+/** The cluster admitted this token. `atMs` is when a watch observed it, which is slightly later. */
 export interface Admission {
   readonly lock: string;
   readonly token: string;

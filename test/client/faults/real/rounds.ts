@@ -1,25 +1,25 @@
 /**
- * Holders on real time: processes that compete for locks of a real member, each through a proxy of its own, and are stopped, cut off,
- * stalled and slowed down, round after round. Seeded: the same faults, though never the same run.
+ * Runs holder processes in real time against a real member, each through its own proxy, and repeatedly stops, partitions, stalls and delays
+ * them. The seed determines the faults, but not the timing.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { TcpProxy } from '../../../../cluster/links.ts';
-import { until } from '../../../../cluster/poll.ts';
+import { until } from '../../../../cluster/launcher/poll.ts';
+import { TcpProxy } from '../../../../cluster/launcher/tcp-proxy.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { Client } from '../../../../src/client/client.ts';
-import { startOurs } from '../../../real-clients/targets.ts';
+import { startLeasehold } from '../../../real-clients/targets.ts';
+import { checkHistory, type Verdict } from './checker.ts';
 import { Child } from './child.ts';
-import type { Holding } from './holder-process.ts';
-import { judge, type Verdict } from './judge.ts';
-import { type Admission, type HolderSaid, monotonicMs, type Said } from './records.ts';
-import type { StoreSaid } from './store-process.ts';
+import type { HolderOptions } from './holder-process.ts';
+import { type Admission, type HolderEvent, type HolderRecord, monotonicMs } from './records.ts';
+import type { StoreReport } from './store-process.ts';
 
 export interface RealPlan {
   readonly seed: bigint;
-  /** One fault on one process each. */
+  /** Each round injects one fault into one process. */
   readonly rounds: number;
   readonly naive: boolean;
-  readonly heard?: (rounds: number) => void;
+  readonly onProgress?: (rounds: number) => void;
 }
 
 export interface RealReport extends Verdict {
@@ -41,49 +41,49 @@ interface Holder {
 }
 
 export async function runReal(plan: RealPlan): Promise<RealReport> {
-  const ends: (() => Promise<unknown>)[] = [];
+  const cleanups: (() => Promise<unknown>)[] = [];
   try {
-    return await run(plan, (end) => void ends.unshift(end));
+    return await run(plan, (end) => void cleanups.unshift(end));
   } finally {
-    for (const end of ends) await end();
+    for (const end of cleanups) await end();
   }
 }
 
-/** `defer`: what is to be ended, the last first. */
+/** `defer` registers a cleanup. Cleanups run in reverse order. */
 async function run(
-  { seed, rounds, naive, heard }: RealPlan,
+  { seed, rounds, naive, onProgress }: RealPlan,
   defer: (end: () => Promise<unknown>) => void,
 ): Promise<RealReport> {
-  const records: HolderSaid[] = [];
+  const records: HolderRecord[] = [];
   const faults: { [kind: string]: number } = {};
   const locks = Array.from({ length: lockCount }, (_, i) => `real/${i}`);
-  const target = await startOurs({ members: 1 });
+  const target = await startLeasehold({ members: 1 });
   defer(() => target.stop());
-  const storeSaid: StoreSaid[] = [];
+  const storeReports: StoreReport[] = [];
   let port = (_: number): void => {};
   const storePort = new Promise<number>((resolve) => {
     port = resolve;
   });
   const store = new Child('store-process.ts', [], (line) => {
-    const said = JSON.parse(line) as StoreSaid;
-    storeSaid.push(said);
-    if (said.port !== undefined) port(said.port);
+    const report = JSON.parse(line) as StoreReport;
+    storeReports.push(report);
+    if (report.port !== undefined) port(report.port);
   });
   defer(() => store.end());
   const observer = new Client({ endpoints: target.endpoints });
   defer(() => observer.close());
   const admissions: Admission[] = [];
-  const over = new AbortController();
-  const observed = observe(observer, admissions, over.signal);
+  const stop = new AbortController();
+  const observed = observe(observer, admissions, stop.signal);
   const holders: Holder[] = [];
   const [host = '', memberPort = ''] = (target.endpoints[0] ?? '').split(':');
   for (let i = 0; i < holderCount; i++) {
     const name = `h${i}`;
     const proxy = new TcpProxy({ host, port: Number(memberPort) });
     const endpoints = [`127.0.0.1:${await proxy.listen()}`];
-    const holding: Holding = { endpoints, locks, ttlMs, storePort: await storePort, naive };
-    const child = new Child('holder-process.ts', [JSON.stringify(holding)], (line) =>
-      records.push({ who: name, ...(JSON.parse(line) as Said) }),
+    const options: HolderOptions = { endpoints, locks, ttlMs, storePort: await storePort, naive };
+    const child = new Child('holder-process.ts', [JSON.stringify(options)], (line) =>
+      records.push({ who: name, ...(JSON.parse(line) as HolderEvent) }),
     );
     holders.push({ name, child, proxy });
     defer(async () => {
@@ -92,33 +92,33 @@ async function run(
     });
   }
   await until(() => new Set(records.filter(({ type }) => type === 'held').map(({ who }) => who)).size >= 2);
-  let begun = 0;
-  // Half of them are under a fault at any time, so that there is always who takes over.
-  const strikers = [holders.slice(0, 2), holders.slice(2)].map(async (some, i) => {
+  let started = 0;
+  // At most half of the holders have a fault at any time, so that another can always take over.
+  const injectors = [holders.slice(0, 2), holders.slice(2)].map(async (group, i) => {
     const prng = new Prng(seed, `striker ${i}`);
-    while (begun < rounds) {
-      begun++;
-      heard?.(begun);
+    while (started < rounds) {
+      started++;
+      onProgress?.(started);
       const kind = prng.pick(kinds);
       faults[kind] = (faults[kind] ?? 0) + 1;
-      await strike(prng.pick(some), kind, ttlMs * (0.4 + 1.6 * prng.unit()), prng.between(100, 500));
+      await injectFault(prng.pick(group), kind, ttlMs * (0.4 + 1.6 * prng.unit()), prng.between(100, 500));
       await pause(prng.between(200, 700));
     }
   });
-  await Promise.all(strikers);
+  await Promise.all(injectors);
   await pause(ttlMs);
   const codes = await Promise.all(holders.map(({ child }) => child.end()));
   await store.end();
-  over.abort();
+  stop.abort();
   await observed;
-  const verdict = judge(records, admissions, ttlMs);
+  const verdict = checkHistory(records, admissions, ttlMs);
   const crashes = codes.filter((code) => code !== 0).map((code) => `a holder ended with ${code}`);
-  const { accepted = 0, turnedAway = 0, tokens = {} } = storeSaid.at(-1) ?? {};
-  const violations = [...verdict.violations, ...crashes, ...notInOrder(tokens)];
-  return { ...verdict, violations, rounds: begun, faults, accepted, turnedAway };
+  const { accepted = 0, turnedAway = 0, tokens = {} } = storeReports.at(-1) ?? {};
+  const violations = [...verdict.violations, ...crashes, ...checkTokenOrder(tokens)];
+  return { ...verdict, violations, rounds: started, faults, accepted, turnedAway };
 }
 
-async function strike(
+async function injectFault(
   { child, proxy }: Holder,
   kind: (typeof kinds)[number],
   forMs: number,
@@ -136,7 +136,7 @@ async function strike(
   else proxy.heal();
 }
 
-/** Notes who owns each lock: the oldest key of its queue. */
+/** Records the owner of each lock: the oldest key of its queue. */
 async function observe(client: Client, admissions: Admission[], signal: AbortSignal): Promise<void> {
   const queues = new Map<string, Map<string, bigint>>();
   const owners = new Map<string, bigint>();
@@ -156,11 +156,11 @@ async function observe(client: Client, admissions: Admission[], signal: AbortSig
   }
 }
 
-function notInOrder(tokens: Readonly<{ [lock: string]: readonly string[] }>): readonly string[] {
+function checkTokenOrder(tokens: Readonly<{ [lock: string]: readonly string[] }>): readonly string[] {
   const violations: string[] = [];
   for (const [lock, accepted] of Object.entries(tokens))
     for (const [i, token] of accepted.entries())
       if (i > 0 && BigInt(token) < BigInt(accepted[i - 1] ?? 0))
-        violations.push(`F4: the store took ${token} of ${lock}`);
+        violations.push(`F4: the store accepted ${token} of ${lock}`);
   return violations;
 }

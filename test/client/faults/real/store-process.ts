@@ -1,11 +1,11 @@
 /**
- * A store outside of the cluster, in a process of its own: takes lines `lock token time` and turns away a token smaller than one it has
- * seen for that lock. Says its port first, and what it took and turned away when its standard input ends.
+ * An external fenced store. It reads lines of `lock token time` and rejects a token smaller than one it has seen for that lock. It prints
+ * its port at startup, and its totals when its standard input closes.
  */
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 
-export interface StoreSaid {
+export interface StoreReport {
   readonly port?: number;
   readonly accepted?: number;
   readonly turnedAway?: number;
@@ -17,7 +17,7 @@ const newest = new Map<string, bigint>();
 const tokens: Record<string, string[]> = {};
 let accepted = 0;
 let turnedAway = 0;
-const say = (said: StoreSaid): void => void process.stdout.write(`${JSON.stringify(said)}\n`);
+const print = (report: StoreReport): void => void process.stdout.write(`${JSON.stringify(report)}\n`);
 
 const server = createServer((socket) => {
   socket.on('error', () => {});
@@ -37,9 +37,9 @@ const server = createServer((socket) => {
 });
 server.listen(0, '127.0.0.1', () => {
   const address = server.address();
-  say({ port: typeof address === 'object' && address !== null ? address.port : 0 });
+  print({ port: typeof address === 'object' && address !== null ? address.port : 0 });
 });
 process.stdin.resume().on('end', () => {
-  say({ accepted, turnedAway, tokens });
+  print({ accepted, turnedAway, tokens });
   process.exit(0);
 });

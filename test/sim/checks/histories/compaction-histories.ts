@@ -1,127 +1,127 @@
-/** What clients and watchers are told once something is compacted, rightly and wrongly: K6, W8, W9. */
-import { put, range } from '../../../state/commands.ts';
+/** Legal and illegal histories of reads and watches after a compaction: K6, W8, W9. */
+import { put, range } from '../../../state/support/commands.ts';
 import type { CallResult, ClientCall } from '../../history.ts';
-import { type Row, Story } from './story.ts';
+import { type HistoryCase, Scenario } from './scenario.ts';
 
 const compact = (revision: number) => ({ type: 'compact', revision }) as const;
 
 /** `a` is 1, 2, 3, 4 at the revisions 2 to 5. */
-function fourValues(): Story {
-  const story = new Story();
-  for (const value of [1, 2, 3, 4]) story.done(put('a', `${value}`), value * 10);
-  return story;
+function fourValues(): Scenario {
+  const scenario = new Scenario();
+  for (const value of [1, 2, 3, 4]) scenario.execute(put('a', `${value}`), value * 10);
+  return scenario;
 }
 
 /** A read of `a` at an old revision. */
-function past(revision: number, serializable = false): ClientCall {
+function readAt(revision: number, serializable = false): ClientCall {
   return { type: 'range', range: range('a', '', { revision }), serializable };
 }
 
-/** As a member says it that has applied all. */
-function told(result: CallResult, revision: number): CallResult {
+/** Sets the header revision, as an up-to-date member would. */
+function withRevision(result: CallResult, revision: number): CallResult {
   return { ...result, revision } as CallResult;
 }
 
-const refused: CallResult = { type: 'rangeRefused', revision: 5, refusal: 'compacted' };
+const compactedError: CallResult = { type: 'rangeRefused', revision: 5, refusal: 'compacted' };
 
-function bad(name: string, expected: string, tell: (story: Story) => void): Row {
-  return { name, expected, tell: () => tell(fourValues()) };
+function bad(name: string, expected: string, run: (scenario: Scenario) => void): HistoryCase {
+  return { name, expected, run: () => run(fourValues()) };
 }
 
-function legal(name: string, tell: (story: Story) => void): Row {
-  return bad(name, 'legal', tell);
+function legal(name: string, run: (scenario: Scenario) => void): HistoryCase {
+  return bad(name, 'legal', run);
 }
 
-export const badCompactionHistories: readonly Row[] = [
-  bad('a compacted revision is read', 'K6', (story) => {
-    const seen = story.seen('a', 2);
-    story.done(compact(4), 50);
-    story.answer(story.send(past(2), 60), 61, told(seen, 5));
-    story.end();
+export const badCompactionHistories: readonly HistoryCase[] = [
+  bad('a compacted revision is read', 'K6', (scenario) => {
+    const result = scenario.readResult('a', 2);
+    scenario.execute(compact(4), 50);
+    scenario.respond(scenario.send(readAt(2), 60), 61, withRevision(result, 5));
+    scenario.end();
   }),
-  bad('the compacted revision itself is refused', 'K6', (story) => {
-    story.done(compact(4), 50);
-    story.answer(story.send(past(4), 60), 61, refused);
-    story.end();
+  bad('the compacted revision itself is refused', 'K6', (scenario) => {
+    scenario.execute(compact(4), 50);
+    scenario.respond(scenario.send(readAt(4), 60), 61, compactedError);
+    scenario.end();
   }),
-  bad('a revision is refused before anybody compacts it', 'K6', (story) => {
-    story.answer(story.send(past(2), 50), 51, refused);
-    story.done(compact(4), 60);
-    story.end();
+  bad('a revision is refused before anybody compacts it', 'K6', (scenario) => {
+    scenario.respond(scenario.send(readAt(2), 50), 51, compactedError);
+    scenario.execute(compact(4), 60);
+    scenario.end();
   }),
-  bad('the present is refused as compacted', 'K6', (story) => {
-    story.done(compact(5), 50);
-    story.answer(story.send(past(0), 60), 61, refused);
-    story.end();
+  bad('the present is refused as compacted', 'K6', (scenario) => {
+    scenario.execute(compact(5), 50);
+    scenario.respond(scenario.send(readAt(0), 60), 61, compactedError);
+    scenario.end();
   }),
-  bad('a watch goes on below the compacted revision and is told nothing', 'W9', (story) => {
-    const watch = story.watch('a', '', { startRevision: 2 });
-    story.done(compact(4), 50);
+  bad('a watch goes on below the compacted revision and is told nothing', 'W9', (scenario) => {
+    const watch = scenario.watch('a', '', { startRevision: 2 });
+    scenario.execute(compact(4), 50);
     watch.connections.push({ member: 1, atMs: 60, startRevision: 2, firstEvent: 0, compactRevision: 4 });
-    story.give(watch, story.events(false, 4, 5));
+    scenario.deliver(watch, scenario.events(false, 4, 5));
   }),
-  bad('what is swept is passed over', 'W3', (story) => {
-    const watch = story.watch('a', '', { startRevision: 2 });
-    story.done(compact(4), 50);
-    story.give(watch, story.events(false, 4, 5));
+  bad('what is swept is passed over', 'W3', (scenario) => {
+    const watch = scenario.watch('a', '', { startRevision: 2 });
+    scenario.execute(compact(4), 50);
+    scenario.deliver(watch, scenario.events(false, 4, 5));
   }),
-  bad('a start is said to be compacted that is not', 'W9', (story) => {
-    story.done(compact(3), 50);
-    story.watching.ended({ ...story.watch('a', '', { startRevision: 3 }), compactRevision: 3 });
+  bad('a start is said to be compacted that is not', 'W9', (scenario) => {
+    scenario.execute(compact(3), 50);
+    scenario.watching.ended({ ...scenario.watch('a', '', { startRevision: 3 }), compactRevision: 3 });
   }),
-  bad('the value before an event behind the compacted revision is left out', 'W8', (story) => {
-    const watch = story.watch('a', '', { startRevision: 4, prevKv: true });
-    story.done(compact(4), 50);
-    story.give(watch, story.events(false, 4, 5));
+  bad('the value before an event behind the compacted revision is left out', 'W8', (scenario) => {
+    const watch = scenario.watch('a', '', { startRevision: 4, prevKv: true });
+    scenario.execute(compact(4), 50);
+    scenario.deliver(watch, scenario.events(false, 4, 5));
   }),
 ];
 
-export const legalCompactionHistories: readonly Row[] = [
-  legal('a read is under way while its revision is compacted', (story) => {
-    const read = story.send(past(2), 50);
-    const seen = story.seen('a', 2);
-    story.done(compact(4), 51);
-    story.answer(read, 60, told(seen, 5));
-    story.end();
+export const legalCompactionHistories: readonly HistoryCase[] = [
+  legal('a read is under way while its revision is compacted', (scenario) => {
+    const read = scenario.send(readAt(2), 50);
+    const result = scenario.readResult('a', 2);
+    scenario.execute(compact(4), 51);
+    scenario.respond(read, 60, withRevision(result, 5));
+    scenario.end();
   }),
-  legal('a read is refused by a compaction that is not answered yet', (story) => {
-    const open = story.write(compact(4), 50);
-    story.log(51, open);
-    story.answer(story.send(past(2), 52), 53, refused);
-    story.answer(open, 60);
-    story.end();
-    story.search();
+  legal('a read is refused by a compaction that is not answered yet', (scenario) => {
+    const open = scenario.write(compact(4), 50);
+    scenario.log(51, open);
+    scenario.respond(scenario.send(readAt(2), 52), 53, compactedError);
+    scenario.respond(open, 60);
+    scenario.end();
+    scenario.search();
   }),
-  legal('a serializable read at a member that has not heard of a compaction', (story) => {
-    const seen = story.seen('a', 2);
-    story.done(compact(4), 50);
-    story.answer(story.send(past(2, true), 60), 61, told(seen, 5));
-    story.end();
+  legal('a serializable read at a member that has not heard of a compaction', (scenario) => {
+    const result = scenario.readResult('a', 2);
+    scenario.execute(compact(4), 50);
+    scenario.respond(scenario.send(readAt(2, true), 60), 61, withRevision(result, 5));
+    scenario.end();
   }),
-  legal('the compacted revision and what is behind it are read', (story) => {
-    story.done(compact(4), 50);
-    story.answer(story.send(past(4), 60), 61, told(story.seen('a', 4), 5));
-    story.read('a', 62, 63);
-    story.end();
+  legal('the compacted revision and what is behind it are read', (scenario) => {
+    scenario.execute(compact(4), 50);
+    scenario.respond(scenario.send(readAt(4), 60), 61, withRevision(scenario.readResult('a', 4), 5));
+    scenario.read('a', 62, 63);
+    scenario.end();
   }),
-  legal('a compaction of what is compacted, and of the future, is refused', (story) => {
-    story.done(compact(4), 50);
-    story.done(compact(4), 60);
-    story.done(compact(99), 70);
-    story.end();
-    story.search();
+  legal('a compaction of what is compacted, and of the future, is refused', (scenario) => {
+    scenario.execute(compact(4), 50);
+    scenario.execute(compact(4), 60);
+    scenario.execute(compact(99), 70);
+    scenario.end();
+    scenario.search();
   }),
-  legal('a watch that starts at the compacted revision, whose value before is gone', (story) => {
-    const watch = story.watch('a', '', { startRevision: 4, prevKv: true });
-    story.done(compact(4), 50);
-    story.give(watch, story.events(true, 4, 5));
-    story.watching.complete(watch, 5);
+  legal('a watch that starts at the compacted revision, whose value before is gone', (scenario) => {
+    const watch = scenario.watch('a', '', { startRevision: 4, prevKv: true });
+    scenario.execute(compact(4), 50);
+    scenario.deliver(watch, scenario.events(true, 4, 5));
+    scenario.watching.complete(watch, 5);
   }),
-  legal('a watcher is overtaken and told so', (story) => {
-    const watch = story.watch('a', '', { startRevision: 2 });
-    story.give(watch, story.events(false, 2));
-    story.done(compact(4), 50);
+  legal('a watcher is overtaken and told so', (scenario) => {
+    const watch = scenario.watch('a', '', { startRevision: 2 });
+    scenario.deliver(watch, scenario.events(false, 2));
+    scenario.execute(compact(4), 50);
     watch.compactRevision = 4;
-    story.watching.ended(watch);
+    scenario.watching.ended(watch);
   }),
 ];

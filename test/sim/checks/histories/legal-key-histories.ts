@@ -1,150 +1,151 @@
-/** Histories of keys that look wrong and are not. */
-import { Machine } from '../../../../src/state/machine.ts';
-import { compare, del, put, range, txn } from '../../../state/commands.ts';
-import { type Row, Story } from './story.ts';
+/** Key-value histories that look suspicious but are legal. */
+import { StateMachine } from '../../../../src/state/state-machine.ts';
+import { compare, del, put, range, txn } from '../../../state/support/commands.ts';
+import { type HistoryCase, Scenario } from './scenario.ts';
 
-/** By the log and by search. */
-function judge(story: Story): void {
-  story.end();
-  story.search();
+/** Runs both the revision check and the linearizability search. */
+function checkBoth(scenario: Scenario): void {
+  scenario.end();
+  scenario.search();
 }
 
-export const legalKeyHistories: readonly Row[] = [
+export const legalKeyHistories: readonly HistoryCase[] = [
   {
     name: 'an unknown write happened',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      const call = story.write(put('a', '1'), 0);
-      story.log(1, call);
-      story.lose(call, 2);
-      story.read('a', 3, 4);
-      judge(story);
+    run: () => {
+      const scenario = new Scenario();
+      const call = scenario.write(put('a', '1'), 0);
+      scenario.log(1, call);
+      scenario.lose(call, 2);
+      scenario.read('a', 3, 4);
+      checkBoth(scenario);
     },
   },
   {
     name: 'an unknown write never happened',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      story.lose(story.write(put('a', '1'), 0), 2);
-      story.read('a', 3, 4);
-      judge(story);
+    run: () => {
+      const scenario = new Scenario();
+      scenario.lose(scenario.write(put('a', '1'), 0), 2);
+      scenario.read('a', 3, 4);
+      checkBoth(scenario);
     },
   },
   {
     name: 'an unknown write happens long after its call, behind a read that does not see it',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      const call = story.write(put('a', '1'), 0);
-      story.lose(call, 2);
-      story.read('a', 3, 4);
-      story.log(50, call);
-      story.read('a', 60, 61);
-      judge(story);
+    run: () => {
+      const scenario = new Scenario();
+      const call = scenario.write(put('a', '1'), 0);
+      scenario.lose(call, 2);
+      scenario.read('a', 3, 4);
+      scenario.log(50, call);
+      scenario.read('a', 60, 61);
+      checkBoth(scenario);
     },
   },
   {
     name: 'concurrent reads see an open write in any order',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      story.done(put('a', '1'), 0);
-      const open = story.write(put('a', '2'), 10);
-      const slow = story.send({ type: 'range', range: range('a'), serializable: false }, 11);
-      const quick = story.send({ type: 'range', range: range('a'), serializable: false }, 11);
-      const before = story.seen('a');
-      story.log(12, open);
-      story.answer(quick, 13, story.seen('a'));
-      story.answer(slow, 14, before);
-      story.answer(open, 15);
-      judge(story);
+    run: () => {
+      const scenario = new Scenario();
+      scenario.execute(put('a', '1'), 0);
+      const open = scenario.write(put('a', '2'), 10);
+      const slow = scenario.send({ type: 'range', range: range('a'), serializable: false }, 11);
+      const quick = scenario.send({ type: 'range', range: range('a'), serializable: false }, 11);
+      const before = scenario.readResult('a');
+      scenario.log(12, open);
+      scenario.respond(quick, 13, scenario.readResult('a'));
+      scenario.respond(slow, 14, before);
+      scenario.respond(open, 15);
+      checkBoth(scenario);
     },
   },
   {
     name: 'a read sees a write before the one who wrote hears of it',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      const open = story.write(put('a', '1'), 0);
-      story.log(1, open);
-      story.read('a', 2, 3);
-      story.answer(open, 9);
-      judge(story);
+    run: () => {
+      const scenario = new Scenario();
+      const open = scenario.write(put('a', '1'), 0);
+      scenario.log(1, open);
+      scenario.read('a', 2, 3);
+      scenario.respond(open, 9);
+      checkBoth(scenario);
     },
   },
   {
     name: 'serializable stale read, then a linearizable one',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      story.done(put('a', '1'), 0);
-      story.done(put('a', '2'), 10);
-      story.read('a', 20, 21, 2, true);
-      story.read('a', 22, 23);
-      judge(story);
+    run: () => {
+      const scenario = new Scenario();
+      scenario.execute(put('a', '1'), 0);
+      scenario.execute(put('a', '2'), 10);
+      scenario.read('a', 20, 21, 2, true);
+      scenario.read('a', 22, 23);
+      checkBoth(scenario);
     },
   },
   {
     name: 'of two equal deletes one is unknown, and both happened',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      story.done(put('a', '1'), 0);
-      const [one, two] = [story.write(del('a'), 10), story.write(del('a'), 10)];
-      story.log(11, one);
-      story.log(12, two);
-      story.lose(one, 13);
-      story.answer(two, 13);
-      judge(story);
+    run: () => {
+      const scenario = new Scenario();
+      scenario.execute(put('a', '1'), 0);
+      const [one, two] = [scenario.write(del('a'), 10), scenario.write(del('a'), 10)];
+      scenario.log(11, one);
+      scenario.log(12, two);
+      scenario.lose(one, 13);
+      scenario.respond(two, 13);
+      checkBoth(scenario);
     },
   },
   {
     name: 'writes without effect keep the revision, several of one entry raise it by one each',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      story.done(del('a'), 0);
-      story.done(txn([compare('a', 'version', 'greater', 0)], [put('a', '1')]), 10);
+    run: () => {
+      const scenario = new Scenario();
+      scenario.execute(del('a'), 0);
+      scenario.execute(txn([compare('a', 'version', 'greater', 0)], [put('a', '1')]), 10);
       const commands = [put('a', '1'), put('b', '2'), txn([], [put('a', '3'), del('b')])];
-      const calls = commands.map((command) => story.write(command, 20));
-      story.log(21, ...calls);
-      for (const call of calls) story.answer(call, 22);
-      story.read('a', 30, 31);
-      judge(story);
+      const calls = commands.map((command) => scenario.write(command, 20));
+      scenario.log(21, ...calls);
+      for (const call of calls) scenario.respond(call, 22);
+      scenario.read('a', 30, 31);
+      checkBoth(scenario);
     },
   },
   {
     name: 'a read of an older revision, and one of a future revision that is refused',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      story.done(put('a', '1'), 0);
-      story.done(put('a', '2'), 10);
-      const old = story.send({ type: 'range', range: range('a', '', { revision: 2 }), serializable: false }, 20);
-      story.answer(old, 21, { ...story.seen('a', 2), revision: 3 });
-      const future = story.send({ type: 'range', range: range('a', '', { revision: 4 }), serializable: false }, 20);
-      story.answer(future, 21, { type: 'rangeRefused', revision: 3, refusal: 'futureRevision' });
-      judge(story);
+    run: () => {
+      const scenario = new Scenario();
+      scenario.execute(put('a', '1'), 0);
+      scenario.execute(put('a', '2'), 10);
+      const old = scenario.send({ type: 'range', range: range('a', '', { revision: 2 }), serializable: false }, 20);
+      scenario.respond(old, 21, { ...scenario.readResult('a', 2), revision: 3 });
+      const future = scenario.send({ type: 'range', range: range('a', '', { revision: 4 }), serializable: false }, 20);
+      scenario.respond(future, 21, { type: 'rangeRefused', revision: 3, refusal: 'futureRevision' });
+      checkBoth(scenario);
     },
   },
   {
     name: 'a member applies again what a crash cut off, and a snapshot takes one forward',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      const made = [put('a', '1'), put('b', '2')].map((command) => {
-        const { entry, applied } = story.made(story.write(command, 0));
-        story.take(1, entry, applied);
+    run: () => {
+      const scenario = new Scenario();
+      const entries = [put('a', '1'), put('b', '2')].map((command) => {
+        const { entry, applied } = scenario.applyUnchecked(scenario.write(command, 0));
+        scenario.report(1, entry, applied);
         return { entry, applied };
       });
-      const again = new Machine();
-      story.state.booted(1n);
-      story.state.restored({ id: 1n, machine: again });
-      for (const { entry } of made) story.state.appliedOn({ id: 1n, machine: again }, entry, again.apply(entry), 9, 1n);
-      story.state.restored({ id: 2n, machine: new Machine() });
-      story.state.restored({ id: 2n, machine: again });
+      const again = new StateMachine();
+      scenario.state.booted(1n);
+      scenario.state.restored({ id: 1n, machine: again });
+      for (const { entry } of entries)
+        scenario.state.appliedOn({ id: 1n, machine: again }, entry, again.apply(entry), 9, 1n);
+      scenario.state.restored({ id: 2n, machine: new StateMachine() });
+      scenario.state.restored({ id: 2n, machine: again });
     },
   },
 ];

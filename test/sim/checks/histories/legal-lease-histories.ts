@@ -1,211 +1,211 @@
-/** Histories of leases that look wrong and are not. */
-import type { Command } from '../../../../src/state/command.ts';
-import { put } from '../../../state/commands.ts';
-import { type Row, Story } from './story.ts';
+/** Lease histories that look suspicious but are legal. */
+import type { Command } from '../../../../src/state/commands/command.ts';
+import { put } from '../../../state/support/commands.ts';
+import { type HistoryCase, Scenario } from './scenario.ts';
 
 const id = 7n;
 
 /** Lease 7 of 10 s is granted at 1 ms; `b` and `a` are attached to it. */
-function leased(): Story {
-  const story = new Story();
-  story.done({ type: 'grant', id, ttlMs: 10_000 }, 0);
-  story.done(put('b', '1', { lease: id }), 10);
-  story.done(put('a', '2', { lease: id }), 20);
-  return story;
+function withLease(): Scenario {
+  const scenario = new Scenario();
+  scenario.execute({ type: 'grant', id, ttlMs: 10_000 }, 0);
+  scenario.execute(put('b', '1', { lease: id }), 10);
+  scenario.execute(put('a', '2', { lease: id }), 20);
+  return scenario;
 }
 
-function expire(story: Story): Command {
-  return { type: 'expire', term: story.term, leases: [{ id, stamp: story.stampOf(id) }] };
+function expire(scenario: Scenario): Command {
+  return { type: 'expire', term: scenario.term, leases: [{ id, stamp: scenario.stampOf(id) }] };
 }
 
-function checkpoint(story: Story, remainingMs: number): Command {
-  return { type: 'checkpoint', term: story.term, leases: [{ id, stamp: story.stampOf(id), remainingMs }] };
+function checkpoint(scenario: Scenario, remainingMs: number): Command {
+  return { type: 'checkpoint', term: scenario.term, leases: [{ id, stamp: scenario.stampOf(id), remainingMs }] };
 }
 
-export const legalLeaseHistories: readonly Row[] = [
+export const legalLeaseHistories: readonly HistoryCase[] = [
   {
     name: 'expiry exactly at its bound',
     expected: 'legal',
-    tell: () => {
-      const story = leased();
-      story.keepAlive(id, 5_000, 5_002, 10_000);
-      story.log(15_000, expire(story));
-      story.end();
+    run: () => {
+      const scenario = withLease();
+      scenario.keepAlive(id, 5_000, 5_002, 10_000);
+      scenario.log(15_000, expire(scenario));
+      scenario.end();
     },
   },
   {
     name: 'an acknowledgement is delivered after the end, which a revoke brought',
     expected: 'legal',
-    tell: () => {
-      const story = leased();
-      const renewal = story.send({ type: 'keepAlive', id }, 30);
-      story.done({ type: 'revoke', id }, 40);
-      const answer = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
-      story.answer(renewal, 90, { type: 'lease', revision: 0, answer });
-      story.end();
+    run: () => {
+      const scenario = withLease();
+      const renewal = scenario.send({ type: 'keepAlive', id }, 30);
+      scenario.execute({ type: 'revoke', id }, 40);
+      const reply = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
+      scenario.respond(renewal, 90, { type: 'lease', revision: 0, answer: reply });
+      scenario.end();
     },
   },
   {
     name: 'an acknowledgement is delivered after an end that came when it promised',
     expected: 'legal',
-    tell: () => {
-      const story = leased();
-      const renewal = story.send({ type: 'keepAlive', id }, 1_000);
-      story.log(11_000, expire(story));
-      const answer = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
-      story.answer(renewal, 11_500, { type: 'lease', revision: 0, answer });
-      story.end();
+    run: () => {
+      const scenario = withLease();
+      const renewal = scenario.send({ type: 'keepAlive', id }, 1_000);
+      scenario.log(11_000, expire(scenario));
+      const reply = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
+      scenario.respond(renewal, 11_500, { type: 'lease', revision: 0, answer: reply });
+      scenario.end();
     },
   },
   {
     name: 'an id is granted again, with another TTL, and each life has its own end',
     expected: 'legal',
-    tell: () => {
-      const story = leased();
-      story.keepAlive(id, 25, 27, 10_000);
-      story.done({ type: 'revoke', id }, 30);
-      story.done({ type: 'grant', id, ttlMs: 1_000 }, 40);
-      story.keepAlive(id, 50, 52, 1_000);
-      story.log(1_050, expire(story));
-      story.end();
+    run: () => {
+      const scenario = withLease();
+      scenario.keepAlive(id, 25, 27, 10_000);
+      scenario.execute({ type: 'revoke', id }, 30);
+      scenario.execute({ type: 'grant', id, ttlMs: 1_000 }, 40);
+      scenario.keepAlive(id, 50, 52, 1_000);
+      scenario.log(1_050, expire(scenario));
+      scenario.end();
     },
   },
   {
     name: 'a keep-alive meets the end and the new grant of its id',
     expected: 'legal',
-    tell: () => {
-      const story = leased();
-      const renewal = story.send({ type: 'keepAlive', id }, 30);
-      story.done({ type: 'revoke', id }, 31);
-      story.done({ type: 'grant', id, ttlMs: 10_000 }, 35);
-      const answer = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
-      story.answer(renewal, 40, { type: 'lease', revision: 0, answer });
-      // It may have been about the first life: the second one is bound by its own grant only.
-      story.log(10_036, expire(story));
-      story.end();
+    run: () => {
+      const scenario = withLease();
+      const renewal = scenario.send({ type: 'keepAlive', id }, 30);
+      scenario.execute({ type: 'revoke', id }, 31);
+      scenario.execute({ type: 'grant', id, ttlMs: 10_000 }, 35);
+      const reply = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
+      scenario.respond(renewal, 40, { type: 'lease', revision: 0, answer: reply });
+      // The renewal may have applied to the first incarnation, so only the grant bounds the second.
+      scenario.log(10_036, expire(scenario));
+      scenario.end();
     },
   },
   {
     name: '"gone" is said while a grant is on its way, and while a lease ends',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      const early = story.send({ type: 'keepAlive', id }, 0);
-      story.done({ type: 'grant', id, ttlMs: 10_000 }, 1);
-      story.answer(early, 5, { type: 'lease', revision: 0, answer: { type: 'gone' } });
-      const late = story.send({ type: 'keepAlive', id }, 10);
-      story.done({ type: 'revoke', id }, 11);
-      story.answer(late, 15, { type: 'lease', revision: 0, answer: { type: 'gone' } });
-      story.end();
-      story.search();
+    run: () => {
+      const scenario = new Scenario();
+      const early = scenario.send({ type: 'keepAlive', id }, 0);
+      scenario.execute({ type: 'grant', id, ttlMs: 10_000 }, 1);
+      scenario.respond(early, 5, { type: 'lease', revision: 0, answer: { type: 'gone' } });
+      const late = scenario.send({ type: 'keepAlive', id }, 10);
+      scenario.execute({ type: 'revoke', id }, 11);
+      scenario.respond(late, 15, { type: 'lease', revision: 0, answer: { type: 'gone' } });
+      scenario.end();
+      scenario.search();
     },
   },
   {
     name: 'an old expire meets a life that was granted anew, and is dropped',
     expected: 'legal',
-    tell: () => {
-      const story = leased();
-      const old = expire(story);
-      story.done({ type: 'revoke', id }, 30);
-      story.done({ type: 'grant', id, ttlMs: 10_000 }, 40);
-      story.log(50, old);
-      story.keepAlive(id, 60, 62, 10_000);
-      story.end();
+    run: () => {
+      const scenario = withLease();
+      const old = expire(scenario);
+      scenario.execute({ type: 'revoke', id }, 30);
+      scenario.execute({ type: 'grant', id, ttlMs: 10_000 }, 40);
+      scenario.log(50, old);
+      scenario.keepAlive(id, 60, 62, 10_000);
+      scenario.end();
     },
   },
   {
     name: 'an expire of an older term stands in the log, and is dropped',
     expected: 'legal',
-    tell: () => {
-      const story = leased();
-      const old = expire(story);
-      story.term = 2;
-      story.log(30, old);
-      story.end();
+    run: () => {
+      const scenario = withLease();
+      const old = expire(scenario);
+      scenario.term = 2;
+      scenario.log(30, old);
+      scenario.end();
     },
   },
   {
     name: 'checkpoints fall, a clear takes them back, and a larger one may follow',
     expected: 'legal',
-    tell: () => {
-      const story = leased();
-      story.log(5_000, checkpoint(story, 5_000));
-      story.log(6_000, checkpoint(story, 4_000));
-      story.log(7_000, { type: 'clear', term: 1, leases: [{ id, stamp: story.stampOf(id) }] });
-      story.keepAlive(id, 6_990, 7_010, 10_000);
-      story.log(12_000, checkpoint(story, 5_000));
-      story.log(16_990, expire(story));
-      story.end();
+    run: () => {
+      const scenario = withLease();
+      scenario.log(5_000, checkpoint(scenario, 5_000));
+      scenario.log(6_000, checkpoint(scenario, 4_000));
+      scenario.log(7_000, { type: 'clear', term: 1, leases: [{ id, stamp: scenario.stampOf(id) }] });
+      scenario.keepAlive(id, 6_990, 7_010, 10_000);
+      scenario.log(12_000, checkpoint(scenario, 5_000));
+      scenario.log(16_990, expire(scenario));
+      scenario.end();
     },
   },
   {
     name: 'a lease without keys ends without a revision, and a second revoke changes nothing',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      story.done({ type: 'grant', id, ttlMs: 1_000 }, 0);
-      story.done({ type: 'revoke', id }, 10);
-      story.done({ type: 'revoke', id }, 20);
-      story.end();
-      story.search();
+    run: () => {
+      const scenario = new Scenario();
+      scenario.execute({ type: 'grant', id, ttlMs: 1_000 }, 0);
+      scenario.execute({ type: 'revoke', id }, 10);
+      scenario.execute({ type: 'revoke', id }, 20);
+      scenario.end();
+      scenario.search();
     },
   },
   {
     name: 'a key moves to another lease and outlives the first',
     expected: 'legal',
-    tell: () => {
-      const story = leased();
-      story.done({ type: 'grant', id: 8n, ttlMs: 60_000 }, 30);
-      story.done(put('a', '3', { lease: 8n }), 40);
-      story.log(10_010, expire(story));
-      story.read('a', 10_020, 10_021);
-      story.read('b', 10_030, 10_031);
-      story.end();
+    run: () => {
+      const scenario = withLease();
+      scenario.execute({ type: 'grant', id: 8n, ttlMs: 60_000 }, 30);
+      scenario.execute(put('a', '3', { lease: 8n }), 40);
+      scenario.log(10_010, expire(scenario));
+      scenario.read('a', 10_020, 10_021);
+      scenario.read('b', 10_030, 10_031);
+      scenario.end();
     },
   },
   {
     name: 'a grant that stayed unknown was granted, and its lease expires in its time',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
-      const call = story.write({ type: 'grant', id, ttlMs: 1_000 }, 0);
-      story.lose(call, 5);
-      story.log(9, call);
-      story.keepAlive(id, 20, 22, 1_000);
-      story.log(1_020, expire(story));
-      story.keepAlive(id, 1_030, 1_032, 'gone');
-      story.end();
+    run: () => {
+      const scenario = new Scenario();
+      const call = scenario.write({ type: 'grant', id, ttlMs: 1_000 }, 0);
+      scenario.lose(call, 5);
+      scenario.log(9, call);
+      scenario.keepAlive(id, 20, 22, 1_000);
+      scenario.log(1_020, expire(scenario));
+      scenario.keepAlive(id, 1_030, 1_032, 'gone');
+      scenario.end();
     },
   },
   {
     name: 'one entry grants an id, revokes it and grants it again, and the second life expires',
     expected: 'legal',
-    tell: () => {
-      const story = new Story();
+    run: () => {
+      const scenario = new Scenario();
       const commands = [{ type: 'grant', id, ttlMs: 60_000 } as const, { type: 'revoke', id } as const];
       const calls = [...commands, { type: 'grant', id, ttlMs: 1_000 } as const].map((command) =>
-        story.write(command, 0),
+        scenario.write(command, 0),
       );
-      story.log(1, ...calls);
-      for (const call of calls) story.answer(call, 2);
-      story.log(1_001, expire(story));
-      // Only if the second life has ended can the id be granted.
-      story.done({ type: 'grant', id, ttlMs: 1_000 }, 1_010);
-      story.end();
+      scenario.log(1, ...calls);
+      for (const call of calls) scenario.respond(call, 2);
+      scenario.log(1_001, expire(scenario));
+      // This grant succeeds only if the second incarnation has expired.
+      scenario.execute({ type: 'grant', id, ttlMs: 1_000 }, 1_010);
+      scenario.end();
     },
   },
   {
     name: 'two renewals are answered out of order, and the later promise holds',
     expected: 'legal',
-    tell: () => {
-      const story = leased();
-      const first = story.send({ type: 'keepAlive', id }, 1_000);
-      story.keepAlive(id, 2_000, 2_002, 10_000);
-      const answer = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
-      story.answer(first, 2_500, { type: 'lease', revision: 0, answer });
-      story.timeToLive(id, 3_000, 3_002, 10_000, 8_999);
-      story.log(12_000, expire(story));
-      story.end();
+    run: () => {
+      const scenario = withLease();
+      const first = scenario.send({ type: 'keepAlive', id }, 1_000);
+      scenario.keepAlive(id, 2_000, 2_002, 10_000);
+      const reply = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
+      scenario.respond(first, 2_500, { type: 'lease', revision: 0, answer: reply });
+      scenario.timeToLive(id, 3_000, 3_002, 10_000, 8_999);
+      scenario.log(12_000, expire(scenario));
+      scenario.end();
     },
   },
 ];

@@ -1,14 +1,14 @@
-/** Locks and elections, held rightly and wrongly: F1 to F4. */
-import type { Outcome } from '../../../../src/state/outcome.ts';
-import { bytes, compare, del, put, txn } from '../../../state/commands.ts';
+/** Legal and illegal histories of locks and elections: F1 to F4. */
+import type { Outcome } from '../../../../src/state/commands/outcome.ts';
+import { bytes, compare, del, put, txn } from '../../../state/support/commands.ts';
 import type { LockRecord } from '../../history.ts';
 import { LockChecks } from '../lock-checks.ts';
-import { type Row, Story } from './story.ts';
+import { type HistoryCase, Scenario } from './scenario.ts';
 
-/** Clients 1, 2, 3 with leases of their number; the key of client 1 is made at revision 2, of 2 at 3, of 3 at 4. */
+/** Clients 1, 2 and 3 use leases 1, 2 and 3. Their keys are created at revisions 2, 3 and 4. */
 class Queue {
-  readonly story = new Story();
-  readonly locks = new LockChecks(this.story.state.model);
+  readonly scenario = new Scenario();
+  readonly locks = new LockChecks(this.scenario.state.model);
   #atMs = 0;
 
   constructor() {
@@ -17,7 +17,7 @@ class Queue {
   }
 
   get revision(): number {
-    return this.story.machine.revision;
+    return this.scenario.machine.revision;
   }
 
   enter(client: number, lease = BigInt(client)): void {
@@ -28,144 +28,144 @@ class Queue {
     this.#do(del(`q/${client}`));
   }
 
-  ends(lease: bigint): void {
+  revoke(lease: bigint): void {
     this.#do({ type: 'revoke', id: lease });
   }
 
-  /** A put that asks for the token of `client`. What came of it, or what the story says. */
-  writes(client: number, token: number, told?: Outcome): void {
+  /** Performs a put that is conditional on the token. `reported` overrides the real outcome. */
+  write(client: number, token: number, reported?: Outcome): void {
     const guarded = txn([compare(`q/${client}`, 'create', 'equal', token)], [put('q', 'x')]);
     const outcome = this.#do(guarded);
-    this.locks.guarded(this.#turn(client, token, {}), told ?? outcome);
+    this.locks.guarded(this.#record(client, token, {}), reported ?? outcome);
   }
 
-  /** `client` is told that it holds, found first now. */
-  told(client: number, token: number, more: Partial<LockRecord> = {}): void {
-    this.locks.locked(this.#turn(client, token, more));
+  /** Reports that `client` has acquired the lock at the current revision. */
+  acquired(client: number, token: number, more: Partial<LockRecord> = {}): void {
+    this.locks.locked(this.#record(client, token, more));
   }
 
   fenced(client: number, token: number, accepted: boolean): void {
-    this.locks.fenced(this.#turn(client, token, {}), accepted);
+    this.locks.fenced(this.#record(client, token, {}), accepted);
   }
 
-  #turn(client: number, token: number, more: Partial<LockRecord>): LockRecord {
+  #record(client: number, token: number, more: Partial<LockRecord>): LockRecord {
     const { revision: foundAt } = this;
     const key = bytes(`q/${client}`);
-    const turn = { queue: 0, client, prefix: bytes('q/'), key, lease: BigInt(client), token, foundAt, askedAt: 0 };
-    return { ...turn, atMs: this.#atMs, ...more };
+    const record = { queue: 0, client, prefix: bytes('q/'), key, lease: BigInt(client), token, foundAt, barrierAt: 0 };
+    return { ...record, atMs: this.#atMs, ...more };
   }
 
-  #do(command: Parameters<Story['done']>[0]): Outcome {
+  #do(command: Parameters<Scenario['execute']>[0]): Outcome {
     this.#atMs += 10;
-    const { result } = this.story.done(command, this.#atMs);
+    const { result } = this.scenario.execute(command, this.#atMs);
     if (result?.type !== 'outcome') throw new Error('the story gives no answer');
     return result.outcome;
   }
 }
 
-function bad(name: string, expected: string, tell: (queue: Queue) => void): Row {
-  return { name, expected, tell: () => tell(new Queue()) };
+function bad(name: string, expected: string, run: (queue: Queue) => void): HistoryCase {
+  return { name, expected, run: () => run(new Queue()) };
 }
 
-function legal(name: string, tell: (queue: Queue) => void): Row {
-  return bad(name, 'legal', tell);
+function legal(name: string, run: (queue: Queue) => void): HistoryCase {
+  return bad(name, 'legal', run);
 }
 
-export const badLockHistories: readonly Row[] = [
+export const badLockHistories: readonly HistoryCase[] = [
   bad('two hold at once', 'F3', (queue) => {
-    queue.told(1, 2);
-    queue.told(2, 3);
+    queue.acquired(1, 2);
+    queue.acquired(2, 3);
   }),
   bad('the lease of one who waits dies, and it is told that it holds', 'F3', (queue) => {
-    queue.ends(2n);
+    queue.revoke(2n);
     queue.leave(1);
-    queue.told(2, 3);
+    queue.acquired(2, 3);
   }),
   bad('a holder is told so by a member that lags', 'F3', (queue) => {
     const old = queue.revision;
-    queue.ends(1n);
-    queue.told(1, 2, { foundAt: old, askedAt: queue.revision });
+    queue.revoke(1n);
+    queue.acquired(1, 2, { foundAt: old, barrierAt: queue.revision });
   }),
   bad('a holder is found at a revision that is not there yet', 'F3', (queue) => {
-    queue.told(1, 2, { foundAt: queue.revision + 1 });
+    queue.acquired(1, 2, { foundAt: queue.revision + 1 });
   }),
   bad('a key made anew is taken for the old one', 'F3', (queue) => {
     queue.leave(1);
     queue.enter(1);
     queue.leave(2);
     queue.leave(3);
-    queue.told(1, 2);
+    queue.acquired(1, 2);
   }),
   bad('whoever came last overtakes', 'F3', (queue) => {
     queue.leave(1);
-    queue.told(3, 4);
+    queue.acquired(3, 4);
   }),
   bad('a token goes back', 'F1', (queue) => {
     queue.leave(1);
-    queue.told(2, 3);
+    queue.acquired(2, 3);
     queue.leave(3);
-    queue.told(1, 2);
+    queue.acquired(1, 2);
   }),
   bad('a write goes through with a token whose key is gone', 'F2', (queue) => {
-    queue.ends(1n);
-    const lie: Outcome = {
+    queue.revoke(1n);
+    const fakeOutcome: Outcome = {
       ok: true,
       revision: queue.revision + 1,
       result: { type: 'txn', succeeded: true, responses: [] },
     };
-    queue.writes(1, 2, lie);
+    queue.write(1, 2, fakeOutcome);
   }),
   bad('a write goes through with the token of an earlier key of that name', 'F2', (queue) => {
     queue.leave(1);
     queue.enter(1);
-    const lie: Outcome = {
+    const fakeOutcome: Outcome = {
       ok: true,
       revision: queue.revision + 1,
       result: { type: 'txn', succeeded: true, responses: [] },
     };
-    queue.writes(1, 2, lie);
+    queue.write(1, 2, fakeOutcome);
   }),
   bad('the resource turns away who holds', 'F4', (queue) => {
-    queue.told(1, 2);
+    queue.acquired(1, 2);
     queue.fenced(1, 2, false);
   }),
 ];
 
-export const legalLockHistories: readonly Row[] = [
+export const legalLockHistories: readonly HistoryCase[] = [
   legal('one after the other, in the order they came', (queue) => {
-    queue.told(1, 2);
+    queue.acquired(1, 2);
     queue.leave(1);
-    queue.told(2, 3);
-    queue.ends(2n);
-    queue.told(3, 4);
+    queue.acquired(2, 3);
+    queue.revoke(2n);
+    queue.acquired(3, 4);
   }),
   legal('a holder asks twice and is told twice', (queue) => {
-    queue.told(1, 2);
-    queue.told(1, 2);
+    queue.acquired(1, 2);
+    queue.acquired(1, 2);
   }),
   legal('a holder hears late that it held, its key gone since', (queue) => {
     const then = queue.revision;
-    queue.ends(1n);
-    queue.told(2, 3);
-    queue.told(1, 2, { foundAt: then, askedAt: then });
+    queue.revoke(1n);
+    queue.acquired(2, 3);
+    queue.acquired(1, 2, { foundAt: then, barrierAt: then });
   }),
   legal('one in the middle of the queue gives up', (queue) => {
     queue.leave(2);
     queue.leave(1);
-    queue.told(3, 4);
+    queue.acquired(3, 4);
   }),
   legal('a write with a token whose key is gone is turned down', (queue) => {
-    queue.ends(1n);
-    queue.writes(1, 2);
+    queue.revoke(1n);
+    queue.write(1, 2);
   }),
   legal('a write, and in the very next revision its key goes', (queue) => {
-    queue.writes(1, 2);
-    queue.ends(1n);
+    queue.write(1, 2);
+    queue.revoke(1n);
   }),
   legal('the resource turns away who held before', (queue) => {
-    queue.told(1, 2);
+    queue.acquired(1, 2);
     queue.leave(1);
-    queue.told(2, 3);
+    queue.acquired(2, 3);
     queue.fenced(2, 3, true);
     queue.fenced(1, 2, false);
   }),

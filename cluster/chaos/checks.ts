@@ -1,0 +1,103 @@
+/** Checks the cluster's guarantees against what clients observed. Each violation is a message that names the invariant. */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Etcd3 } from 'etcd3';
+import { fetchState, type MemberProcess } from '../launcher/member-process.ts';
+import { type ExpiringLease, type ExpiringLeases, nowMs, type PutBatch, type RenewedLeases } from './workload.ts';
+
+export interface ViolationSink {
+  push(text: string): unknown;
+}
+
+/** A fault, and how long writes were unavailable after it. */
+export interface LeaderChange {
+  readonly atMs: number;
+  readonly leaderlessMs: number;
+  /** The members' `--election-timeout`. */
+  readonly electionMs: number;
+}
+
+/** Checks one read of all leased keys for leases that expired early, and records the expiries. */
+export function checkLeasedKeys(
+  keys: ReadonlySet<string>,
+  sentMs: number,
+  receivedMs: number,
+  renewed: RenewedLeases,
+  expiring: ExpiringLeases,
+  violations: ViolationSink,
+): void {
+  for (const key of renewed.keys)
+    if (!keys.has(key)) violations.push(`S1/L1: ${key} is gone, its lease was kept alive`);
+  for (const lease of expiring.open) {
+    if (keys.has(lease.key) || sentMs < lease.visibleMs) continue;
+    lease.expiredMs = receivedMs;
+    if (receivedMs < lease.earliestExpiryMs)
+      violations.push(
+        `L1: ${lease.key} (TTL ${lease.ttlSeconds} s) ended ${(lease.earliestExpiryMs - receivedMs).toFixed(0)} ms early`,
+      );
+  }
+}
+
+/** Checks that every acknowledged put exists. */
+export async function checkPuts(client: Etcd3, puts: PutBatch, violations: ViolationSink): Promise<void> {
+  const stored = new Set(await client.getAll().prefix(puts.prefix).keys());
+  const lost = puts.acknowledged.filter((key) => !stored.has(key));
+  if (lost.length > 0) violations.push(`S1: ${lost.length} acknowledged puts are lost, the first is ${lost[0]}`);
+}
+
+/** Checks that members at the same index have the same state. */
+export async function checkStates(members: readonly MemberProcess[], violations: ViolationSink): Promise<void> {
+  const endMs = nowMs() + 20_000;
+  for (;;) {
+    const states = await Promise.all(members.map(fetchState));
+    const indexes = new Set(states.map((state) => state?.index));
+    if (indexes.size === 1 && !indexes.has(undefined)) {
+      const digests = new Set(states.map((state) => state?.digest));
+      if (digests.size > 1)
+        violations.push(`D1: digests differ at index ${[...indexes][0]}: ${[...digests].join(', ')}`);
+      return;
+    }
+    if (nowMs() > endMs) {
+      violations.push(
+        `V2: members did not converge; their indexes are ${states.map((state) => state?.index).join(', ')}`,
+      );
+      return;
+    }
+    await pause(50);
+  }
+}
+
+/** The latest allowed expiry: TTL·1.002 + 2 s + Σ over leader changes (leaderless + election timeout + min(TTL, θ or spacing)). */
+export function deadlineMs(lease: ExpiringLease, changes: readonly LeaderChange[]): number {
+  const ttlMs = 1_000 * lease.ttlSeconds;
+  const thetaMs = Math.max(5_000, ttlMs / 2);
+  const spacingMs = Math.max(5_000, ttlMs / 20);
+  let boundMs = lease.renewedMs + ttlMs * 1.002 + 2_000;
+  let first = true;
+  for (const { atMs, leaderlessMs, electionMs } of changes) {
+    if (atMs + leaderlessMs < lease.sentMs || atMs > boundMs) continue;
+    boundMs += leaderlessMs + electionMs + Math.min(ttlMs, first ? Math.max(thetaMs, spacingMs) : spacingMs);
+    first = false;
+  }
+  return boundMs;
+}
+
+/** Checks that every lease expired in time. Returns the worst lag in ms, beyond the allowance for leader changes. */
+export function checkExpiries(
+  expiring: ExpiringLeases,
+  changes: readonly LeaderChange[],
+  violations: ViolationSink,
+): number {
+  let worst = Number.NEGATIVE_INFINITY;
+  for (const lease of expiring.leases) {
+    const boundMs = deadlineMs(lease, changes);
+    if (lease.expiredMs === undefined) violations.push(`L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) never ended`);
+    else {
+      worst = Math.max(worst, lease.expiredMs - (boundMs - 2_000));
+      if (lease.expiredMs > boundMs)
+        violations.push(
+          `L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) ended ${(lease.expiredMs - boundMs).toFixed(0)} ms late`,
+        );
+    }
+  }
+  return worst;
+}

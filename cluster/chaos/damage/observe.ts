@@ -1,0 +1,40 @@
+/** Observes scrubbing and repairs of a member process. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { readIdentity } from '../../../src/storage/datadir/identity.ts';
+import { dataPaths, type GenerationPaths, generationPaths, memberPaths } from '../../../src/storage/datadir/paths.ts';
+import { type MemberProcess, metric } from '../../launcher/member-process.ts';
+
+const timeoutMs = 120_000;
+
+/** Rejects if the member exits first. */
+export async function waitFor(
+  member: MemberProcess,
+  description: string,
+  condition: () => boolean | Promise<boolean>,
+  pollMs = 100,
+): Promise<void> {
+  for (const endMs = performance.now() + timeoutMs; !(await condition()); await sleep(pollMs)) {
+    if (member.running && performance.now() < endMs) continue;
+    const outcome = member.running ? 'timed out' : `exited with ${member.exits.at(-1)}`;
+    throw new Error(`${member.name} ${outcome} before ${description}:\n${member.logTail()}`);
+  }
+}
+
+/** Waits for a pass that begins after this call, and for the repair of what it finds. */
+export async function untilScrubbed(member: MemberProcess): Promise<void> {
+  for (let passes = 0; passes < 2; passes++) {
+    const now = Date.now() / 1_000;
+    await waitFor(
+      member,
+      'a scrub',
+      async () => ((await metric(member, 'leasehold_disk_scrub_last_completed_timestamp_seconds')) ?? 0) > now,
+    );
+  }
+  await waitFor(member, 'the end of its repair', async () => (await metric(member, 'leasehold_disk_damaged')) === 0);
+}
+
+/** The member's current generation, or a later one. */
+export async function readGeneration({ dataDir }: MemberProcess, ahead = 0): Promise<GenerationPaths> {
+  const { member } = dataPaths(dataDir);
+  return generationPaths(member, (await readIdentity(memberPaths(member).identity)).generation + ahead);
+}

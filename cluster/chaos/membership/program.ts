@@ -1,0 +1,52 @@
+/** `npm run members`: changes the membership of a local cluster under load, and reports invariant violations. */
+import { randomBytes } from 'node:crypto';
+import { parseArgs } from 'node:util';
+import { median, quantile } from '../../../src/base/quantile.ts';
+import { runChanges, type Step, steps } from './run.ts';
+
+const help = `Usage: npm run members -- [flags]
+
+Starts three members as processes, under leases kept alive by npm's etcd3, leases that nobody renews, puts, and a watch. Then it kills
+the leader, replaces a member that is killed with its disk, and adds two members and removes two others, the leader among them; round
+after round. No acknowledged put and no kept lease may be lost, none may expire early, and the watch must report every put.
+
+  --rounds=N       rounds of each kind                               (default 20)
+  --leases=N       leases kept alive, and as many that nobody renews (default 200)
+  --seed=0x…       repeat a run's random choices                     (default: random)
+  --json           the report as JSON
+  --help
+`;
+
+const stepDescriptions: Readonly<Record<Step, string>> = {
+  leaderKilled: 'the leader killed',
+  replaced: 'a member replaced that was killed with its disk',
+  exchanged: 'two members added, two others removed',
+};
+
+const text = { type: 'string' } as const;
+const { values } = parseArgs({
+  options: { rounds: text, leases: text, seed: text, json: { type: 'boolean' }, help: { type: 'boolean' } },
+});
+if (values.help === true) {
+  process.stdout.write(help);
+  process.exit(0);
+}
+const log = (line: string): void => {
+  if (values.json !== true) process.stdout.write(`${line}\n`);
+};
+const seed = BigInt(values.seed ?? `0x${randomBytes(6).toString('hex')}`);
+const [rounds, leases] = [Number(values.rounds ?? 20), Number(values.leases ?? 200)];
+if (!(rounds >= 1 && leases >= 1)) throw new Error('--rounds and --leases must be whole numbers above 0');
+
+const report = await runChanges({ rounds, leases, seed, log });
+if (values.json === true) process.stdout.write(`${JSON.stringify(report)}\n`);
+for (const step of steps) {
+  const pauses = report.pausesMs[step];
+  log(
+    `writes paused: median ${median(pauses).toFixed(0)} ms, longest ${quantile(pauses, 1).toFixed(0)} ms: ${stepDescriptions[step]}`,
+  );
+}
+log(`${report.putsAcknowledged} puts acknowledged, ${report.putsWatched} watched; ${report.renewals} renewals`);
+for (const violation of report.violations.slice(0, 20)) log(`VIOLATION ${violation}`);
+log(`seed ${report.seed}, ${report.seconds.toFixed(0)} s: ${report.violations.length} violations`);
+process.exit(report.violations.length === 0 ? 0 : 1);

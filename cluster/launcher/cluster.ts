@@ -1,0 +1,192 @@
+/**
+ * Starts, monitors and stops a cluster of local processes. `npm start` uses `Cluster`, which keeps its data. Tests, benchmarks and chaos
+ * runs use `ProcessCluster`, which picks free ports, can cut peer links, and removes its data when it stops.
+ */
+import { mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { removePath } from '../../src/platform/files.ts';
+import { type ClientCertificate, certificateFlags, ensureCertificates } from './certificates.ts';
+import { buildMemberFlags, freeLayout } from './layout.ts';
+import { isReady, MemberProcess, metric } from './member-process.ts';
+import { PeerLinks } from './peer-links.ts';
+
+export type StartupResult =
+  | { readonly type: 'serving'; readonly leader: MemberProcess }
+  | { readonly type: 'died'; readonly member: MemberProcess; readonly exitReason: string }
+  | { readonly type: 'late' }
+  | { readonly type: 'stopped' };
+
+const pollMs = 50;
+
+/** The members of one cluster. */
+export class Cluster {
+  readonly members: readonly MemberProcess[];
+  #stopping = false;
+
+  /** Starts all members. See `MemberProcess.start` for `faultEnv`. */
+  constructor(members: readonly MemberProcess[], faultEnv?: Readonly<Record<string, string>>) {
+    this.members = members;
+    for (const member of members) member.start(faultEnv);
+  }
+
+  /** Waits until every member is ready and one of them leads. */
+  async waitUntilServing(timeoutMs: number): Promise<StartupResult> {
+    for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; await pause(pollMs)) {
+      if (this.#stopping) return { type: 'stopped' };
+      const dead = this.members.find((member) => !member.running);
+      if (dead !== undefined) return { type: 'died', member: dead, exitReason: await dead.exited };
+      const ready = await Promise.all(this.members.map(isReady));
+      const leader = ready.includes(false) ? undefined : await this.#findLeader();
+      if (leader !== undefined) return { type: 'serving', leader };
+    }
+    return { type: 'late' };
+  }
+
+  /** Resolves with the leader as soon as there is one. */
+  async leader(timeoutMs = 15_000): Promise<MemberProcess> {
+    for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; await pause(pollMs / 2)) {
+      const leader = await this.#findLeader();
+      if (leader !== undefined) return leader;
+    }
+    throw new Error(`no leader after ${timeoutMs} ms`);
+  }
+
+  async #findLeader(): Promise<MemberProcess | undefined> {
+    for (const member of this.members)
+      if (member.running && (await metric(member, 'etcd_server_is_leader')) === 1) return member;
+    return undefined;
+  }
+
+  /** Calls `onExit` for each member that exits before `shutDown`. Resolves when all have exited. */
+  async watch(onExit: (member: MemberProcess, exitReason: string) => void): Promise<void> {
+    await Promise.all(
+      this.members.map(async (member) => {
+        const exitReason = await member.exited;
+        if (!this.#stopping) onExit(member, exitReason);
+      }),
+    );
+  }
+
+  /** Sends SIGTERM to all, and SIGKILL to those still running after `graceMs`; returns the latter. */
+  async shutDown(graceMs: number): Promise<readonly MemberProcess[]> {
+    this.#stopping = true;
+    for (const member of this.members) member.signal('SIGTERM');
+    let killed: readonly MemberProcess[] = [];
+    const timer = setTimeout(() => {
+      killed = this.members.filter((member) => member.running);
+      this.kill();
+    }, graceMs);
+    await Promise.all(this.members.map((member) => member.exited));
+    clearTimeout(timer);
+    return killed;
+  }
+
+  /** Sends SIGKILL to all at once. */
+  kill(): void {
+    this.#stopping = true;
+    for (const member of this.members) member.signal('SIGKILL');
+  }
+}
+
+export interface ClusterSettings {
+  readonly members?: number;
+  readonly flags?: readonly string[];
+  /** Whether links run through proxies, which can cut them but cost time. */
+  readonly proxied?: boolean;
+  /** Parent of the data directories; by default the cluster's own directory. */
+  readonly dataDirs?: string;
+  /** Whether the client ports also accept TLS. */
+  readonly tls?: boolean;
+  /** Faults to inject into every member on its first start. See `MemberProcess.start`. */
+  readonly faultEnv?: Readonly<Record<string, string>>;
+  /** The `leasehold.js` of the first start; by default that of this tree. */
+  readonly program?: string;
+}
+
+/** A cluster for one test or measurement, in its own directory. */
+export class ProcessCluster extends Cluster {
+  readonly directory: string;
+  /** The client certificate, if TLS is enabled. */
+  readonly certificate: ClientCertificate | undefined;
+  readonly #links: PeerLinks;
+
+  private constructor(
+    members: readonly MemberProcess[],
+    {
+      directory,
+      certificate,
+      links,
+    }: Pick<ProcessCluster, 'directory' | 'certificate'> & { readonly links: PeerLinks },
+    faultEnv?: Readonly<Record<string, string>>,
+  ) {
+    super(members, faultEnv);
+    this.directory = directory;
+    this.certificate = certificate;
+    this.#links = links;
+  }
+
+  /** Resolves when the processes are started; `ready` waits until they serve. */
+  static async start(settings: ClusterSettings = {}): Promise<ProcessCluster> {
+    const directory = mkdtempSync(join(tmpdir(), 'leasehold-'));
+    const specs = await freeLayout(settings.members ?? 3, settings.dataDirs ?? directory);
+    const links = await PeerLinks.between(settings.proxied === false ? [] : specs);
+    const certs = join(directory, 'certs');
+    const names = specs.map(({ name }) => name);
+    const certificate = settings.tls === true ? ensureCertificates(certs, names) : undefined;
+    const members = specs.map((spec) => {
+      const choices = { token: directory, dialPorts: links.dialPorts(spec.name) };
+      const baseFlags =
+        certificate === undefined
+          ? buildMemberFlags(spec, specs, choices)
+          : [...buildMemberFlags(spec, specs, { ...choices, scheme: 'both' }), ...certificateFlags(certs, spec.name)];
+      return new MemberProcess(spec, [...baseFlags, ...(settings.flags ?? [])], { program: settings.program });
+    });
+    return new ProcessCluster(members, { directory, certificate, links }, settings.faultEnv);
+  }
+
+  get endpoints(): string[] {
+    return this.members.map((member) => member.endpoint);
+  }
+
+  /** Cuts all peer links of `name` in both directions. Its client port stays open. See `PeerLinks.cut` for `silent`. */
+  cutPeers(name: string, silent: boolean): void {
+    this.#links.cut(name, silent);
+  }
+
+  /** Adds latency between members. `roundTripMs` is called once for each pair. */
+  addPeerLatency(roundTripMs: () => number): void {
+    this.#links.addLatency(roundTripMs);
+  }
+
+  heal(): void {
+    this.#links.heal();
+  }
+
+  /** See `allReady`. */
+  async ready(timeoutMs = 20_000): Promise<void> {
+    await allReady(this.members, timeoutMs);
+  }
+
+  /** Kills the members and removes the directory. */
+  async stop(): Promise<void> {
+    this.kill();
+    await Promise.all(this.members.map((member) => member.exited));
+    await this.#links.close();
+    await removePath(this.directory);
+  }
+}
+
+/** Waits until /readyz returns 200 on every member. Throws if a member has exited. */
+export async function allReady(members: readonly MemberProcess[], timeoutMs: number): Promise<void> {
+  const endMs = performance.now() + timeoutMs;
+  for (const member of members) {
+    while (member.running && !(await isReady(member))) {
+      if (performance.now() > endMs)
+        throw new Error(`${member.name} is not ready after ${timeoutMs} ms:\n${member.logTail()}`);
+      await pause(pollMs);
+    }
+    if (!member.running) throw new Error(`${member.name} ended (${member.exits.join(', ')}):\n${member.logTail()}`);
+  }
+}

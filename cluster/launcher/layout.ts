@@ -1,0 +1,166 @@
+/** Assigns names, ports, data directories and flags to the members of a local cluster, and finds free ports. */
+import { createSocket, type Socket } from 'node:dgram';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import type { ExistingCluster } from './existing-cluster.ts';
+import { memberAddress, ownAddress } from './namespaces.ts';
+
+/** One member to run. */
+export interface MemberSpec {
+  readonly name: string;
+  readonly clientPort: number;
+  readonly peerPort: number;
+  readonly dataDir: string;
+  readonly logFile: string;
+  /** The peer port in the stored member list, or undefined if the launcher cannot read it. */
+  readonly knownPeerPort: number | undefined;
+}
+
+/** The user's choices, and the state of the data directory. */
+export interface LayoutOptions {
+  readonly members: number;
+  /** By default the ports of earlier data, else 2379, 22379, 32379 … */
+  readonly basePort: number | undefined;
+  readonly dataDir: string;
+  readonly existing?: Pick<ExistingCluster, 'peerPorts'> | undefined;
+}
+
+const host = '127.0.0.1';
+
+/** Client ports 2379, 22379, 32379 … with peers one above; with a base port B: B, B+10, B+20 … */
+export function layout({ members, basePort, dataDir, existing }: LayoutOptions): readonly MemberSpec[] {
+  return memberNames(members).map((name, i) => {
+    const known = existing?.peerPorts?.[i];
+    const defaultPort = known === undefined ? 2379 + (i === 0 ? 0 : (i + 1) * 10_000) : known - 1;
+    const clientPort = basePort === undefined ? defaultPort : basePort + i * 10;
+    const spec = createMemberSpec(name, clientPort, clientPort + 1, join(dataDir, name));
+    return existing === undefined ? spec : { ...spec, knownPeerPort: known };
+  });
+}
+
+/** A cluster on free ports; several may run at once. */
+export async function freeLayout(members: number, dataDir: string): Promise<readonly MemberSpec[]> {
+  const ports = await freePorts(2 * members);
+  return memberNames(members).map((name, i) =>
+    createMemberSpec(name, ports[i] as number, ports[members + i] as number, join(dataDir, name)),
+  );
+}
+
+/** Describes a member whose peer port has not changed. Its log file is next to its data directory. */
+export function createMemberSpec(name: string, clientPort: number, peerPort: number, dataDir: string): MemberSpec {
+  return { name, clientPort, peerPort, dataDir, logFile: `${dataDir}.log`, knownPeerPort: peerPort };
+}
+
+function memberNames(members: number): readonly string[] {
+  return Array.from({ length: members }, (_, i) => `n${i + 1}`);
+}
+
+export interface MemberFlagOptions {
+  readonly token?: string;
+  /** The port of the proxy through which to reach each other member, by name. */
+  readonly dialPorts?: ReadonlyMap<string, number> | undefined;
+  /** The scheme of the client URLs. The default is `http`. */
+  readonly scheme?: 'http' | 'https' | 'both';
+}
+
+/**
+ * Returns the flags for the member `spec` in the cluster `all`. They override the address of any peer whose port has changed or that is
+ * behind a proxy.
+ */
+export function buildMemberFlags(
+  spec: MemberSpec,
+  all: readonly MemberSpec[],
+  { token = 'leasehold-local', dialPorts, scheme = 'http' }: MemberFlagOptions = {},
+): readonly string[] {
+  const schemes = scheme === 'both' ? ['http', 'https'] : [scheme];
+  const client = schemes.map((each) => `${each}://${clientTarget(spec)}`).join(',');
+  const listedUrl = (peer: MemberSpec): string => peerUrl({ ...peer, peerPort: peer.knownPeerPort ?? peer.peerPort });
+  const dialled = all
+    .filter((peer) => peer !== spec)
+    .map((peer) => {
+      const proxyPort = dialPorts?.get(peer.name);
+      return { peer, url: proxyPort === undefined ? peerUrl(peer) : `http://${ownAddress}:${proxyPort}` };
+    })
+    .filter(({ peer, url }) => peer.knownPeerPort === undefined || url !== listedUrl(peer));
+  return [
+    `--name=${spec.name}`,
+    `--data-dir=${spec.dataDir}`,
+    `--listen-client-urls=${client}`,
+    `--advertise-client-urls=${client}`,
+    `--listen-peer-urls=${peerUrl(spec)}`,
+    `--initial-advertise-peer-urls=${listedUrl(spec)}`,
+    `--initial-cluster=${all.map((peer) => `${peer.name}=${listedUrl(peer)}`).join(',')}`,
+    `--initial-cluster-token=${token}`,
+    ...(dialled.length === 0 ? [] : [`--peer-dial=${dialled.map(({ peer, url }) => `${peer.name}=${url}`).join(',')}`]),
+  ];
+}
+
+/** `host:port` of a member for clients. */
+export function clientTarget({ name, clientPort }: Pick<MemberSpec, 'clientPort'> & Partial<MemberSpec>): string {
+  return `${memberAddress(name)}:${clientPort}`;
+}
+
+export function peerUrl({ name, peerPort }: Pick<MemberSpec, 'peerPort'> & Partial<MemberSpec>): string {
+  return `http://${memberAddress(name)}:${peerPort}`;
+}
+
+/** An error text for the first port in use; undefined if all are free. */
+export async function checkPortsFree(specs: readonly MemberSpec[]): Promise<string | undefined> {
+  for (const spec of specs) {
+    const ports: readonly (readonly [number, string])[] = [
+      [spec.clientPort, 'client'],
+      [spec.peerPort, 'peer'],
+    ];
+    for (const [port, kind] of ports) {
+      const code = await listenError(port);
+      if (code === 'EADDRINUSE') {
+        return `port ${port} (${kind} port of ${spec.name}) is in use; stop what listens there, or choose others with --base-port`;
+      }
+      if (code !== undefined)
+        return `cannot listen on port ${port} (${kind} port of ${spec.name}): ${code}; choose others with --base-port`;
+    }
+  }
+  return undefined;
+}
+
+const portRangeStart = 12_000;
+const portRangeSize = 20_000;
+const allocatedPorts = new Set<number>();
+/** UDP sockets that reserve the most recent ports, so that other processes do not pick one while its member is not listening. */
+const claims: Socket[] = [];
+const claimsMax = 64;
+
+/** Free ports, outside the range that the system uses for outgoing connections, of which tests make many. */
+export async function freePorts(count: number): Promise<number[]> {
+  const ports: number[] = [];
+  while (ports.length < count) {
+    const port = portRangeStart + Math.floor(Math.random() * portRangeSize);
+    if (allocatedPorts.has(port) || !(await claim(port)) || (await listenError(port)) !== undefined) continue;
+    allocatedPorts.add(port);
+    ports.push(port);
+  }
+  return ports;
+}
+
+/**
+ * Returns false if another process has reserved the port. The reservation uses a different port number, because a DNS server needs its own
+ * for UDP.
+ */
+function claim(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createSocket('udp4').unref();
+    socket.once('error', (error: NodeJS.ErrnoException) => socket.close(() => resolve(error.code !== 'EADDRINUSE')));
+    socket.bind({ port: port + portRangeSize, address: host, exclusive: true }, () => {
+      if (claims.push(socket) > claimsMax) claims.shift()?.close();
+      resolve(true);
+    });
+  });
+}
+
+function listenError(port: number): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const server = createServer();
+    server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
+    server.listen({ port, host, exclusive: true }, () => server.close(() => resolve(undefined)));
+  });
+}

@@ -1,0 +1,175 @@
+/**
+ * Runs one member as a restartable child process that logs to a file. It is used by `npm start`, tests, benchmarks and chaos runs. The
+ * caller allocates and cleans up ports and directories.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from 'node:fs';
+import { get as httpGet } from 'node:http';
+import { get as httpsGet } from 'node:https';
+import { dirname } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { sendSignal, shutdownStdio } from '../../src/platform/shutdown.ts';
+import { clientTarget, type MemberSpec } from './layout.ts';
+import { inNamespace } from './namespaces.ts';
+
+/** The built program of this tree. */
+export const defaultProgram = fileURLToPath(new URL('../../dist/bin/leasehold.js', import.meta.url));
+const faultInjectionUrl = new URL('fault-injection.mjs', import.meta.url).href;
+
+/** The defaults are suitable for tests. */
+export interface ProcessSettings {
+  /** The `leasehold.js` to run; by default that of this tree. */
+  readonly program?: string | undefined;
+  /** Runs in its own process group, so that Ctrl-C in a terminal does not reach it directly. */
+  readonly ownGroup?: boolean;
+  /** The credentials for HTTP requests to the member, if its client port uses TLS. */
+  readonly tls?: PemFiles | undefined;
+}
+
+/** PEM texts. */
+export interface PemFiles {
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+/** A member's process, which can be started repeatedly. */
+export class MemberProcess {
+  readonly name: string;
+  readonly clientPort: number;
+  readonly peerPort: number;
+  readonly dataDir: string;
+  readonly logFile: string;
+  readonly flags: readonly string[];
+  /** The `leasehold.js` of the next start. */
+  program: string;
+  /** The exit code or signal of each process so far. */
+  readonly exits: string[] = [];
+  /** Resolves with the exit reason when the latest process exits. */
+  exited: Promise<string> = Promise.resolve('not started');
+  readonly tls: PemFiles | undefined;
+  readonly #ownGroup: boolean;
+  #child: ChildProcess | undefined;
+  #running = false;
+
+  constructor(
+    spec: MemberSpec,
+    flags: readonly string[],
+    { program = defaultProgram, ownGroup = false, tls }: ProcessSettings = {},
+  ) {
+    this.name = spec.name;
+    this.clientPort = spec.clientPort;
+    this.peerPort = spec.peerPort;
+    this.dataDir = spec.dataDir;
+    this.logFile = spec.logFile;
+    this.flags = flags;
+    this.program = program;
+    this.tls = tls;
+    this.#ownGroup = ownGroup;
+  }
+
+  /** `host:port` for clients. */
+  get endpoint(): string {
+    return clientTarget(this);
+  }
+
+  get pid(): number {
+    return this.#child?.pid ?? 0;
+  }
+
+  get running(): boolean {
+    return this.#running;
+  }
+
+  /** `faultEnv` holds the environment variables that select faults in `fault-injection.mjs`. */
+  start(faultEnv?: Readonly<Record<string, string>>): void {
+    mkdirSync(dirname(this.logFile), { recursive: true });
+    const log = openSync(this.logFile, 'a');
+    const node = faultEnv === undefined ? [] : preloadFlags(faultEnv);
+    const [command = '', ...args] = inNamespace(this.name, [process.execPath, ...node, this.program, ...this.flags]);
+    const child = spawn(command, args, {
+      stdio: ['ignore', log, log, ...shutdownStdio],
+      windowsHide: true,
+      detached: this.#ownGroup,
+      env: { ...process.env, ...faultEnv },
+    });
+    closeSync(log);
+    this.#child = child;
+    this.#running = true;
+    this.exited = new Promise((resolve) => {
+      const end = (exit: string, reason: string): void => {
+        this.#running = false;
+        this.exits.push(exit);
+        resolve(reason);
+      };
+      child.once('error', ({ message }) => end(message, message));
+      child.once('exit', (code, signal) =>
+        signal === null ? end(String(code), `exit code ${code}`) : end(signal, `signal ${signal}`),
+      );
+    });
+  }
+
+  /** Sends a signal, if the process still runs. */
+  signal(signal: NodeJS.Signals): void {
+    if (this.#running && this.#child !== undefined) sendSignal(this.#child, signal);
+  }
+
+  /** Sends the signal, resuming the process if it is suspended, and waits for it to exit. */
+  async stop(signal: NodeJS.Signals): Promise<void> {
+    if (!this.#running) return;
+    this.signal(signal);
+    if (signal !== 'SIGKILL') this.signal('SIGCONT');
+    await this.exited;
+  }
+
+  /** The last lines of its log; empty if there is no file. */
+  logTail(lines = 20): string {
+    if (!existsSync(this.logFile)) return '';
+    return readFileSync(this.logFile, 'utf8').trimEnd().split('\n').slice(-lines).join('\n');
+  }
+}
+
+/** `--import` makes a member load its modules instead of its bundle, which is much slower. Only STRANGE_PUT patches a module. */
+function preloadFlags(faultEnv: Readonly<Record<string, string>>): string[] {
+  if ('STRANGE_PUT' in faultEnv) return ['--import', faultInjectionUrl];
+  return ['--eval', `import(${JSON.stringify(faultInjectionUrl)}).then(() => require(process.argv[1]))`];
+}
+
+/** Returns one value from /metrics, or undefined if the member does not respond. */
+export async function metric(member: HttpTarget, name: string): Promise<number | undefined> {
+  const text = await (await fetchPage(member, 'metrics'))?.text().catch(() => undefined);
+  const line = text?.split('\n').find((each) => each.startsWith(`${name} `));
+  return line === undefined ? undefined : Number(line.slice(name.length + 1));
+}
+
+/** Returns the member's state digest and applied index, or undefined if it does not respond. */
+export async function fetchState(
+  member: MemberProcess,
+): Promise<{ readonly index: number; readonly digest: string } | undefined> {
+  const response = await fetchPage(member, 'state');
+  return (await response?.json().catch(() => undefined)) as { index: number; digest: string } | undefined;
+}
+
+/** Whether /readyz returns 200, which means that the member has a leader and no corruption alarm. */
+export async function isReady(member: MemberProcess): Promise<boolean> {
+  return (await fetchPage(member, 'readyz'))?.ok === true;
+}
+
+interface HttpTarget {
+  readonly endpoint: string;
+  readonly tls?: PemFiles | undefined;
+}
+
+/** Sends a GET request. Resolves with undefined if the member does not respond. */
+export function fetchPage({ endpoint, tls }: HttpTarget, path: string): Promise<Response | undefined> {
+  const signal = AbortSignal.timeout(1_000);
+  const [get, scheme] = tls === undefined ? [httpGet, 'http'] : [httpsGet, 'https'];
+  return new Promise((resolve) => {
+    get(`${scheme}://${endpoint}/${path}`, { ...tls, signal, agent: false }, (response) => {
+      const chunks: Buffer[] = [];
+      response.on('data', (chunk: Buffer) => chunks.push(chunk));
+      response.on('error', () => resolve(undefined));
+      response.on('end', () => resolve(new Response(Buffer.concat(chunks), { status: response.statusCode ?? 500 })));
+    }).on('error', () => resolve(undefined));
+  });
+}

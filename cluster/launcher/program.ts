@@ -1,0 +1,41 @@
+/**
+ * The program behind `npm start` and `leasehold-cluster`: connects `start.ts` to terminal, colours and signals. The build bundles it as
+ * `dist/programs/cluster.cjs`; the programs that it starts are in `dist/bin`.
+ */
+import { relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import pc from 'picocolors';
+import { hasParentExited, shutdownSignals } from '../../src/platform/shutdown.ts';
+import { start } from './start.ts';
+
+const binPath = (name: string): string => fileURLToPath(new URL(`../bin/${name}`, import.meta.url));
+const colors = pc.createColors(
+  process.stdout.isTTY === true && process.stderr.isTTY === true && process.env['NO_COLOR'] === undefined,
+);
+const stop = new AbortController();
+const stopNow = new AbortController();
+for (const signal of new Set([...shutdownSignals, 'SIGHUP'])) {
+  process.on(signal, () => (stop.signal.aborted ? stopNow : stop).abort());
+}
+// npm forwards signals only to its shell, which exits without passing them on, so stop when the parent exits.
+const parent = process.ppid;
+const pollMs = 200;
+if (process.env['npm_lifecycle_event'] !== undefined) {
+  setInterval(() => hasParentExited(parent) && stop.abort(), pollMs).unref();
+}
+// If the output pipe closes, the members must still be stopped gracefully.
+process.stdout.on('error', () => stop.abort());
+
+void start(process.argv.slice(2), {
+  memberProgram: binPath('leasehold.js'),
+  command: process.env['npm_lifecycle_event'] === 'start' ? 'npm start --' : 'leasehold-cluster',
+  toolCommand: `node ${relative('.', binPath('leasectl.js'))}`,
+  log: (line) => void process.stdout.write(`${line}\n`),
+  logError: (line) => void process.stderr.write(`${line}\n`),
+  colors,
+  stop: stop.signal,
+  stopNow: stopNow.signal,
+  onStarted: (cluster) => void process.on('exit', () => cluster.kill()),
+}).then((code) => {
+  process.exitCode = code;
+});

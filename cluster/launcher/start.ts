@@ -1,0 +1,257 @@
+/**
+ * Implements `npm start`: validates the flags, starts the members, prints their addresses and example commands, and stops them on request.
+ */
+import { existsSync } from 'node:fs';
+import { dirname, relative, resolve } from 'node:path';
+import { parseArgv, parseBool } from '../../src/base/argv.ts';
+import { checkDataDir } from '../../src/ops/config/preflight.ts';
+import { DataDirError } from '../../src/storage/datadir/error.ts';
+import { browserPassword } from '../../src/transport/tls/certificate-folder.ts';
+import { type ClientCertificate, certificateFlags, ensureCertificates } from './certificates.ts';
+import { Cluster } from './cluster.ts';
+import { findExistingCluster } from './existing-cluster.ts';
+import { buildMemberFlags, checkPortsFree, clientTarget, layout, type MemberSpec } from './layout.ts';
+import { MemberProcess } from './member-process.ts';
+
+/** The environment of `start`, which tests replace. */
+export interface StartContext {
+  /** The `leasehold.js` to start, and the name of the tool in the printed first steps. */
+  readonly memberProgram: string;
+  readonly toolCommand: string;
+  /** How the user starts this, before flags; `npm start --` by default. */
+  readonly command?: string;
+  log(line: string): void;
+  logError(line: string): void;
+  readonly colors: Colors;
+  /** Fire on the first and on the second Ctrl-C or SIGTERM. */
+  readonly stop: AbortSignal;
+  readonly stopNow: AbortSignal;
+  /** Called as soon as there are processes to kill if the program crashes. */
+  onStarted(cluster: Cluster): void;
+}
+
+/** Colours text, if the terminal supports it. */
+export interface Colors {
+  bold(text: string): string;
+  dim(text: string): string;
+  green(text: string): string;
+  red(text: string): string;
+}
+
+const membersMax = 5;
+/** A member may take 5 s to transfer leadership and shut down. This allows one second more. */
+const graceMs = 6_000;
+const serveTimeoutMs = 60_000;
+const logTailLines = 10;
+
+const helpFor = (command: string): string => `${command}: run a local cluster
+  --members N      Number of members: 1, 3 or 5 (default: 3, or as in the existing data)
+  --base-port P    Use the client ports P, P+10, P+20 …; each peer port is one higher
+                   (default: 2379, 22379, 32379 …, or the ports of the existing data)
+  --data-dir D     Folder for data and logs, reused by later starts (default: ./data)
+  --tls            Require client certificates, which are created in D/certs
+`;
+
+/** Runs until stopped; returns the exit code. */
+export async function start(argv: readonly string[], context: StartContext): Promise<number> {
+  const { command = 'npm start --' } = context;
+  const options = parseFlags(argv, command);
+  if (options === 'help') {
+    context.log(
+      helpFor(command.endsWith(' --') ? command.replace(' --', ' [-- flags]') : `${command} [flags]`).trimEnd(),
+    );
+    return 0;
+  }
+  if (typeof options === 'string') {
+    context.logError(`leasehold: ${options}`);
+    return 2;
+  }
+  const specs = await planMembers(options);
+  const portError = typeof specs === 'string' ? undefined : await checkPortsFree(specs);
+  if (typeof specs === 'string' || portError !== undefined) {
+    context.logError(typeof specs === 'string' ? specs : `leasehold: ${portError}`);
+    return 1;
+  }
+  return await run(specs, options, context);
+}
+
+/** Lays out the members from the flags and any existing data, or returns an error message. */
+async function planMembers({ members, basePort, dataDir }: StartOptions): Promise<readonly MemberSpec[] | string> {
+  const problem = checkDataDir(dataDir);
+  if (problem !== undefined) return problem;
+  try {
+    const existing = await findExistingCluster(dataDir);
+    if (existing !== undefined && members !== undefined && members !== existing.members) {
+      const count = existing.members === 1 ? 'one member' : `${existing.members} members`;
+      return `leasehold: --members: the data in ${dataDir} are of ${count}; leave the flag out, or use another --data-dir`;
+    }
+    return layout({ members: existing?.members ?? members ?? 3, basePort, dataDir, existing });
+  } catch (error) {
+    if (error instanceof DataDirError) return `leasehold: --data-dir: ${error.message}`;
+    throw error;
+  }
+}
+
+async function run(
+  specs: readonly MemberSpec[],
+  { dataDir, tls }: StartOptions,
+  context: StartContext,
+): Promise<number> {
+  const startMs = performance.now();
+  const isRestart = specs.every((spec) => existsSync(spec.dataDir));
+  context.log(`starting ${specs.map((spec) => spec.name).join(', ')}${isRestart ? ' with existing data' : ''} …`);
+  const certs = resolve(dataDir, 'certs');
+  const names = specs.map(({ name }) => name);
+  const client = tls ? ensureCertificates(certs, names) : undefined;
+  const settings = { program: context.memberProgram, ownGroup: true, tls: client?.pem };
+  const buildFlags = (spec: MemberSpec): readonly string[] =>
+    tls
+      ? [...buildMemberFlags(spec, specs, { scheme: 'https' }), ...certificateFlags(certs, spec.name)]
+      : buildMemberFlags(spec, specs);
+  const cluster = new Cluster(specs.map((spec) => new MemberProcess(spec, buildFlags(spec), settings)));
+  context.onStarted(cluster);
+  context.stopNow.addEventListener('abort', () => cluster.kill());
+  const stopped = new Promise<void>((notify) => {
+    if (context.stop.aborted) notify();
+    context.stop.addEventListener('abort', () => notify());
+  });
+  const result = await Promise.race([cluster.waitUntilServing(serveTimeoutMs), stopped.then(() => undefined)]);
+  if (result?.type === 'died' || result?.type === 'late') {
+    const late = `no leader after ${serveTimeoutMs / 1000} s`;
+    context.logError(
+      `leasehold: ${result.type === 'late' ? late : `${result.member.name} ended (${result.exitReason}) before it served`}`,
+    );
+    for (const member of cluster.members) if (result.type === 'late' || !member.running) showTail(member, context);
+    await cluster.shutDown(graceMs);
+    return 1;
+  }
+  if (result?.type === 'serving') {
+    const seconds = (performance.now() - startMs) / 1_000;
+    printSummary(
+      { specs, pids: cluster.members.map(({ pid }) => pid), leader: result.leader.name, seconds, client },
+      context,
+    );
+  }
+  const allExited = cluster.watch((member, exitReason) => reportExit(member, exitReason, cluster, context));
+  const first = await Promise.race([stopped.then(() => 'stopped'), allExited.then(() => 'gone')]);
+  if (first === 'gone') {
+    context.logError('leasehold: no member is left');
+    return 1;
+  }
+  context.log('stopping …');
+  const killed = (await cluster.shutDown(graceMs)).map(({ name }) => name);
+  if (killed.length > 0)
+    context.logError(`leasehold: ${killed.join(', ')} did not stop in ${graceMs / 1000} s and had to be killed`);
+  context.log(`stopped; data is kept in ${displayPath(dirname(specs[0]?.dataDir ?? ''))}`);
+  return killed.length === 0 ? 0 : 1;
+}
+
+/** The parsed flags. Undefined values default to those of the existing data. */
+interface StartOptions {
+  readonly members: number | undefined;
+  readonly basePort: number | undefined;
+  readonly dataDir: string;
+  readonly tls: boolean;
+}
+
+/** Returns the options, the string `help`, or an error message. */
+function parseFlags(argv: readonly string[], command: string): StartOptions | string {
+  const parsed = parseArgv(argv, [
+    { name: 'members', kind: 'value' },
+    { name: 'base-port', kind: 'value' },
+    { name: 'data-dir', kind: 'value' },
+    { name: 'tls', kind: 'switch' },
+    { name: 'help', short: 'h', kind: 'switch' },
+  ]);
+  if (parsed.type === 'unknownFlag') {
+    const hint = parsed.nearest === undefined ? '' : ` (did you mean --${parsed.nearest}?)`;
+    return `unknown flag --${parsed.flag}${hint}; see ${command} --help`;
+  }
+  if (parsed.type === 'missingValue') return `--${parsed.flag} needs a value`;
+  if (parsed.flags.has('help')) return 'help';
+  const [extra] = parsed.args;
+  if (extra !== undefined) return `${JSON.stringify(extra)} is not a flag; see ${command} --help`;
+  const members = parsed.flags.get('members');
+  if (members !== undefined && !/^[135]$/.test(members))
+    return `--members: ${JSON.stringify(members)} is not 1, 3 or ${membersMax}`;
+  const base = parsed.flags.get('base-port');
+  const highest = 65_535 - (membersMax - 1) * 10 - 1;
+  if (base !== undefined && !(/^\d+$/.test(base) && Number(base) >= 1 && Number(base) <= highest)) {
+    return `--base-port: ${JSON.stringify(base)} is not a port from 1 to ${highest}`;
+  }
+  const dataDir = parsed.flags.get('data-dir') ?? 'data';
+  if (dataDir === '') return '--data-dir: is empty; name a directory, as in --data-dir=data';
+  const number = (text: string | undefined): number | undefined => (text === undefined ? undefined : Number(text));
+  const tls = parseBool(parsed.flags.get('tls') ?? 'false');
+  if (tls === undefined) return `--tls: ${JSON.stringify(parsed.flags.get('tls'))} is neither true nor false`;
+  return { members: number(members), basePort: number(base), dataDir, tls };
+}
+
+interface ClusterSummary {
+  readonly specs: readonly MemberSpec[];
+  readonly pids: readonly number[];
+  readonly leader: string;
+  readonly seconds: number;
+  /** Set if TLS is enabled. */
+  readonly client: ClientCertificate | undefined;
+}
+
+function printSummary({ specs, pids, leader, seconds, client }: ClusterSummary, context: StartContext): void {
+  const { bold, dim, green } = context.colors;
+  const scheme = client === undefined ? 'http' : 'https';
+  const targets = specs.map((spec) => (client === undefined ? '' : 'https://') + clientTarget(spec));
+  const files =
+    client === undefined
+      ? ''
+      : ` --cacert=${displayPath(client.paths.ca)} --cert=${displayPath(client.paths.cert)} --key=${displayPath(client.paths.key)}`;
+  context.log(
+    green(
+      `${specs.length === 1 ? 'one member serves' : `${specs.length} members serve`} after ${seconds.toFixed(1)} s`,
+    ),
+  );
+  for (const [i, spec] of specs.entries()) {
+    const role = spec.name === leader ? bold('leader  ') : 'follower';
+    context.log(
+      `  ${spec.name}  ${scheme}://${clientTarget(spec)}  ${role}  ${dim(`pid ${pids[i]}  log ${displayPath(spec.logFile)}`)}`,
+    );
+  }
+  const [first = ''] = specs.map((spec) => `${scheme}://${clientTarget(spec)}`);
+  context.log(`in a browser: ${first}/console`);
+  if (client !== undefined) {
+    context.log(
+      `  import ${displayPath(client.paths.browser)} there first, as your certificate; its password is ${browserPassword}`,
+    );
+    context.log(`  and ${displayPath(client.paths.ca)} as an authority, or accept the browser's warning`);
+  }
+  context.log('try:');
+  if (process.platform !== 'win32') context.log('  export ETCDCTL_API=3');
+  context.log(`  etcdctl --endpoints=${targets.join(',')}${files} lease grant 60`);
+  context.log(`  ${context.toolCommand} --endpoints=${targets.join(',')}${files} endpoint status -w table`);
+  context.log('Ctrl-C stops everything.');
+}
+
+function reportExit(member: MemberProcess, exitReason: string, cluster: Cluster, context: StartContext): void {
+  const left = cluster.members.filter((item) => item.running).length;
+  context.logError(
+    context.colors.red(`${member.name} ended: ${exitReason}; ${left} of ${cluster.members.length} members left`),
+  );
+  showTail(member, context);
+  context.logError(`  restart it with: node ${[member.program, ...member.flags].map(shellQuote).join(' ')}`);
+}
+
+/** Quotes a word for a shell. */
+function shellQuote(word: string): string {
+  if (process.platform === 'win32') return `"${word}"`;
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
+
+function showTail(member: MemberProcess, context: StartContext): void {
+  context.logError(`  the end of ${displayPath(member.logFile)}:`);
+  for (const line of member.logTail(logTailLines).split('\n')) context.logError(context.colors.dim(`    ${line}`));
+}
+
+/** A path for display: relative if it is below the current directory. */
+function displayPath(path: string): string {
+  const relativePath = relative('.', path);
+  return relativePath.startsWith('..') ? path : relativePath;
+}

@@ -1,0 +1,119 @@
+/** A member's admission state, shared by its client ports: the fair queues, the shared limits and the active clients (decision 0050). */
+import { lockWaitersMax, pendingRequestBytesMax, watchersMax } from '../../base/limits.ts';
+import { SharedLimit } from '../../base/shared-limit.ts';
+import type { ClientMetrics } from '../../ops/metrics/clients.ts';
+import type { Member } from '../member.ts';
+import { rpcError } from '../wire/errors.ts';
+import { type CallContext, hasCallEnded, onCallEnd } from '../wire/transport.ts';
+import { Client, type Resource } from './client.ts';
+import { renewalCostUs } from './costs.ts';
+import { FairQueue, type Ticket } from './fair-queue.ts';
+import { heaviestClients } from './heaviest-clients.ts';
+
+const sampleIntervalMs = 5_000;
+const writeWindow = { minUs: 500, initialUs: 5_000, maxUs: 200_000 };
+/** Renewals have a known cost, and must keep their throughput while other work makes the member slow. */
+const renewalWindow = { minUs: 25_000, initialUs: 50_000, maxUs: 100_000 };
+/** Large reads are interleaved with other work, so their window only bounds memory: 16 of them, besides those that bypass it. */
+const largeReadUs = 100;
+const largeReadWindow = { minUs: 16 * largeReadUs, initialUs: 16 * largeReadUs, maxUs: 16 * largeReadUs };
+
+/** Overrides the capacities of the shared limits, for tests. */
+export type Capacities = Partial<Record<Resource, number>>;
+
+export class Admission {
+  readonly writes: FairQueue;
+  readonly renewals: FairQueue;
+  readonly #largeReads: FairQueue;
+  readonly #member: Member;
+  readonly #metrics: ClientMetrics;
+  readonly #limits: Readonly<Record<Resource, SharedLimit>>;
+  /** By user, then by connection. */
+  readonly #clients = new Map<string, Map<unknown, Client>>();
+  #isSampling = false;
+
+  constructor(member: Member, metrics: ClientMetrics, capacities: Capacities = {}) {
+    this.#member = member;
+    this.#metrics = metrics;
+    const queue = {
+      clock: member.clock,
+      // etcd's request timeout.
+      stallTimeoutMs: 5_000 + 2 * member.options.electionTimeoutMs,
+      isApplying: () => !member.state.isBetweenEntries,
+    };
+    this.writes = new FairQueue({ ...queue, window: writeWindow });
+    this.renewals = new FairQueue({ ...queue, window: renewalWindow });
+    this.#largeReads = new FairQueue({ ...queue, window: largeReadWindow, stallTimeoutMs: Number.POSITIVE_INFINITY });
+    const limit = (resource: Resource, capacity: number): SharedLimit =>
+      new SharedLimit(capacities[resource] ?? capacity, (client) => metrics.rejected(resource, client));
+    this.#limits = {
+      request_bytes: limit('request_bytes', pendingRequestBytesMax),
+      watchers: limit('watchers', watchersMax),
+      lock_waiters: limit('lock_waiters', lockWaitersMax),
+    };
+    metrics.queued = () => this.writes.waitingCount + this.renewals.waitingCount + this.#largeReads.waitingCount;
+  }
+
+  /** Returns the client that made the RPC. Call it after authentication. An idle client is forgotten at the next sample. */
+  getClient(ctx: CallContext): Client {
+    const user = ctx.caller?.user ?? '';
+    // Connections on a Unix socket have the same address.
+    const connection = ctx.connection?.liveness ?? ctx.peer;
+    return this.#clients.get(user)?.get(connection) ?? this.#add(user, connection, ctx.peer);
+  }
+
+  /** Admits many TTL queries of one request. They share the path to the leader with renewals, and so their queue. */
+  admitLeaseQueries<T>(ctx: CallContext, count: number, query: () => Promise<T>): Promise<T> {
+    return this.renewals.run(this.getClient(ctx).renewals, Math.max(1, count) * renewalCostUs, query);
+  }
+
+  /**
+   * Admits a read until its RPC ends, since its result stays in memory while it is sent. Returns undefined if it need not wait. The promise
+   * rejects if the RPC has ended or the member is suspended.
+   */
+  admitLargeRead(ctx: CallContext): Promise<void> | undefined {
+    if (hasCallEnded(ctx)) return Promise.reject(rpcError('callOver'));
+    let wake = (): void => undefined;
+    const start = (ticket: Ticket): void => {
+      if (hasCallEnded(ctx)) ticket.release(false);
+      else onCallEnd(ctx, () => ticket.release(true));
+      ctx.ticket = ticket;
+      wake();
+    };
+    if (this.#largeReads.submit(this.getClient(ctx).largeReads, largeReadUs, { start })) return undefined;
+    return new Promise<void>((resolve) => (wake = resolve)).then(() => {
+      const error = hasCallEnded(ctx) ? 'callOver' : this.#member.suspendReason;
+      if (error !== undefined) throw rpcError(error);
+    });
+  }
+
+  #add(user: string, connection: unknown, address: string): Client {
+    const userClients = this.#clients.get(user) ?? new Map<unknown, Client>();
+    const client = new Client(user, address, this.#limits, user === '' ? undefined : userClients);
+    this.#clients.set(user, userClients.set(connection, client));
+    if (!this.#isSampling) this.#scheduleSample();
+    return client;
+  }
+
+  #scheduleSample(): void {
+    const { clock } = this.#member;
+    const startedMs = clock.nowMs();
+    this.#isSampling = true;
+    clock.after(sampleIntervalMs, () => this.#sample(Math.max(sampleIntervalMs, clock.nowMs() - startedMs)));
+  }
+
+  #sample(intervalMs: number): void {
+    const groups = [...this.#clients].flatMap(([user, userClients]) =>
+      user === '' ? Array.from(userClients.values(), (client) => [client]) : [[...userClients.values()]],
+    );
+    this.#metrics.recordSample(heaviestClients(groups, intervalMs));
+    for (const [user, userClients] of this.#clients) {
+      for (const [connection, client] of userClients)
+        if (client.isIdle) userClients.delete(connection);
+        else client.resetActivity();
+      if (userClients.size === 0) this.#clients.delete(user);
+    }
+    if (groups.length > 0) this.#scheduleSample();
+    else this.#isSampling = false;
+  }
+}

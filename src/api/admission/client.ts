@@ -1,0 +1,79 @@
+/** Tracks the resources that one connection uses. A connection that carries the requests of several users counts as one client for each. */
+import type { Account, SharedLimit } from '../../base/shared-limit.ts';
+import { Flow } from './fair-queue.ts';
+
+export type Resource = 'request_bytes' | 'watchers' | 'lock_waiters';
+
+/** Counters since the last sample. */
+interface Activity {
+  requests: number;
+  bytes: number;
+  costUs: number;
+  refused: number;
+}
+
+export class Client {
+  /** Empty without authentication. */
+  readonly user: string;
+  /** `host:port`. */
+  readonly address: string;
+  readonly writes: Flow;
+  /** Shares the write queue, but does not wait behind this client's writes: the client may retry its lock on another member. */
+  readonly lockCleanups: Flow;
+  readonly renewals: Flow;
+  readonly largeReads: Flow;
+  readonly accounts: Readonly<Record<Resource, Account>>;
+  streams = 0;
+  activity: Activity = { requests: 0, bytes: 0, costUs: 0, refused: 0 };
+
+  /** Clients of one `owner` get one share of each queue together. */
+  constructor(user: string, address: string, limits: Readonly<Record<Resource, SharedLimit>>, owner?: object) {
+    this.user = user;
+    this.address = address;
+    this.writes = new Flow(owner);
+    this.lockCleanups = new Flow(owner);
+    this.renewals = new Flow(owner);
+    this.largeReads = new Flow(owner);
+    const group = user === '' ? address.replace(/:[^:]*$/, '') : `user ${user}`;
+    this.accounts = {
+      request_bytes: limits.request_bytes.account(group),
+      watchers: limits.watchers.account(group),
+      lock_waiters: limits.lock_waiters.account(group),
+    };
+  }
+
+  get flows(): readonly Flow[] {
+    return [this.writes, this.lockCleanups, this.renewals, this.largeReads];
+  }
+
+  get queued(): number {
+    return this.flows.reduce((total, { waitingCount }) => total + waitingCount, 0);
+  }
+
+  get isIdle(): boolean {
+    if (this.streams > 0 || this.flows.some(({ isIdle }) => !isIdle)) return false;
+    return Object.values(this.accounts).every(({ used }) => used === 0);
+  }
+
+  /** Returns false if the amount exceeds the limit. */
+  acquire(resource: Resource, amount: number): boolean {
+    const isAdmitted = this.accounts[resource].acquire(amount);
+    if (!isAdmitted) this.activity.refused++;
+    return isAdmitted;
+  }
+
+  release(resource: Resource, amount: number): void {
+    this.accounts[resource].release(amount);
+  }
+
+  record(requests: number, bytes: number, costUs: number): void {
+    this.activity.requests += requests;
+    this.activity.bytes += bytes;
+    this.activity.costUs += costUs;
+  }
+
+  resetActivity(): void {
+    this.activity = { requests: 0, bytes: 0, costUs: 0, refused: 0 };
+    for (const flow of this.flows) flow.longestWaitMs = 0;
+  }
+}

@@ -1,0 +1,171 @@
+/**
+ * Applies admission control to every RPC (V6). A request counts against a shared limit while it is in memory, and writes wait in the fair
+ * queue before they are decoded. Reads queue only once they turn out to be large.
+ */
+
+import { rpcError, UnavailableError, unknownError } from '../wire/errors.ts';
+import {
+  type CallContext,
+  hasCallEnded,
+  type Method,
+  onCallEnd,
+  type Reply,
+  type ServiceTable,
+  type Unary,
+  type UnaryResponse,
+} from '../wire/transport.ts';
+import type { Admission } from './admission.ts';
+import type { Client } from './client.ts';
+import { requestCostUs, requestWeight, transferCostUs, txnCostUs, watcherWeight } from './costs.ts';
+import type { FairQueue, Task, Ticket } from './fair-queue.ts';
+
+type Cost = (requestBytes: number) => number;
+
+const writeCosts: Readonly<Record<string, Cost>> = {
+  '/etcdserverpb.KV/Put': requestCostUs,
+  '/etcdserverpb.KV/DeleteRange': requestCostUs,
+  '/etcdserverpb.KV/Txn': txnCostUs,
+  '/leasehold.v1.KV/Txn': txnCostUs,
+  '/etcdserverpb.Lease/LeaseGrant': requestCostUs,
+  '/etcdserverpb.Lease/LeaseRevoke': requestCostUs,
+  '/leasehold.v1.Lease/Grant': requestCostUs,
+  '/v3lockpb.Lock/Unlock': requestCostUs,
+  '/v3electionpb.Election/Proclaim': requestCostUs,
+  '/v3electionpb.Election/Resign': requestCostUs,
+};
+
+/** These wait indefinitely, and are admitted by `LockQueues`. */
+const lockMethods: readonly string[] = ['/v3lockpb.Lock/Lock', '/v3electionpb.Election/Campaign'];
+/** These stay open indefinitely, and count as watchers. */
+const watchMethods: readonly string[] = ['/v3electionpb.Election/Observe', '/grpc.health.v1.Health/Watch'];
+
+export function admitCalls(table: ServiceTable, admission: Admission): ServiceTable {
+  return Object.fromEntries(
+    Object.entries(table).map(([name, method]) => [name, admitMethod(name, method, admission)]),
+  );
+}
+
+function admitMethod(name: string, method: Method, admission: Admission): Method {
+  switch (method.kind) {
+    case 'unary':
+      if (lockMethods.includes(name)) return method;
+      return { kind: 'unary', call: admitUnary(method.call, admission, writeCosts[name]) };
+    case 'serverStream':
+      return {
+        kind: 'serverStream',
+        call: (request, outgoing, ctx) => {
+          if (!hasCallEnded(ctx))
+            holdRequest(countStream(admission, ctx), ctx, request.length, watchMethods.includes(name));
+          method.call(request, outgoing, ctx);
+        },
+      };
+    case 'bidi':
+      return {
+        kind: 'bidi',
+        call: (incoming, outgoing, ctx) => {
+          if (!hasCallEnded(ctx)) countStream(admission, ctx);
+          method.call(incoming, outgoing, ctx);
+        },
+      };
+  }
+}
+
+/** Without `writeCost` the request is counted, but not queued. */
+export function admitUnary(call: Unary, admission: Admission, writeCost?: Cost): Unary {
+  return (request, ctx, reply) => {
+    const client = admission.getClient(ctx);
+    const costUs = (writeCost ?? requestCostUs)(request.length);
+    client.record(1, request.length, costUs);
+    if (!client.acquire('request_bytes', requestWeight(request.length))) throw rpcError('tooManyRequests');
+    const pending = new PendingCall(call, request, ctx, reply, client);
+    if (writeCost === undefined) pending.run();
+    else pending.submit(admission.writes, costUs);
+  };
+}
+
+function countStream(admission: Admission, ctx: CallContext): Client {
+  const client = admission.getClient(ctx);
+  client.record(1, 0, requestCostUs(0));
+  client.streams++;
+  onCallEnd(ctx, () => client.streams--);
+  return client;
+}
+
+/** Counts the request of a server stream until the stream ends. Throws if it exceeds the limit. */
+function holdRequest(client: Client, ctx: CallContext, bytes: number, isWatch: boolean): void {
+  const resource = isWatch ? 'watchers' : 'request_bytes';
+  const weight = isWatch ? watcherWeight(bytes) : requestWeight(bytes);
+  if (!client.acquire(resource, weight))
+    throw isWatch ? unknownError(rpcError('tooManyWatchers')) : rpcError('tooManyRequests');
+  onCallEnd(ctx, () => client.release(resource, weight));
+}
+
+/** A unary RPC, counted until the method replies even if the caller has left: canceling a request does not remove its work. */
+class PendingCall implements Task, Reply {
+  readonly #call: Unary;
+  readonly #request: Uint8Array;
+  readonly #ctx: CallContext;
+  readonly #reply: Reply;
+  readonly #client: Client;
+  #ticket: Ticket | undefined;
+  #wasQueued = false;
+
+  constructor(call: Unary, request: Uint8Array, ctx: CallContext, reply: Reply, client: Client) {
+    this.#call = call;
+    this.#request = request;
+    this.#ctx = ctx;
+    this.#reply = reply;
+    this.#client = client;
+  }
+
+  submit(queue: FairQueue, costUs: number): void {
+    this.#wasQueued = !queue.submit(this.#client.writes, costUs, this);
+    if (this.#wasQueued) this.#ctx.connection?.addBacklog?.(this.#request.length);
+  }
+
+  start(ticket: Ticket, waitedMs: number): void {
+    this.#ticket = ticket;
+    this.#ctx.ticket = ticket;
+    if (this.#wasQueued) this.#runAfter(waitedMs);
+    else this.run();
+  }
+
+  #runAfter(waitedMs: number): void {
+    const ctx = this.#ctx;
+    ctx.connection?.addBacklog?.(-this.#request.length);
+    if (ctx.timeoutMs !== undefined) ctx.timeoutMs -= waitedMs;
+    // An abandoned write could overwrite what its caller has written since.
+    if (ctx.timeoutMs !== undefined && ctx.timeoutMs <= 0) this.failed(rpcError('deadlineExceeded'));
+    else if (hasCallEnded(ctx)) this.failed(rpcError('callOver'));
+    else this.run();
+  }
+
+  timedOut(): void {
+    this.#ctx.connection?.addBacklog?.(-this.#request.length);
+    this.failed(new UnavailableError('timedOut'));
+  }
+
+  run(): void {
+    try {
+      this.#call(this.#request, this.#ctx, this);
+    } catch (error) {
+      this.failed(error);
+    }
+  }
+
+  done(response: UnaryResponse): void {
+    this.#client.record(0, response.length, transferCostUs(response.length));
+    this.#release(true);
+    this.#reply.done(response);
+  }
+
+  failed(error: unknown): void {
+    this.#release(false);
+    this.#reply.failed(error);
+  }
+
+  #release(succeeded: boolean): void {
+    this.#ticket?.release(succeeded);
+    this.#client.release('request_bytes', requestWeight(this.#request.length));
+  }
+}

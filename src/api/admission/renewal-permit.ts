@@ -1,0 +1,43 @@
+/** Admission of keep-alives. A ticket costs about as much as a renewal, so a busy stream takes one for a run of them. */
+import { renewalCostUs } from './costs.ts';
+import type { Ticket } from './fair-queue.ts';
+
+const runMax = 256;
+
+/** Allows one stream a number of renewals. Holds its ticket until all renewals that it started have finished. */
+export class RenewalPermit {
+  readonly #ticket: Ticket;
+  readonly #size: number;
+  #used = 0;
+  #finished = 0;
+
+  constructor(ticket: Ticket) {
+    this.#ticket = ticket;
+    this.#size = ticket.costUs / renewalCostUs;
+  }
+
+  /** Runs double while requests arrive faster than responses. */
+  get nextSize(): number {
+    return this.#finished > 0 ? 1 : Math.min(2 * this.#used, runMax);
+  }
+
+  /** A permit expires with its first response, so that it is held for about one round trip. */
+  covers(count: number): boolean {
+    return this.#used > 0 && this.#finished === 0 && this.#used + count <= this.#size;
+  }
+
+  use(): this {
+    this.#used++;
+    return this;
+  }
+
+  /** Call once for each `use`. */
+  finish(succeeded: boolean): void {
+    if (++this.#finished === this.#used) this.#ticket.release(succeeded);
+  }
+
+  /** Call after the first request, which may be empty or invalid. */
+  releaseIfUnused(): void {
+    if (this.#used === 0) this.#ticket.release(false);
+  }
+}

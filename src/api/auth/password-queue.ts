@@ -1,0 +1,120 @@
+/**
+ * Schedules password checks, round-robin by client address. Many services can share an address, so the number of logins from it proves
+ * nothing. The limits apply to guessing instead: many passwords for one user, or wrong passwords for many users.
+ */
+import { rpcError } from '../wire/errors.ts';
+
+/** Waiting checks, in total and for one address. */
+const waitingMax = 10_000;
+const waitingPerAddressMax = 2_000;
+/** Pending checks from one address for one user; also for all users, once the address has reached `failedUsersMax`. */
+const guessesMax = 8;
+/** Different users whose checks fail in a row, while an address has checks pending. */
+const failedUsersMax = 32;
+const failingAddressesMax = 10_000;
+
+/** Where a password comes from. */
+export interface PasswordSource {
+  readonly address: string;
+  readonly user: string;
+}
+
+interface Job {
+  readonly user: string;
+  /** Settles the caller's promise. Resolves with false for a wrong password. */
+  readonly run: () => Promise<boolean>;
+  readonly reject: (error: Error) => void;
+}
+
+/** The pending checks of one address. */
+interface AddressQueue {
+  readonly address: string;
+  readonly waiting: Job[];
+  readonly failedUsers: Set<string>;
+  readonly running: Set<Job>;
+}
+
+export class PasswordQueue {
+  readonly #runningMax: number;
+  /** By address, in the order in which they are served. */
+  readonly #queues = new Map<string, AddressQueue>();
+  /** Addresses whose latest password was wrong. Together they run one check at a time. */
+  readonly #failing = new Set<string>();
+  #failingIsRunning = false;
+  #running = 0;
+  #waiting = 0;
+
+  constructor(runningMax: number) {
+    this.#runningMax = runningMax;
+  }
+
+  /** Runs `work` when it is due; a result of false means a wrong password. Rejects with `too many requests` at a limit. */
+  run<Result>({ address, user }: PasswordSource, work: () => Promise<Result>): Promise<Result> {
+    const queue = this.#queues.get(address) ?? { address, waiting: [], failedUsers: new Set(), running: new Set() };
+    if (this.#waiting >= waitingMax || isFull(queue, user)) return Promise.reject(rpcError('tooManyRequests'));
+    return new Promise((resolve, reject) => {
+      const run = async (): Promise<boolean> => {
+        const result = await work();
+        resolve(result);
+        return result !== false;
+      };
+      queue.waiting.push({ user, run, reject });
+      this.#waiting++;
+      this.#queues.set(address, queue);
+      this.#dispatch();
+    });
+  }
+
+  #dispatch(): void {
+    // A queue that is moved to the end is visited again by this loop.
+    for (const [address, queue] of this.#queues) {
+      if (this.#running >= this.#runningMax) return;
+      if (queue.waiting.length === 0 || (this.#failingIsRunning && this.#failing.has(address))) continue;
+      this.#queues.delete(address);
+      this.#queues.set(address, queue);
+      void this.#runFirst(queue);
+    }
+  }
+
+  async #runFirst(queue: AddressQueue): Promise<void> {
+    const job = queue.waiting.shift() as Job;
+    const isFailing = this.#failing.has(queue.address);
+    if (isFailing) this.#failingIsRunning = true;
+    this.#waiting--;
+    this.#running++;
+    queue.running.add(job);
+    await job.run().then((correct) => (correct ? this.#succeeded(queue) : this.#failed(queue, job.user)), job.reject);
+    if (isFailing) this.#failingIsRunning = false;
+    this.#running--;
+    queue.running.delete(job);
+    if (queue.running.size === 0 && queue.waiting.length === 0) this.#queues.delete(queue.address);
+    this.#dispatch();
+  }
+
+  #succeeded({ address, failedUsers }: AddressQueue): void {
+    this.#failing.delete(address);
+    failedUsers.clear();
+  }
+
+  #failed(queue: AddressQueue, user: string): void {
+    if (this.#failing.size >= failingAddressesMax) this.#failing.clear();
+    this.#failing.add(queue.address);
+    if (queue.failedUsers.size < failedUsersMax) queue.failedUsers.add(user);
+    for (const job of queue.waiting.splice(capacityOf(queue))) {
+      this.#waiting--;
+      job.reject(rpcError('tooManyRequests'));
+    }
+  }
+}
+
+function capacityOf({ failedUsers }: AddressQueue): number {
+  return failedUsers.size >= failedUsersMax ? guessesMax : waitingPerAddressMax;
+}
+
+function isFull(queue: AddressQueue, user: string): boolean {
+  const { waiting, running } = queue;
+  return (
+    waiting.length >= capacityOf(queue) ||
+    [...running, ...waiting].filter((job) => job.user === user).length >= guessesMax
+  );
+}

@@ -1,0 +1,67 @@
+/** Hashes and checks passwords with bcrypt, like etcd, so that hashes can be migrated in both directions. Never stores a plain password. */
+import { createHmac, randomBytes } from 'node:crypto';
+import { availableParallelism } from 'node:os';
+import { authLimits } from '../../state/auth/store.ts';
+import { rpcError } from '../wire/errors.ts';
+import { BcryptThreads } from './bcrypt-threads.ts';
+import { PasswordQueue, type PasswordSource } from './password-queue.ts';
+
+/** bcrypt ignores further bytes. */
+const passwordBytesMax = 72;
+/** How long a successful check is cached, and how many are. */
+const cachedMs = 300_000;
+const cachedMax = 10_000;
+/** Each thread has a JavaScript heap of its own. */
+const threadsMax = 8;
+
+export class Passwords {
+  readonly #cost: number;
+  readonly #key = randomBytes(32);
+  readonly #threads = new BcryptThreads();
+  readonly #queue = new PasswordQueue(Math.min(availableParallelism(), threadsMax));
+  /** By a keyed digest of the credentials. A check outlives its call, so a client that retries after a timeout keeps its position. */
+  readonly #pending = new Map<string, Promise<boolean>>();
+  /** When checks succeeded, by the same digest. */
+  readonly #verifiedMs = new Map<string, number>();
+
+  /** `cost`: bcrypt's, 4 to 31. */
+  constructor(cost: number) {
+    this.#cost = cost;
+  }
+
+  /** The bcrypt hash of a new password. */
+  async hash(password: string, source: PasswordSource): Promise<Uint8Array> {
+    if (!isPassword(password)) throw rpcError('badPassword');
+    return Buffer.from(String(await this.#queue.run(source, () => this.#threads.run({ password, cost: this.#cost }))));
+  }
+
+  /** Whether the password matches the hash. Nothing matches an empty hash. */
+  async matches(hash: Uint8Array, password: string, source: PasswordSource): Promise<boolean> {
+    if (!isPassword(password) || source.user.length > authLimits.nameBytesMax) return false;
+    const text = Buffer.from(hash).toString('latin1');
+    // Without the name, unknown users would share one check, and its timing would reveal them.
+    const digest = createHmac('sha256', this.#key)
+      .update(JSON.stringify([source.user, text, password]))
+      .digest('base64');
+    if (performance.now() - (this.#verifiedMs.get(digest) ?? Number.NEGATIVE_INFINITY) < cachedMs) return true;
+    let check = this.#pending.get(digest);
+    if (check === undefined) {
+      check = this.#queue.run(source, () => this.#compare(text, password)).finally(() => this.#pending.delete(digest));
+      this.#pending.set(digest, check);
+    }
+    if (!(await check)) return false;
+    this.#verifiedMs.delete(digest);
+    if (this.#verifiedMs.size >= cachedMax) this.#verifiedMs.delete(this.#verifiedMs.keys().next().value as string);
+    this.#verifiedMs.set(digest, performance.now());
+    return true;
+  }
+
+  async #compare(hash: string, password: string): Promise<boolean> {
+    // Hashing takes as long as comparing, so the latency does not reveal which users exist.
+    return (await this.#threads.run(hash === '' ? { password, cost: this.#cost } : { password, hash })) === true;
+  }
+}
+
+function isPassword(password: string): boolean {
+  return Buffer.byteLength(password) <= passwordBytesMax && !password.includes('\0');
+}

@@ -1,0 +1,170 @@
+/**
+ * leasehold.v1.Cluster/Look: returns a status report from every member. The serving member collects the reports from its peers and caches
+ * them for about a second, so that the cost does not grow with the number of clients.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import { lessorClockStepMsMax } from '../../base/limits.ts';
+import type { RecentLine } from '../../ops/log/recent-lines.ts';
+import type { ClientLoad } from '../../ops/metrics/clients.ts';
+import type { Metrics } from '../../ops/metrics/metrics.ts';
+import { leaseholdVersion } from '../../ops/version.ts';
+import type { MemberId } from '../../storage/format/entry.ts';
+import type { ServiceMethods } from '../access-levels.ts';
+import { ResponseHeaders } from '../header.ts';
+import { statusErrors } from '../maintenance/service.ts';
+import type { Member } from '../member.ts';
+import { unary } from '../method.ts';
+import { type Sparse, wireType } from '../wire/codec.ts';
+import { type Int, toInt64 } from '../wire/int64.ts';
+import type { BaseResponse } from '../wire/messages.ts';
+import { readScheduler } from '../wire/read-scheduler.ts';
+
+const cacheTtlMs = 900;
+/** Maximum number of leases that Lease/Soonest returns. */
+export const soonestMax = 100;
+/** With up to this many leases, a follower queries the leader for the TTL of each. */
+export const candidatesMax = 1_000;
+/** Maximum length of a log line's message, and of its fields. */
+const textMax = 500;
+const pauseWindowMs = 10 * 60_000;
+
+interface Totals {
+  readonly upMs: Int;
+  readonly renewals: Int;
+  readonly expiries: Int;
+  readonly expiryLagMs: Int;
+}
+interface MemberReport extends Totals {
+  readonly release: string;
+  readonly leader: Int;
+  readonly term: Int;
+  readonly commitIndex: Int;
+  readonly appliedIndex: Int;
+  readonly sizeBytes: Int;
+  readonly errors: readonly string[];
+  readonly roundTrips: readonly { readonly member: Int; readonly microseconds: Int }[];
+  readonly lines: readonly {
+    readonly timeMs: Int;
+    readonly level: string;
+    readonly text: string;
+    readonly fields: string;
+  }[];
+  readonly soonest: readonly Int[];
+  readonly history: readonly Totals[];
+  readonly frozenLeftMs: Int;
+  readonly tokenActivity: Uint8Array;
+  readonly problems: readonly { readonly member: Int; readonly kind: string }[];
+  readonly longestPauseMs: Int;
+  readonly heaviestClients: readonly {
+    readonly [Field in keyof ClientLoad]: ClientLoad[Field] extends number ? Int : string;
+  }[];
+}
+interface MemberLook {
+  readonly id: Int;
+  readonly name: string;
+  readonly clientUrls: readonly string[];
+  readonly isLearner: boolean;
+  readonly report: MemberReport | null;
+}
+
+export const lookWire = {
+  LookRequest: wireType<{ readonly history: boolean }>('leasehold.v1.LookRequest'),
+  LookResponse: wireType<BaseResponse & { readonly members: readonly MemberLook[] }>('leasehold.v1.LookResponse'),
+  MemberReport: wireType<MemberReport>('leasehold.v1.MemberReport'),
+};
+
+export function lookService(member: Member, metrics: Metrics): ServiceMethods {
+  const headers = new ResponseHeaders(member);
+  let cached: Promise<readonly Sparse<MemberLook>[]> | undefined;
+  let cachedAtMs = Number.NEGATIVE_INFINITY;
+  return {
+    '/leasehold.v1.Cluster/Look': unary(lookWire.LookRequest, lookWire.LookResponse, async ({ history }, ctx) => {
+      const nowMs = member.clock.nowMs();
+      if (cached === undefined || nowMs - cachedAtMs >= cacheTtlMs) {
+        cachedAtMs = nowMs;
+        cached = collectReports(member, metrics);
+      }
+      const members = await cached;
+      // Log lines and the heaviest clients name addresses and users.
+      const isRoot = member.state.authorizer.checkRoot(ctx.caller) === undefined;
+      const hidden = { ...(isRoot ? {} : { lines: [], heaviestClients: [] }), ...(history ? {} : { history: [] }) };
+      const redacted = members.map((each) => (each.report ? { ...each, report: { ...each.report, ...hidden } } : each));
+      return { header: headers.now(), members: redacted };
+    }),
+  };
+}
+
+/** Encodes this member's report for a peer. */
+export async function encodeLocalReport(
+  member: Member,
+  metrics: Metrics,
+  tokenActivity: Uint8Array = emptyBytes,
+  moreErrors: readonly string[] = [],
+): Promise<Uint8Array> {
+  const hasMany = member.status().isLeader && member.state.lessor.count > candidatesMax;
+  const soonest = hasMany ? await readScheduler.runSteps(member.findNextToExpire(soonestMax), 'members') : [];
+  const report = buildReport(member, metrics);
+  const errors = [...(report.errors ?? []), ...moreErrors];
+  return lookWire.MemberReport.encode({ ...report, errors, soonest: soonest.map(toInt64), tokenActivity });
+}
+
+function collectReports(member: Member, metrics: Metrics): Promise<readonly Sparse<MemberLook>[]> {
+  const { memberId } = member.header();
+  return Promise.all(
+    member.members().map(async ({ id, name, clientUrls, isLearner }) => {
+      const report = id === memberId ? buildReport(member, metrics) : await fetchPeerReport(member, id);
+      // Lease ids and token ids are for members only.
+      const redacted = report === undefined ? {} : { report: { ...report, soonest: [], tokenActivity: emptyBytes } };
+      return { id: toInt64(id), name, clientUrls, isLearner, ...redacted };
+    }),
+  );
+}
+
+/** Fetches a peer's report. Returns undefined if the peer does not respond or the report is malformed. */
+export async function fetchPeerReport(member: Member, id: MemberId): Promise<MemberReport | undefined> {
+  const bytes = await member.fetchReport(id);
+  try {
+    return bytes === undefined ? undefined : lookWire.MemberReport.decode(bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+function buildReport(member: Member, metrics: Metrics): Sparse<MemberReport> {
+  const status = member.status();
+  return {
+    release: leaseholdVersion,
+    leader: toInt64(status.leader),
+    term: status.term,
+    commitIndex: status.commitIndex,
+    appliedIndex: status.appliedIndex,
+    sizeBytes: status.sizeBytes,
+    errors: statusErrors(status, member),
+    ...metrics.leaseTotals(),
+    heaviestClients: metrics.clients.heaviest,
+    problems: member.problems().map(({ member: id, kind }) => ({ member: toInt64(id), kind })),
+    longestPauseMs: longestPauseMs(member),
+    history: metrics.pastTotals,
+    frozenLeftMs: Math.ceil(member.frozenLeftMs),
+    roundTrips: [...metrics.peers.lastRoundTrips].map(([id, ms]) => ({
+      member: toInt64(id),
+      microseconds: Math.round(ms * 1000),
+    })),
+    lines: member.recentLines().map(logLineMessage),
+  };
+}
+
+function longestPauseMs({ leaseHistory }: Member): number {
+  const recent = leaseHistory.incidents.filter(({ atMs }) => leaseHistory.nowMs - atMs <= pauseWindowMs);
+  // A stall records only the time beyond the lease clock's largest step.
+  const pauses = recent.map((incident) => (incident.type === 'stalled' ? incident.ms + lessorClockStepMsMax : 0));
+  return Math.round(Math.max(0, ...pauses));
+}
+
+function logLineMessage({ atMs, level, text, fields }: RecentLine): Sparse<MemberReport['lines'][number]> {
+  const json = JSON.stringify(fields, (_name, value: unknown) => {
+    if (typeof value === 'bigint') return String(BigInt.asUintN(64, value));
+    return value instanceof Error ? value.message : value;
+  });
+  return { timeMs: atMs, level, text: text.slice(0, textMax), fields: json.length > textMax ? '{}' : json };
+}

@@ -1,0 +1,173 @@
+/** Assembles the client port: the gRPC server, the HTTP endpoints, and one listener in front of both. */
+import { TLSSocket } from 'node:tls';
+import {
+  receiveSlackBytes,
+  streamsPerConnectionMax,
+  unreadBytesMax,
+  unreadBytesPerConnectionMax,
+  watchStreamBufferBytesMax,
+} from '../../base/limits.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import type { Metrics } from '../../ops/metrics/metrics.ts';
+import { ClientListener, type ListenerOptions } from '../../transport/grpc/listener/client-listener.ts';
+import type { ProtocolServer } from '../../transport/grpc/listener/protocol-server.ts';
+import { GrpcServer, type GrpcServerOptions } from '../../transport/grpc/server.ts';
+import type { Admission } from '../admission/admission.ts';
+import { Logins } from '../auth/logins.ts';
+import type { Member } from '../member.ts';
+import { createServices } from '../services.ts';
+import type { HttpAccessRules } from './access-control.ts';
+import type { HttpHandler } from './exchange.ts';
+import { createHttpHandler } from './handler.ts';
+import { Http1Server, type HttpTimeouts } from './http1-server.ts';
+import { overHttp2 } from './http2-exchange.ts';
+
+export interface ClientPortOptions {
+  readonly member: Member;
+  readonly metrics: Metrics;
+  /** Called with unexpected errors. The server logs them and exits. */
+  readonly onBug: (error: unknown) => void;
+  /** Reports rejected and throttled clients, at most once a minute. */
+  readonly log?: Pick<Logger, 'warn'>;
+  /** etcd's --max-concurrent-streams. */
+  readonly streamsPerConnection?: number;
+  readonly streamBufferBytes?: number;
+  readonly keepAlivesPerStream?: number;
+  /** Limit on the total size of partially received JSON bodies. */
+  readonly jsonBodiesBytes?: number;
+  readonly progressIntervalMs?: number;
+  readonly ping?: { readonly everyMs: number; readonly timeoutMs: number };
+  readonly grpcIdleMs?: number;
+  /** Limits and deadlines of connections, where they differ from base/limits.ts. */
+  readonly accept?: Omit<ListenerOptions, 'servers'>;
+  readonly http?: HttpTimeouts;
+  /** Serves only this protocol; by default both. */
+  readonly only?: 'grpc' | 'http';
+  /** Whether to serve etcd's JSON gateway; true by default. */
+  readonly gateway?: boolean;
+  /** Whether to serve the web console, which needs the gateway; true by default. */
+  readonly console?: boolean;
+  readonly guard?: HttpAccessRules;
+  /** Shared by the ports of a member. */
+  readonly logins?: Logins;
+  readonly admission?: Admission;
+  readonly certificatesNameUsers?: boolean;
+}
+
+/** Returns a listener that is not open yet: call `listen(host, port)`, and `close(graceMs)` at the end. */
+export function createClientListener(options: ClientPortOptions): ClientListener {
+  options.metrics.clients.log = options.log;
+  const bufferLimits = scaleBufferLimits(options.member.options.maxRequestBytes + receiveSlackBytes);
+  return new ClientListener({
+    ...bufferLimits,
+    onRejected: countRejections(options),
+    ...options.accept,
+    servers: createProtocolServers(options),
+  });
+}
+
+/** The servers behind a client port's listener. */
+export function createProtocolServers(options: ClientPortOptions): ListenerOptions['servers'] {
+  const { member, metrics, onBug, progressIntervalMs, keepAlivesPerStream, admission } = options;
+  const logins = options.logins ?? new Logins(member);
+  const table = createServices(member, {
+    metrics,
+    onBug,
+    logins,
+    ...(progressIntervalMs === undefined ? {} : { progressIntervalMs }),
+    ...(keepAlivesPerStream === undefined ? {} : { keepAlivesPerStream }),
+    ...(admission === undefined ? {} : { admission }),
+  });
+  const messageBytesMax = member.options.maxRequestBytes + receiveSlackBytes;
+  const streamBytesMax = options.streamBufferBytes ?? watchStreamBufferBytesMax;
+  const { jsonBodiesBytes: bodiesBytesMax } = options;
+  const limits = { messageBytesMax, streamBufferBytesMax: streamBytesMax };
+  const onBodyRefused = (host: string): void => metrics.clients.rejected('json_bytes', host);
+  const api = {
+    table,
+    onBodyRejected: onBodyRefused,
+    ...limits,
+    ...(bodiesBytesMax === undefined ? {} : { bodiesBytesMax }),
+  };
+  const features = {
+    ...(options.gateway === false ? {} : { api }),
+    console: options.console !== false && options.gateway !== false,
+    ...(options.guard === undefined ? {} : { guard: options.guard }),
+  };
+  const handler = createHttpHandler({ member, metrics, onBug, logins, ...features });
+  if (options.only === 'http') return createHttpServers(handler, options);
+  const grpc = {
+    ...http2Options(options),
+    receiveBytesMax: messageBytesMax,
+    streamBufferBytesMax: streamBytesMax,
+    certificatesNameUsers: options.certificatesNameUsers === true,
+  };
+  if (options.only === 'grpc') return { http1: unsupportedProtocol, http2: new GrpcServer(table, grpc) };
+  return {
+    http1: new Http1Server(handler, options.http),
+    http2: new GrpcServer(table, { ...grpc, http: overHttp2(handler, options.http?.requestMs) }),
+  };
+}
+
+function http2Options({
+  streamsPerConnection,
+  ping,
+  grpcIdleMs,
+  metrics,
+  onBug,
+}: ClientPortOptions): Omit<GrpcServerOptions, 'receiveBytesMax' | 'streamBufferBytesMax'> {
+  return {
+    streamsPerConnectionMax: streamsPerConnection ?? streamsPerConnectionMax,
+    ...(ping === undefined ? {} : { ping }),
+    ...(grpcIdleMs === undefined ? {} : { idleMs: grpcIdleMs }),
+    onStreamRefused: (host) => metrics.clients.rejected('streams', host),
+    onBug,
+  };
+}
+
+/** The servers of a port without gRPC. It accepts HTTP/2 only over TLS, where ALPN may select it. */
+function createHttpServers(handler: HttpHandler, options: ClientPortOptions): ListenerOptions['servers'] {
+  const http = overHttp2(handler, options.http?.requestMs);
+  const http2 = new GrpcServer({}, { ...http2Options(options), receiveBytesMax: 0, streamBufferBytesMax: 0, http });
+  return {
+    http1: new Http1Server(handler, options.http),
+    http2: {
+      serve: (connection) => (connection.socket instanceof TLSSocket ? http2 : unsupportedProtocol).serve(connection),
+      drain: () => http2.drain(),
+      close: () => http2.close(),
+    },
+  };
+}
+
+/** Scales the send budget so that two maximum-size requests can arrive on one connection concurrently. */
+function scaleBufferLimits(
+  messageBytesMax: number,
+): Pick<ListenerOptions, 'unreadBytesPerConnectionMax' | 'unreadBytesMax'> {
+  const factor = Math.max(1, (2 * messageBytesMax) / unreadBytesPerConnectionMax);
+  return {
+    unreadBytesPerConnectionMax: factor * unreadBytesPerConnectionMax,
+    unreadBytesMax: factor * unreadBytesMax,
+  };
+}
+
+/** A listener for --listen-metrics-urls. It serves health and metrics, but gives no access to keys and leases. */
+export function createMetricsListener(
+  options: Pick<ClientPortOptions, 'member' | 'metrics' | 'onBug' | 'accept' | 'http' | 'logins'>,
+): ClientListener {
+  const { member, metrics, onBug, logins = new Logins(member) } = options;
+  const servers = createHttpServers(createHttpHandler({ member, metrics, onBug, logins }), options);
+  return new ClientListener({ onRejected: countRejections(options), ...options.accept, servers });
+}
+
+function countRejections({ metrics }: Pick<ClientPortOptions, 'metrics'>): (host: string) => void {
+  return (host) => {
+    metrics.connectionRefused();
+    metrics.clients.rejected('connections', host);
+  };
+}
+
+const unsupportedProtocol: ProtocolServer = {
+  serve: ({ socket }) => void socket.destroy(),
+  drain: () => {},
+  close: () => {},
+};

@@ -1,0 +1,228 @@
+/**
+ * Routes HTTP requests on the client port: /console, /health, /livez, /readyz, /version, /metrics, /debug/vars, /state (the applied index
+ * and state digest, for comparing members), and etcd's JSON gateway under /v3/ (`JsonApi`).
+ */
+import type { OutgoingHttpHeaders } from 'node:http';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
+import type { Metrics } from '../../ops/metrics/metrics.ts';
+import { etcdClusterVersion, etcdVersion, leaseholdVersion } from '../../ops/version.ts';
+import type { Logins } from '../auth/logins.ts';
+import { checkCaller } from '../interceptors/auth.ts';
+import type { Member } from '../member.ts';
+import { RpcError } from '../wire/errors.ts';
+import { checkAccess, type HttpAccessRules } from './access-control.ts';
+import { serveConsoleAsset } from './console-assets.ts';
+import { debugVars } from './debug-vars.ts';
+import { errorJson, httpStatus } from './errors.ts';
+import type { HttpConnections, HttpHandler, HttpRequest, HttpResponse } from './exchange.ts';
+import { type CheckName, checksByPath, health, runChecks } from './health.ts';
+import { corsHeaders } from './http-call.ts';
+import { JsonApi, type JsonApiOptions } from './json-api.ts';
+
+export interface GatewayOptions {
+  readonly member: Member;
+  readonly metrics: Metrics;
+  readonly onBug: (error: unknown) => void;
+  readonly logins: Logins;
+  /** Enables the JSON gateway. */
+  readonly api?: Omit<JsonApiOptions, 'onBug'>;
+  /** Whether to serve the web console. */
+  readonly console?: boolean;
+  readonly guard?: HttpAccessRules;
+}
+
+interface Page {
+  readonly status: number;
+  readonly type: string;
+  readonly body: string | Uint8Array;
+  /** Compression of the body. */
+  readonly encoding?: 'gzip';
+  /** Value of the `Allow` header. */
+  readonly allow?: string;
+  /** Replaces the CORS headers. */
+  readonly headers?: OutgoingHttpHeaders;
+}
+
+const neverAborted = new AbortController().signal;
+const textType = 'text/plain; charset=utf-8';
+const jsonType = 'application/json';
+
+/** One handler serves HTTP/1.1 and HTTP/2, so both have the same routes, restrictions and body budget. */
+export function createHttpHandler(options: GatewayOptions): HttpHandler {
+  const { onBug, guard } = options;
+  const api = options.api === undefined ? undefined : new JsonApi({ ...options.api, onBug });
+  return (request, response, connections) => {
+    if (guard !== undefined && !checkAccess(guard, request, response)) return;
+    handleRequest(request, response, connections, options, api).catch((error: unknown) => {
+      onBug(error);
+      response.destroy();
+    });
+  };
+}
+
+async function handleRequest(
+  request: HttpRequest,
+  response: HttpResponse,
+  connections: HttpConnections,
+  options: GatewayOptions,
+  api: JsonApi | undefined,
+): Promise<void> {
+  const url = parseUrl(request);
+  const route = url === undefined ? undefined : api?.find(decodePath(url), request.method);
+  if (api !== undefined && typeof route === 'object' && request.method !== 'OPTIONS') {
+    api.serve(route, request, response, connections);
+    return;
+  }
+  request.resume();
+  if (request.method === 'OPTIONS') {
+    // As in etcd, CORS preflight requests succeed for any path.
+    response.writeHead(200, { ...corsHeaders, 'Content-Length': 0 });
+    response.end();
+    return;
+  }
+  const page = typeof route === 'string' ? apiPages[route] : await renderPage(request, url, options);
+  if (!connections.tryReserve(request, page.body.length)) {
+    // Only a faulty client requests megabytes of pages without reading them.
+    connections.abort(request);
+    return;
+  }
+  response.writeHead(page.status, {
+    ...(page.headers ?? corsHeaders),
+    'Content-Type': page.type,
+    ...(page.status !== 200 && page.type === textType ? { 'X-Content-Type-Options': 'nosniff' } : {}),
+    ...(page.allow === undefined ? {} : { Allow: page.allow }),
+    ...(page.encoding === undefined ? {} : { 'Content-Encoding': page.encoding }),
+    'Content-Length': Buffer.byteLength(page.body),
+  });
+  response.end(request.method === 'HEAD' ? undefined : page.body);
+}
+
+/** Only path and query matter. An invalid target is simply not found. */
+function parseUrl({ url: target = '' }: HttpRequest): URL | undefined {
+  return URL.canParse(target, 'http://member') ? new URL(target, 'http://member') : undefined;
+}
+
+function decodePath({ pathname }: URL): string {
+  try {
+    return decodeURIComponent(pathname);
+  } catch {
+    return pathname;
+  }
+}
+
+async function renderPage(
+  request: HttpRequest,
+  url: URL | undefined,
+  { member, metrics, logins, console }: GatewayOptions,
+): Promise<Page> {
+  const [, first = '', check, ...rest] = (url?.pathname ?? '').split('/');
+  if (url === undefined || rest.length > 0) return notFound;
+  if (first === 'livez' || first === 'readyz') return checkPage(member, request.method, first, check, url.searchParams);
+  if (first === 'debug' && check === 'vars')
+    return isRead(request.method) ? { status: 200, type: jsonType, body: debugVars(member) } : notAllowed;
+  if (first === 'console' && console === true) {
+    const urls = member.members().flatMap(({ clientUrls }) => clientUrls);
+    return isRead(request.method) ? ((await serveConsoleAsset(check, urls)) ?? notFound) : notAllowed;
+  }
+  if (check !== undefined) return notFound;
+  switch (first) {
+    case 'health':
+      return request.method === 'GET' ? healthPage(member, metrics, url.searchParams) : notAllowed;
+    case 'version': {
+      if (!isRead(request.method)) return notAllowed;
+      const [etcdserver, etcdcluster, leasehold] = [etcdVersion, etcdClusterVersion, leaseholdVersion];
+      const body = JSON.stringify({ etcdserver, etcdcluster, storage: etcdcluster, leasehold });
+      return { status: 200, type: jsonType, body };
+    }
+    case 'state':
+      if (!isRead(request.method)) return notAllowed;
+      return statePage(request, member, logins);
+    case 'metrics':
+      return isRead(request.method) ? metricsPage(metrics, acceptsGzip(request) ? 'gzip' : 'identity') : notAllowed;
+    default:
+      return notFound;
+  }
+}
+
+type Encoding = 'gzip' | 'identity';
+const metricsOfThisTick = new Map<Metrics, Partial<Record<Encoding, Promise<Page>>>>();
+
+/** Rendering takes milliseconds and one read may hold hundreds of requests, so those share the result. */
+function metricsPage(metrics: Metrics, encoding: Encoding): Promise<Page> {
+  const pages = metricsOfThisTick.get(metrics) ?? {};
+  metricsOfThisTick.set(metrics, pages);
+  process.nextTick(() => metricsOfThisTick.delete(metrics));
+  pages[encoding] ??= renderMetrics(metrics, encoding);
+  return pages[encoding];
+}
+
+async function renderMetrics(metrics: Metrics, encoding: Encoding): Promise<Page> {
+  const { type, text } = await metrics.page();
+  if (encoding === 'identity') return { status: 200, type, body: Buffer.from(text) };
+  return { status: 200, type, body: await promisify(gzip)(text), encoding };
+}
+
+/** Requires the root role when authentication is enabled. */
+async function statePage({ headers }: HttpRequest, member: Member, logins: Logins): Promise<Page> {
+  const metadata = { get: (name: string) => (name === 'authorization' ? headers.authorization : undefined) };
+  const authError = checkCaller(
+    member,
+    logins,
+    { peer: '', metadata, signal: neverAborted, timeoutMs: undefined },
+    true,
+  );
+  if (authError !== undefined) return errorPage(authError);
+  await member.whenFullyApplied();
+  return { status: 200, type: jsonType, body: JSON.stringify(member.digest()) };
+}
+
+async function healthPage(member: Member, metrics: Metrics, query: URLSearchParams): Promise<Page> {
+  const result = await health(member, {
+    serializable: query.get('serializable') === 'true',
+    exclude: new Set(query.getAll('exclude')),
+  });
+  metrics.etcd.healthChecked(result.health === 'true');
+  return { status: result.health === 'true' ? 200 : 503, type: jsonType, body: JSON.stringify(result) };
+}
+
+/** All checks, or one by its own path (`/readyz/linearizable_read`). */
+async function checkPage(
+  member: Member,
+  method: string | undefined,
+  path: 'livez' | 'readyz',
+  only: string | undefined,
+  query: URLSearchParams,
+): Promise<Page> {
+  if (method !== 'GET') return notAllowed;
+  const excluded = new Set(query.getAll('exclude'));
+  const names = checksByPath[path].filter((name: CheckName) =>
+    only === undefined ? !excluded.has(name) : name === only,
+  );
+  if (only !== undefined && names.length === 0) return notFound;
+  const report = await runChecks(member, names);
+  if (!report.ok) return { status: 503, type: textType, body: report.lines };
+  return { status: 200, type: textType, body: `${query.has('verbose') ? report.lines : ''}ok\n` };
+}
+
+/** All metrics collectors accept gzip. */
+function acceptsGzip({ headers }: HttpRequest): boolean {
+  const offers = String(headers['accept-encoding'] ?? '').split(',');
+  return offers.some((offer) => /^\s*gzip\s*(;\s*q=(?!0(\.0*)?\s*$).*)?$/i.test(offer));
+}
+
+function isRead(method: string | undefined): boolean {
+  return method === 'GET' || method === 'HEAD';
+}
+
+const notFound: Page = { status: 404, type: textType, body: '404 page not found\n' };
+const notAllowed: Page = { status: 405, type: textType, body: 'Method Not Allowed\n', allow: 'GET' };
+/** Error responses under /v3/, as etcd's gateway sends them. */
+const apiPages: Readonly<Record<'notFound' | 'notAllowed', Page>> = {
+  notFound: errorPage(new RpcError('NotFound', 'Not Found')),
+  notAllowed: errorPage(new RpcError('Unimplemented', 'Method Not Allowed')),
+};
+
+function errorPage(error: RpcError): Page {
+  return { status: httpStatus(error), type: jsonType, body: errorJson(error) };
+}

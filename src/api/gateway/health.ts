@@ -1,0 +1,80 @@
+/**
+ * The checks behind /health, /livez and /readyz (etcd: etcdhttp/health.go). /livez reports whether the process responds, and /readyz
+ * whether it should receive requests.
+ */
+
+import { NO_MEMBER } from '../../storage/format/entry.ts';
+import { alarmNames } from '../maintenance/alarm.ts';
+import type { Member } from '../member.ts';
+import { rpcError, toRpcError } from '../wire/errors.ts';
+
+/** A read that takes longer has failed, as in etcd. */
+const checkMsMax = 5_000;
+
+/** Resolves to the reason for a failure, or to undefined on success. */
+type Check = (member: Member) => Promise<string | undefined>;
+
+const serializableRead: Check = async (member) => (member.state.revision >= 0 ? undefined : 'no state');
+
+const linearizableRead: Check = async (member) => {
+  if (member.isCutOff) return rpcError('noLeader').message;
+  try {
+    await member.barrier({ timeoutMs: checkMsMax, signal: AbortSignal.timeout(checkMsMax) });
+    // etcd serves nothing before it has published, so scripts expect a healthy member's name and URLs in the member list.
+    return member.isPublished ? undefined : 'local member is not published yet';
+  } catch (error) {
+    return toRpcError(error, () => {}).message;
+  }
+};
+
+const nonLearner: Check = async (member) => (member.status().isLearner ? 'local member is learner' : undefined);
+
+/** The text matches etcd's. */
+const dataCorruption: Check = async (member) =>
+  member.status().alarms.some(({ kind }) => alarmNames[kind] === 'CORRUPT') ? 'alarm activated: CORRUPT' : undefined;
+
+const checks = {
+  data_corruption: dataCorruption,
+  serializable_read: serializableRead,
+  linearizable_read: linearizableRead,
+  non_learner: nonLearner,
+};
+export type CheckName = keyof typeof checks;
+
+/** The checks behind each path, in etcd's order. */
+export const checksByPath: Readonly<Record<'livez' | 'readyz', readonly CheckName[]>> = {
+  livez: ['serializable_read'],
+  readyz: ['data_corruption', 'serializable_read', 'linearizable_read', 'non_learner'],
+};
+
+export interface CheckReport {
+  readonly ok: boolean;
+  /** One line per check, as `?verbose` shows it. */
+  readonly lines: string;
+}
+
+export async function runChecks(member: Member, names: readonly CheckName[]): Promise<CheckReport> {
+  const failures = await Promise.all(names.map((name) => checks[name](member)));
+  const lines = names.map((name, index) => {
+    const failure = failures[index];
+    return failure === undefined ? `[+]${name} ok\n` : `[-]${name} failed: ${failure}\n`;
+  });
+  return { ok: failures.every((failure) => failure === undefined), lines: lines.join('') };
+}
+
+/** etcd's /health: `reason` is empty when healthy. `exclude` names alarms to ignore. */
+export async function health(
+  member: Member,
+  options: { readonly serializable: boolean; readonly exclude: ReadonlySet<string> },
+): Promise<{ readonly health: 'true' | 'false'; readonly reason: string }> {
+  const status = member.status();
+  const alarm = status.alarms.map(({ kind }) => alarmNames[kind]).find((name) => !options.exclude.has(name));
+  if (alarm !== undefined) return { health: 'false', reason: `ALARM ${alarm}` };
+  if (options.serializable) return { health: 'true', reason: '' };
+  // Liveness probes use `serializable`, and a restart could lose the only intact copy.
+  if (status.diskDamage !== undefined && !options.exclude.has('DISK_DAMAGED'))
+    return { health: 'false', reason: 'DISK_DAMAGED' };
+  if (status.leader === NO_MEMBER) return { health: 'false', reason: 'RAFT NO LEADER' };
+  const failure = await linearizableRead(member);
+  return failure === undefined ? { health: 'true', reason: '' } : { health: 'false', reason: `RANGE ERROR:${failure}` };
+}

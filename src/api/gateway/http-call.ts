@@ -1,0 +1,275 @@
+/**
+ * Adapts an HTTP request and response to the call interfaces of the services. When the call completes, fails, times out or loses its
+ * client, its signal aborts once and nothing more is written.
+ */
+import type { OutgoingHttpHeaders } from 'node:http';
+import { remoteHost } from '../../transport/socket/remote-host.ts';
+import type { LargeResponse } from '../wire/encode/large-response.ts';
+import { callEnded, RpcError, rpcError } from '../wire/errors.ts';
+import { readScheduler } from '../wire/read-scheduler.ts';
+import type { CallContext, Outgoing } from '../wire/transport.ts';
+import { errorJson, gatewayErrors, httpStatus, streamErrorJson } from './errors.ts';
+import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
+import { protobufToJson } from './json/encode.ts';
+import { encodeJsonParts } from './json/encode-parts.ts';
+import type { Route } from './routes.ts';
+
+/** Sent with every response, like etcd's default `--cors='*'`. */
+export const corsHeaders = {
+  'Access-Control-Allow-Headers': 'accept, content-type, authorization',
+  'Access-Control-Allow-Methods': 'POST, GET, OPTIONS, PUT, DELETE',
+  'Access-Control-Allow-Origin': '*',
+} as const;
+
+const jsonHeaders = { ...corsHeaders, 'Content-Type': 'application/json' } as const;
+const grpcType = 'application/grpc';
+const timerMsMax = 2 ** 31 - 1;
+/** Units of a Grpc-Timeout header, in milliseconds. */
+const unitMs: ReadonlyMap<string, number> = new Map([
+  ['H', 3_600_000],
+  ['M', 60_000],
+  ['S', 1_000],
+  ['m', 1],
+  ['u', 1e-3],
+  ['n', 1e-6],
+]);
+
+export interface HttpCallOptions {
+  /** Unsent bytes of a stream at which `write` returns false. */
+  readonly bufferBytesMax: number;
+  readonly connections: HttpConnections;
+}
+
+export class HttpCall implements CallContext, Outgoing {
+  readonly route: Route;
+  readonly request: HttpRequest;
+  timeoutMs: number | undefined;
+  readonly metadata = { get: (name: string): string | undefined => this.#getMetadata(name) };
+  readonly #response: HttpResponse;
+  readonly #abort = new AbortController();
+  readonly #options: HttpCallOptions;
+  #timer: NodeJS.Timeout | undefined;
+  #pendingBytes = 0;
+  #drainThreshold = 0;
+  #waiters: (() => void)[] = [];
+  #finished = false;
+  /** A message is only partly written. */
+  #isMidMessage = false;
+
+  constructor(route: Route, request: HttpRequest, response: HttpResponse, options: HttpCallOptions) {
+    this.route = route;
+    this.request = request;
+    this.#response = response;
+    this.#options = options;
+    response.on('close', () => this.#finish());
+    options.connections.onConnectionClose(request, () => this.#finish());
+    // A broken connection also closes. Without a listener its error would end the process.
+    response.on('error', () => this.#finish());
+    this.timeoutMs = this.#readTimeout();
+  }
+
+  get connections(): HttpConnections {
+    return this.#options.connections;
+  }
+
+  get peer(): string {
+    const { socket } = this.request;
+    return `${remoteHost(socket) ?? 'unix'}:${socket.remotePort}`;
+  }
+
+  get isBacklogged(): boolean {
+    return this.connections.isFull(this.request);
+  }
+
+  get signal(): AbortSignal {
+    return this.#abort.signal;
+  }
+
+  /** The call has completed, failed or lost its client. Later output is ignored. */
+  get hasEnded(): boolean {
+    return this.#finished;
+  }
+
+  /** Ends the call at once, and closes the connection after any earlier pipelined responses. */
+  abort(): void {
+    this.#finish();
+    this.#response.destroy();
+  }
+
+  /** Sends the response of a unary call. */
+  respond(message: Uint8Array): void {
+    if (this.#finished) return;
+    const json = this.#toJson(message);
+    if (json instanceof RpcError) {
+      this.reject(json);
+      return;
+    }
+    this.#writeHeaders(200, { 'Grpc-Metadata-Content-Type': grpcType, 'Content-Length': Buffer.byteLength(json) });
+    this.#endResponse(json);
+  }
+
+  /** Sends a large response incrementally. It is aborted if the client reads nothing for the request timeout. */
+  async respondInParts(message: LargeResponse): Promise<void> {
+    if (this.#finished) return;
+    this.connections.beginLargeResponse(this.request);
+    this.#writeHeaders(200, { 'Grpc-Metadata-Content-Type': grpcType });
+    await this.#writeParts(message);
+    if (!this.#finished) this.#endResponse();
+  }
+
+  /** Writes one long message of a stream, as one line. */
+  async writeLarge(message: LargeResponse): Promise<void> {
+    if (this.#finished) return;
+    if (!this.#response.headersSent) this.#writeHeaders(200, { 'Grpc-Metadata-Content-Type': grpcType });
+    this.#push('{"result":');
+    await this.#writeParts(message);
+    if (!this.#finished) this.#push('}\n');
+  }
+
+  async #writeParts(message: LargeResponse): Promise<void> {
+    this.#isMidMessage = true;
+    for (const part of encodeJsonParts(this.route.response, message)) {
+      readScheduler.charge(part.length);
+      // Parts are sent even over budget, or the response might never finish.
+      const withinBudget = this.connections.tryReserve(this.request, part.length);
+      if (!this.#push(part) || !withinBudget) await this.whenWritable(withinBudget ? undefined : 0);
+      await readScheduler.acquireLowPriority(this.peer);
+      if (this.#finished) return;
+    }
+    this.#isMidMessage = false;
+  }
+
+  /** Responds with an error. */
+  reject(error: RpcError): void {
+    if (this.#finished) return;
+    const json = errorJson(error);
+    this.#writeHeaders(httpStatus(error), { 'Content-Length': Buffer.byteLength(json) });
+    this.#finish(error);
+    this.#endResponse(json);
+  }
+
+  /** Writes one message of a stream, as one line and one chunk. */
+  write(message: Uint8Array): boolean {
+    if (this.#finished) return true;
+    const json = this.#toJson(message);
+    if (json instanceof RpcError) {
+      this.fail(json);
+      return true;
+    }
+    if (!this.#response.headersSent) this.#writeHeaders(200, { 'Grpc-Metadata-Content-Type': grpcType });
+    return this.#push(`{"result":${json}}\n`);
+  }
+
+  #push(text: string): boolean {
+    const bytes = Buffer.from(text);
+    this.#pendingBytes += bytes.length;
+    this.#writeChunk(bytes, () => {
+      this.#pendingBytes -= bytes.length;
+      if (this.#pendingBytes <= this.#drainThreshold) this.#wakeWaiters();
+    });
+    return this.#pendingBytes < this.#options.bufferBytesMax;
+  }
+
+  /**
+   * Some clients parse each HTTP chunk as one JSON value. Node 26 merges the writes of one tick into one chunk, unless the socket is
+   * already corked. The chunks of one tick still share a system call.
+   */
+  #writeChunk(chunk: Buffer | string, written?: () => void): void {
+    const { socket } = this.#response;
+    if (socket !== null && socket.writableCorked === 0) {
+      socket.cork();
+      process.nextTick(() => socket.uncork());
+    }
+    this.#response.write(chunk, written);
+  }
+
+  whenWritable(pendingBytesMax = this.#options.bufferBytesMax / 2): Promise<void> {
+    this.#drainThreshold = pendingBytesMax;
+    if (this.#finished || this.#pendingBytes <= pendingBytesMax) return Promise.resolve();
+    return new Promise((resolve) => this.#waiters.push(resolve));
+  }
+
+  end(): void {
+    if (this.#finished) return;
+    if (!this.#response.headersSent) this.#writeHeaders(200, {});
+    // A stream without messages is chunked too.
+    this.#response.flushHeaders();
+    this.#endResponse();
+  }
+
+  fail(error: RpcError): void {
+    if (this.#finished) return;
+    if (this.#isMidMessage) {
+      // An error cannot follow a partial message.
+      this.abort();
+      return;
+    }
+    if (!this.#response.headersSent) this.#writeHeaders(httpStatus(error), {});
+    this.#writeChunk(streamErrorJson(error));
+    this.#finish(error);
+    this.#endResponse();
+  }
+
+  /** Returns the JSON, or the error to send instead. */
+  #toJson(message: Uint8Array): string | RpcError {
+    try {
+      const json = protobufToJson(this.route.response, message);
+      const { connections } = this.#options;
+      return connections.tryReserve(this.request, json.length) ? json : rpcError('tooManyRequests');
+    } catch (error) {
+      if (error instanceof RpcError) return error;
+      throw error;
+    }
+  }
+
+  #writeHeaders(status: number, headers: OutgoingHttpHeaders): void {
+    this.#response.writeHead(status, { ...jsonHeaders, ...headers });
+  }
+
+  #endResponse(json?: string): void {
+    this.#finish();
+    this.#response.end(json);
+  }
+
+  #finish(reason?: RpcError): void {
+    if (this.#finished) return;
+    this.#finished = true;
+    clearTimeout(this.#timer);
+    this.#abort.abort(reason ?? callEnded);
+    this.#wakeWaiters();
+  }
+
+  #wakeWaiters(): void {
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const wake of waiters) wake();
+  }
+
+  /** `Grpc-Metadata-Token: x` is gRPC's `token: x`. `Authorization` keeps its name. */
+  #getMetadata(name: string): string | undefined {
+    const { headers } = this.request;
+    const value = name === 'authorization' ? headers.authorization : headers[`grpc-metadata-${name}`];
+    return Array.isArray(value) ? value[0] : value;
+  }
+
+  /** Starts the timer for a Grpc-Timeout header. An invalid or expired timeout fails the call at once. */
+  #readTimeout(): number | undefined {
+    const header = this.request.headers['grpc-timeout'];
+    if (header === undefined || header === '') return undefined;
+    const text = String(header);
+    const [, count, unit] = /^([+-]?\d+)([HMSmun])$/.exec(text) ?? [];
+    if (count === undefined) {
+      this.reject(gatewayErrors.badTimeout(text));
+      return undefined;
+    }
+    const ms = Number(count) * (unitMs.get(unit ?? '') ?? 0);
+    if (ms < 1) this.#onDeadline();
+    else if (ms <= timerMsMax) this.#timer = setTimeout(() => this.#onDeadline(), ms);
+    return Math.max(0, ms);
+  }
+
+  #onDeadline(): void {
+    if (this.#response.headersSent) this.fail(gatewayErrors.deadline());
+    else this.reject(gatewayErrors.deadline());
+  }
+}

@@ -1,0 +1,86 @@
+/** The request of an HTTP/2 stream that is not a gRPC call. While it is paused, flow control limits how much of the body is buffered. */
+import { EventEmitter } from 'node:events';
+import type { IncomingHttpHeaders } from 'node:http';
+import type { Socket } from 'node:net';
+import { InputBuffer } from '../../transport/grpc/input-buffer.ts';
+import type { RequestHeaders } from '../../transport/http2/request-headers.ts';
+import type { Stream } from '../../transport/http2/stream.ts';
+import type { HttpRequest } from './exchange.ts';
+
+export class Http2Request extends EventEmitter implements HttpRequest {
+  readonly method: string;
+  readonly url: string;
+  readonly headers: IncomingHttpHeaders;
+  readonly socket: Socket;
+  readonly #stream: Stream;
+  #paused = false;
+  #buffered: InputBuffer | undefined;
+  /** Emitted bytes that still count against the flow-control windows, because a paused listener may hold them. */
+  #uncreditedBytes = 0;
+  #endPending = false;
+
+  constructor(stream: Stream, block: RequestHeaders, socket: Socket) {
+    super();
+    this.method = block.method;
+    this.url = block.path;
+    this.headers = toNodeHeaders(block);
+    this.socket = socket;
+    this.#stream = stream;
+  }
+
+  pause(): void {
+    this.#paused = true;
+  }
+
+  resume(): void {
+    if (!this.#paused) return;
+    this.#paused = false;
+    this.#returnCredit();
+    queueMicrotask(() => this.#deliver());
+  }
+
+  receive(bytes: Uint8Array, from: number, to: number): void {
+    this.#buffered = (this.#buffered ?? new InputBuffer()).add(bytes, from, to);
+    this.#deliver();
+  }
+
+  receiveEnd(): void {
+    this.#endPending = true;
+    this.#deliver();
+  }
+
+  #deliver(): void {
+    if (this.#paused) return;
+    const chunk = this.#buffered?.bytes;
+    this.#buffered = undefined;
+    if (chunk !== undefined) {
+      this.#uncreditedBytes += chunk.length;
+      this.emit('data', chunk);
+      this.#returnCredit();
+    }
+    if (!this.#endPending) return;
+    this.#endPending = false;
+    this.emit('end');
+  }
+
+  #returnCredit(): void {
+    const bytes = this.#uncreditedBytes;
+    if (this.#paused || bytes === 0) return;
+    this.#uncreditedBytes = 0;
+    this.#stream.consume(bytes);
+  }
+}
+
+/** Streams that share a header block are charged for it once, so they must share its copy too. */
+const headersCache = new WeakMap<RequestHeaders, IncomingHttpHeaders>();
+
+/** The first value of a repeated field applies, as for gRPC metadata. `:authority` overrides `host` (RFC 9113 §8.3.1). */
+function toNodeHeaders(block: RequestHeaders): IncomingHttpHeaders {
+  const cached = headersCache.get(block);
+  if (cached !== undefined) return cached;
+  const headers: IncomingHttpHeaders = Object.create(null);
+  headers.host = block.authority;
+  for (const { name, value } of block.fields) headers[name] ??= value;
+  headersCache.set(block, headers);
+  return headers;
+}

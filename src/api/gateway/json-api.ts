@@ -1,0 +1,222 @@
+/**
+ * etcd's JSON gateway. A POST to /v3/… (or /v1/… for leasehold's own methods) invokes the gRPC method that declares this path in `proto/`.
+ * The body must arrive before the connection's deadline, which is suspended while the method runs.
+ */
+
+import type { Socket } from 'node:net';
+import { jsonBodiesBytesMax, jsonBytesPerMessageByteMax, responsePartBytes } from '../../base/limits.ts';
+import { type Account, SharedLimit } from '../../base/shared-limit.ts';
+import { remoteHost } from '../../transport/socket/remote-host.ts';
+import { LargeResponse } from '../wire/encode/large-response.ts';
+import { RpcError, rpcError, toRpcError } from '../wire/errors.ts';
+import { type BidiStream, callUnary, type Method, type ServiceTable } from '../wire/transport.ts';
+import { gatewayErrors } from './errors.ts';
+import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
+import { HttpCall } from './http-call.ts';
+import { JsonBody, type NextValue } from './json/body.ts';
+import { JsonError, jsonToProtobuf } from './json/decode.ts';
+import { buildRoutes, type Route } from './routes.ts';
+
+export interface JsonApiOptions {
+  readonly table: ServiceTable;
+  /** Largest message passed to a service, as on gRPC. */
+  readonly messageBytesMax: number;
+  /** Unsent bytes of one stream at which `write` returns false. */
+  readonly streamBufferBytesMax: number;
+  /** Limit on the total size of partially received bodies. */
+  readonly bodiesBytesMax?: number;
+  readonly onBodyRejected?: (host: string) => void;
+  readonly onBug: (error: unknown) => void;
+}
+
+/** Result of looking up a path and method. */
+export type RouteMatch = Route | 'notFound' | 'notAllowed';
+
+/** RPCs that may wait indefinitely for a lock, and then block others by holding it. */
+const lockingMethods = /\/(Lock|Campaign)$/;
+
+export class JsonApi {
+  readonly #options: JsonApiOptions;
+  readonly #routes: ReadonlyMap<string, Route>;
+  readonly #budget: SharedLimit;
+  readonly #accounts = new WeakMap<Socket, Account>();
+
+  constructor(options: JsonApiOptions) {
+    this.#options = options;
+    this.#routes = buildRoutes(options.table);
+    const oneBodyBytesMax = options.messageBytesMax * jsonBytesPerMessageByteMax;
+    // A maximum-size body must fit without using the share that is reserved for light clients.
+    this.#budget = new SharedLimit(
+      options.bodiesBytesMax ?? Math.max(jsonBodiesBytesMax, 1.25 * oneBodyBytesMax),
+      options.onBodyRejected,
+    );
+  }
+
+  /** Undefined if the path is not the gateway's. `path` is decoded; etcd 3.4 still serves its old name /v3beta. */
+  find(path: string, method: string | undefined): RouteMatch | undefined {
+    const current = path.startsWith('/v3beta/') ? path.replace('/v3beta/', '/v3/') : path;
+    const route = this.#routes.get(current);
+    if (route === undefined) return current.startsWith('/v3/') ? 'notFound' : undefined;
+    return method === 'POST' ? route : 'notAllowed';
+  }
+
+  serve(route: Route, request: HttpRequest, response: HttpResponse, connections: HttpConnections): void {
+    const { streamBufferBytesMax } = this.#options;
+    const call = new HttpCall(route, request, response, { bufferBytesMax: streamBufferBytesMax, connections });
+    const body = new JsonBody(
+      this.#getAccount(request.socket),
+      this.#options.messageBytesMax * jsonBytesPerMessageByteMax,
+    );
+    call.signal.addEventListener('abort', () => {
+      body.close();
+      // Reads and drops what the client still sends, or its connection would stall.
+      request.resume();
+      call.connections.setWaiting(request, false);
+    });
+    if (call.hasEnded) request.resume();
+    else if (route.method?.kind === 'bidi') this.#serveBidi(route.method.call, call, body);
+    else this.#serveSingleRequest(route.method, call, body);
+  }
+
+  #getAccount(socket: Socket): Account {
+    const account = this.#accounts.get(socket) ?? this.#budget.account(remoteHost(socket) ?? 'unix');
+    this.#accounts.set(socket, account);
+    return account;
+  }
+
+  /** Invokes the method with the first JSON value. Anything after it is read and discarded, as in etcd. */
+  #serveSingleRequest(method: Exclude<Method, { kind: 'bidi' }> | undefined, call: HttpCall, body: JsonBody): void {
+    let called = false;
+    const tryInvoke = (ended: boolean): void => {
+      const next = called || call.hasEnded ? undefined : body.next(ended);
+      if (next === undefined || next.type === 'more') return;
+      called = true;
+      body.close();
+      call.connections.setWaiting(call.request, true);
+      const fail = (error: RpcError): void => call.reject(error);
+      this.#runGuarded(call, fail, () =>
+        this.#invoke(method, call, this.#toProtobuf(call.route, next, gatewayErrors.badJson)),
+      );
+    };
+    call.request.on('data', (chunk: Buffer) => {
+      body.push(chunk);
+      tryInvoke(false);
+    });
+    call.request.on('end', () => tryInvoke(true));
+  }
+
+  #invoke(method: Exclude<Method, { kind: 'bidi' }> | undefined, call: HttpCall, message: Uint8Array | RpcError): void {
+    const { messageBytesMax, onBug } = this.#options;
+    if (message instanceof RpcError) call.reject(message);
+    else if (method === undefined) call.reject(gatewayErrors.unimplemented(call.route.name));
+    else if (message.length > messageBytesMax) call.reject(gatewayErrors.tooLong(message.length, messageBytesMax));
+    else if (method.kind === 'serverStream') method.call(message, call, call);
+    else {
+      // A client that is gone must not get a lock.
+      if (lockingMethods.test(call.route.name)) call.connections.onClientEnd(call.request, () => call.abort());
+      callUnary(method.call, message, call)
+        .then(
+          (response) => {
+            if (!(response instanceof Uint8Array)) return call.respondInParts(response);
+            return response.length <= responsePartBytes
+              ? call.respond(response)
+              : call.respondInParts(new LargeResponse([response]));
+          },
+          (error: unknown) => call.reject(toRpcError(error, onBug)),
+        )
+        .catch((error: unknown) => call.fail(toRpcError(error, onBug)));
+    }
+  }
+
+  /** Reads values and writes lines at the same time. Calls the method with the first value, or at the end of an empty body. */
+  #serveBidi(method: BidiStream, call: HttpCall, body: JsonBody): void {
+    const { request } = call;
+    let sink: { message(bytes: Uint8Array): void; end(): void } | undefined;
+    let paused = false;
+    let halfClosed = false;
+    let ended = false;
+
+    const begin = (): void => {
+      call.connections.setWaiting(request, true);
+      method({ listen: (listener) => (sink = listener), pause: () => (paused = true), resume }, call, call);
+    };
+    const close = (): void => {
+      halfClosed = true;
+      body.close();
+      sink?.end();
+    };
+    const handleValue = (next: Exclude<NextValue, { type: 'more' }>): void => {
+      const message =
+        next.type === 'empty' ? undefined : this.#toProtobuf(call.route, next, gatewayErrors.badStreamJson);
+      if (message instanceof RpcError) {
+        // As in etcd, a bad value only ends the input of a stream that has begun.
+        if (sink === undefined) call.reject(message);
+        else if (next.type === 'refused') call.fail(message);
+        close();
+        return;
+      }
+      if (sink === undefined) begin();
+      if (message === undefined) close();
+      else sink?.message(message);
+    };
+    const pump = (): void =>
+      this.#runGuarded(
+        call,
+        (error) => call.fail(error),
+        () => {
+          while (!paused && !halfClosed && !call.hasEnded) {
+            const next = body.next(ended);
+            if (next.type === 'more') break;
+            handleValue(next);
+          }
+          // More input is read only when no value is pending.
+          if (paused && !halfClosed) request.pause();
+          else request.resume();
+        },
+      );
+    const resume = (): void => {
+      if (!paused) return;
+      paused = false;
+      // Pending values are delivered asynchronously, so that the caller of `resume` is not re-entered.
+      setImmediate(pump);
+    };
+    request.on('data', (chunk: Buffer) => {
+      body.push(chunk);
+      pump();
+    });
+    request.on('end', () => {
+      ended = true;
+      pump();
+    });
+  }
+
+  /** Converts a JSON value to a protobuf message, or returns the error. */
+  #toProtobuf(route: Route, next: NextValue, badJson: (reason: string) => RpcError): Uint8Array | RpcError {
+    switch (next.type) {
+      case 'bad':
+        return badJson(next.reason);
+      case 'refused':
+        return next.cause === 'tooLong' ? gatewayErrors.tooLongToRead() : rpcError('tooManyRequests');
+      case 'empty':
+      case 'more':
+        return new Uint8Array(0);
+      case 'value':
+        try {
+          return jsonToProtobuf(route.request, next.json);
+        } catch (error) {
+          if (error instanceof JsonError) return badJson(error.message);
+          if (error instanceof RpcError) return error;
+          throw error;
+        }
+    }
+  }
+
+  /** An exception in `action` fails the call instead of the process. */
+  #runGuarded(call: HttpCall, fail: (error: RpcError) => void, action: () => void): void {
+    try {
+      if (!call.hasEnded) action();
+    } catch (error) {
+      fail(toRpcError(error, this.#options.onBug));
+    }
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * Converts JSON to protobuf like etcd's gateway (protojson), with the same error texts. Field names may use either spelling, unknown names
+ * are ignored, integers are exact and may be quoted, enums are names or numbers, and null means unset. As in etcd 3.4 and 3.5, bytes may be
+ * a list of numbers and members may repeat. The input has passed `JsonScanner`, so it has no syntax errors.
+ */
+import { messageDepthMax } from '../../../base/limits.ts';
+import { rpcError } from '../../wire/errors.ts';
+import { toInt64 } from '../../wire/int64.ts';
+import { decodeBase64 } from './base64.ts';
+import type { JsonField, JsonMessage } from './schema.ts';
+import { JsonText } from './text.ts';
+
+/** The JSON does not match the message type. The error text is sent to the client. */
+export class JsonError extends Error {
+  override readonly name = 'JsonError';
+}
+
+/** Input of protobufjs's encoder. */
+type MessageObject = Record<string, unknown>;
+
+/** Throws a `JsonError`, or `tooManyOps` for a txn that is nested too deeply. */
+export function jsonToProtobuf(message: JsonMessage, json: Buffer): Uint8Array {
+  const text = new JsonText(json.toString());
+  const start = text.skipWhitespace(0);
+  const object = text.kind(start) === 'null' ? {} : readMessage(message, text, start, 0);
+  return message.type.encode(object).finish();
+}
+
+function readMessage(message: JsonMessage, text: JsonText, offset: number, depth: number): MessageObject {
+  if (depth > messageDepthMax) throw rpcError('tooManyOps');
+  if (text.kind(offset) !== 'object') throw unexpectedTokenError(text, offset);
+  const object: MessageObject = {};
+  for (const [name, value] of text.members(offset)) {
+    const field = message.byName.get(name);
+    if (field === undefined || text.kind(value) === 'null') continue;
+    const parsed = field.repeated ? readList(field, text, value, depth) : readValue(field, text, value, depth);
+    if (parsed === undefined) continue;
+    for (const other of field.oneof ?? []) delete object[other];
+    object[field.property] = parsed;
+  }
+  return object;
+}
+
+function readList(field: JsonField, text: JsonText, offset: number, depth: number): unknown[] {
+  if (text.kind(offset) !== 'array') throw unexpectedTokenError(text, offset);
+  const list: unknown[] = [];
+  for (const item of text.items(offset)) {
+    const value = readValue(field, text, item, depth);
+    if (value !== undefined) list.push(value);
+  }
+  return list;
+}
+
+/** Undefined for an unknown name of an enum value. */
+function readValue(field: JsonField, text: JsonText, offset: number, depth: number): unknown {
+  const kind = text.kind(offset);
+  switch (field.kind) {
+    case 'message':
+      return readMessage(field.message(), text, offset, depth + 1);
+    case 'bool':
+      if (kind !== 'bool') throw invalidValueError(field, text, offset);
+      return text.raw(offset) === 'true';
+    case 'string':
+      if (kind !== 'string') throw invalidValueError(field, text, offset);
+      return text.string(offset);
+    case 'bytes':
+      return readBytes(field, text, offset);
+    case 'enum':
+      if (kind === 'string') return field.enumNumbers.get(text.string(offset));
+      return Number(readInteger(field, text, offset, 32, true));
+    case 'int32':
+    case 'uint32':
+      return Number(readInteger(field, text, offset, 32, field.kind === 'int32'));
+    case 'int64':
+    case 'uint64':
+      return toInt64(readInteger(field, text, offset, 64, field.kind === 'int64'));
+  }
+}
+
+function readBytes(field: JsonField, text: JsonText, offset: number): Uint8Array {
+  if (text.kind(offset) === 'array') {
+    return Uint8Array.from(text.items(offset), (item) => Number(readInteger(field, text, item, 8, false)));
+  }
+  const bytes = text.kind(offset) === 'string' ? decodeBase64(text.string(offset)) : undefined;
+  if (bytes === undefined) throw invalidValueError(field, text, offset);
+  return bytes;
+}
+
+/** Reads a number, with or without quotes. */
+function readInteger(field: JsonField, text: JsonText, offset: number, bits: number, signed: boolean): bigint {
+  const kind = text.kind(offset);
+  const value = kind === 'number' || kind === 'string' ? parseInteger(text.raw(offset).trim()) : undefined;
+  const fits = value === (signed ? BigInt.asIntN(bits, value ?? 0n) : BigInt.asUintN(bits, value ?? 0n));
+  if (value === undefined || !fits) throw invalidValueError(field, text, offset);
+  return value;
+}
+
+const numberPattern = /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([-+]?\d{1,3}))?$/;
+/** Longer than any reasonable number, even with trailing zeros. */
+const digitsMax = 400;
+
+/** Accepts `1`, `1.0` and `1e2`. Returns undefined if the number is not an integer or is far too large. */
+function parseInteger(raw: string): bigint | undefined {
+  if (raw === 'null') return 0n;
+  const [, sign, whole = '', fraction = '', exponent = '0'] =
+    raw.length > digitsMax ? [] : (numberPattern.exec(raw) ?? []);
+  if (sign === undefined) return undefined;
+  const digits = `${whole}${fraction}`;
+  const point = whole.length + Number(exponent);
+  if (point > digitsMax || /[1-9]/.test(digits.slice(Math.max(0, point)))) return undefined;
+  const value = BigInt(digits.slice(0, Math.max(0, point)).padEnd(point, '0'));
+  return sign === '' ? value : -value;
+}
+
+/** Most characters of a value that an error quotes. */
+const quotedCharsMax = 200;
+
+function invalidValueError(field: JsonField, text: JsonText, offset: number): JsonError {
+  const token = text.token(offset).slice(0, quotedCharsMax);
+  return new JsonError(
+    `proto: (${text.position(offset)}): invalid value for ${field.kind} field ${field.camelName}: ${token}`,
+  );
+}
+
+function unexpectedTokenError(text: JsonText, offset: number): JsonError {
+  const token = text.token(offset).slice(0, quotedCharsMax);
+  return new JsonError(`proto: syntax error (${text.position(offset)}): unexpected token ${token}`);
+}

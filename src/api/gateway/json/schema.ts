@@ -1,0 +1,92 @@
+/**
+ * Describes the JSON of each message type, by reflection on the proto files. All names come from `proto/`, so a field added there is read
+ * and printed without new code.
+ */
+import protobuf from 'protobufjs';
+import { lookupType } from '../../wire/codec.ts';
+
+export type FieldKind = 'int32' | 'uint32' | 'int64' | 'uint64' | 'bool' | 'string' | 'bytes' | 'enum' | 'message';
+
+export interface JsonField {
+  /** Property of the decoded message. */
+  readonly property: string;
+  /** Declared name (`create_revision`), which etcd prints and reads. */
+  readonly name: string;
+  /** proto3's own JSON name (`createRevision`), which is read too. */
+  readonly camelName: string;
+  readonly kind: FieldKind;
+  readonly repeated: boolean;
+  /** Properties of its oneof, of which at most one is set; undefined outside a oneof. */
+  readonly oneof: readonly string[] | undefined;
+  readonly enumNumbers: ReadonlyMap<string, number>;
+  readonly enumNames: ReadonlyMap<number, string>;
+  /** Type of the message it holds. */
+  readonly message: () => JsonMessage;
+}
+
+export interface JsonMessage {
+  readonly type: protobuf.Type;
+  /** In declared order, which is also the order of printing. */
+  readonly fields: readonly JsonField[];
+  /** By both names of each field. */
+  readonly byName: ReadonlyMap<string, JsonField>;
+}
+
+/** Cache of all types, filled when a type is first used. */
+export class JsonTypes {
+  readonly #messages = new Map<protobuf.Type, JsonMessage>();
+
+  /** By full name, e.g. `etcdserverpb.PutRequest`. */
+  lookup(typeName: string): JsonMessage {
+    return this.#describeMessage(lookupType(typeName));
+  }
+
+  #describeMessage(type: protobuf.Type): JsonMessage {
+    const cached = this.#messages.get(type);
+    if (cached !== undefined) return cached;
+    const fields = type.fieldsArray.map((field) => this.#describeField(field.resolve()));
+    const description: JsonMessage = {
+      type,
+      fields,
+      byName: new Map(fields.flatMap((field) => [[field.name, field] as const, [field.camelName, field] as const])),
+    };
+    this.#messages.set(type, description);
+    return description;
+  }
+
+  #describeField(field: protobuf.Field): JsonField {
+    const { resolvedType } = field;
+    const values = resolvedType instanceof protobuf.Enum ? Object.entries(resolvedType.values) : [];
+    return {
+      property: field.name,
+      name: field.protoName ?? field.name,
+      camelName: field.jsonName ?? field.name,
+      kind: fieldKind(field),
+      repeated: field.repeated,
+      oneof: field.partOf?.fieldsArray.map((member) => member.name),
+      enumNumbers: new Map(values),
+      enumNames: new Map(values.map(([name, number]) => [number, name])),
+      message: () => {
+        if (!(resolvedType instanceof protobuf.Type)) throw new Error(`${field.fullName} holds no message`);
+        return this.#describeMessage(resolvedType);
+      },
+    };
+  }
+}
+
+function fieldKind({ resolvedType, type, fullName }: protobuf.Field): FieldKind {
+  if (resolvedType instanceof protobuf.Enum) return 'enum';
+  if (resolvedType instanceof protobuf.Type) return 'message';
+  switch (type) {
+    case 'int32':
+    case 'uint32':
+    case 'int64':
+    case 'uint64':
+    case 'bool':
+    case 'string':
+    case 'bytes':
+      return type;
+    default:
+      throw new Error(`${fullName}: the gateway has no JSON for ${type}`);
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * The grpc.health.v1 service. A member is SERVING if it can reach a leader and is not suspended. As in etcd, only the empty service name is
+ * known.
+ */
+
+import { NO_MEMBER } from '../storage/format/entry.ts';
+import type { ServiceMethods } from './access-levels.ts';
+import type { Member } from './member.ts';
+import { unary } from './method.ts';
+import { rpcError } from './wire/errors.ts';
+import { wire } from './wire/messages.ts';
+import { onCallEnd } from './wire/transport.ts';
+
+const serving = 1;
+const notServing = 2;
+const serviceUnknown = 3;
+/** How often a health watch checks the status. */
+const pollMsDefault = 500;
+
+export function healthService(member: Member, pollMs = pollMsDefault): ServiceMethods {
+  const status = (): number =>
+    member.status().leader === NO_MEMBER || member.isCutOff || member.suspendReason !== undefined
+      ? notServing
+      : serving;
+  return {
+    '/grpc.health.v1.Health/Check': unary(wire.HealthCheckRequest, wire.HealthCheckResponse, async (message) => {
+      if (message.service !== '') throw rpcError('unknownHealthService');
+      return { status: status() };
+    }),
+    '/grpc.health.v1.Health/Watch': {
+      kind: 'serverStream',
+      call: (request, outgoing, ctx) => {
+        const isKnown = wire.HealthCheckRequest.decode(request).service === '';
+        let lastSent: number | undefined;
+        const sendIfChanged = (): void => {
+          const current = isKnown ? status() : serviceUnknown;
+          if (current === lastSent) return;
+          lastSent = current;
+          outgoing.write(wire.HealthCheckResponse.encode({ status: current }));
+        };
+        sendIfChanged();
+        const timer = member.clock.every(pollMs, sendIfChanged);
+        onCallEnd(ctx, () => timer.cancel());
+      },
+    },
+  };
+}

@@ -1,0 +1,164 @@
+/**
+ * Authenticates each RPC by its token or, without one, by its client certificate, and checks the method's `AccessLevel`. Key permissions
+ * are checked where the keys are read or written. Errors have the form that etcd gives them for each service, because clients log in again
+ * only when they recognize that form.
+ */
+import { assert } from '../../base/assert.ts';
+import type { AccessMetrics } from '../../ops/metrics/access.ts';
+import type { Denial } from '../../state/auth/caller.ts';
+import { accessLevels } from '../access-levels.ts';
+import type { Admission } from '../admission/admission.ts';
+import { admitUnary } from '../admission/interceptor.ts';
+import type { Logins } from '../auth/logins.ts';
+import type { Member } from '../member.ts';
+import { rejectWatchers } from '../watch/unauthenticated-stream.ts';
+import { type RpcError, rpcError, unknownError } from '../wire/errors.ts';
+import { deliver } from '../wire/framed-messages.ts';
+import {
+  type BidiStream,
+  type CallContext,
+  callUnary,
+  type Incoming,
+  type Method,
+  type ServiceTable,
+  type Unary,
+} from '../wire/transport.ts';
+import { ChainedWaiter } from '../wire/waiter.ts';
+import { withGuard } from './guards.ts';
+
+type AuthError = 'userEmpty' | 'badAuthToken' | 'permissionDenied';
+/** The member cannot check credentials at the moment. */
+type NotReady = 'noLeader' | 'catchingUp';
+
+interface MethodGuard {
+  readonly name: string;
+  readonly rootOnly: boolean;
+  readonly member: Member;
+  readonly logins: Logins;
+  readonly metrics: AccessMetrics;
+  readonly admission: Admission;
+}
+
+const metricReasons = { userEmpty: 'no_user', badAuthToken: 'bad_token', permissionDenied: 'not_permitted' } as const;
+
+/** Adds authentication to every method that requires it. */
+export function guardAuth(
+  table: ServiceTable,
+  member: Member,
+  logins: Logins,
+  metrics: AccessMetrics,
+  admission: Admission,
+): ServiceTable {
+  return Object.fromEntries(
+    Object.entries(table).map(([name, method]) => {
+      const level = accessLevels.get(name);
+      assert(level !== undefined, 'A1: every method has an access level');
+      const guard = { name, rootOnly: level === 'root', member, logins, metrics, admission };
+      return [name, level === 'nothing' ? method : guardMethod(method, guard)];
+    }),
+  );
+}
+
+function guardMethod(method: Method, guard: MethodGuard): Method {
+  if (method.kind === 'unary') return { kind: 'unary', call: guardUnary(method.call, guard) };
+  if (method.kind === 'bidi') return { kind: 'bidi', call: guardBidi(method.call, guard) };
+  return withGuard(method, { check: (ctx) => optionalError(admit(guard, ctx)) });
+}
+
+function guardUnary(call: Unary, guard: MethodGuard): Unary {
+  const { name, member, logins } = guard;
+  const hasUnknownCodes = /^\/v3(lock|election)pb\./.test(name);
+  const checked: Unary = (request, ctx, reply) => {
+    const error = admit(guard, ctx);
+    if (error === undefined) call(request, ctx, reply);
+    else reply.failed(hasUnknownCodes && isAuthError(error) ? unknownError(rpcError(error)) : rpcError(error));
+  };
+  const afterBarrier = admitUnary(
+    (request, ctx, reply) => member.barrierFor(new ChainedWaiter(reply, () => callUnary(checked, request, ctx)), ctx),
+    guard.admission,
+  );
+  return (request, ctx, reply) => {
+    // Another member may have applied a new password first.
+    const mustWait = member.state.authorizer.enabled && logins.isTokenAhead(ctx);
+    if (mustWait) afterBarrier(request, ctx, reply);
+    else checked(request, ctx, reply);
+  };
+}
+
+function guardBidi(call: BidiStream, guard: MethodGuard): BidiStream {
+  const { name, member, logins, metrics } = guard;
+  return (incoming, outgoing, ctx) => {
+    const error = admit(guard, ctx);
+    if (error === undefined) {
+      const refresh = logins.tokenRefresher(ctx);
+      call(refresh === undefined ? incoming : beforeEachRequest(incoming, refresh), outgoing, ctx);
+    } else if (name === '/etcdserverpb.Watch/Watch' && isAuthError(error)) {
+      metrics.rejected(metricReasons[error]);
+      rejectWatchers(member, error, incoming, outgoing);
+    } else outgoing.fail(rpcError(error));
+  };
+}
+
+function beforeEachRequest(incoming: Incoming, action: () => void): Incoming {
+  return {
+    listen: (sink) => {
+      const messageIn = (bytes: Uint8Array, from: number, to: number): void => {
+        action();
+        deliver(sink, bytes, from, to);
+      };
+      incoming.listen({ message: (bytes) => messageIn(bytes, 0, bytes.length), messageIn, end: () => sink.end() });
+    },
+    pause: () => incoming.pause(),
+    resume: () => incoming.resume(),
+  };
+}
+
+function admit(
+  { name, rootOnly, member, logins, metrics }: MethodGuard,
+  ctx: CallContext,
+): AuthError | NotReady | undefined {
+  // A member without a state does not know whether authentication is enabled. Status reveals no more than the metrics, and shows the fault.
+  if (member.suspendReason === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
+  const address = logins.anonymousAddress(ctx);
+  if (address !== undefined) metrics.countAnonymous(address);
+  return authenticate(member, logins, ctx, rootOnly);
+}
+
+function authenticate(
+  member: Member,
+  logins: Logins,
+  ctx: CallContext,
+  rootOnly: boolean,
+): AuthError | NotReady | undefined {
+  const { authorizer } = member.state;
+  if (!authorizer.enabled) return undefined;
+  if (logins.isTokenAhead(ctx)) return 'catchingUp';
+  const caller = logins.identifyCaller(ctx);
+  if (typeof caller === 'string') return caller;
+  ctx.caller = caller;
+  const denial = rootOnly ? authorizer.checkRoot(caller) : authorizer.checkCaller(caller);
+  return denial === undefined ? undefined : toAuthError(denial);
+}
+
+function isAuthError(error: AuthError | NotReady): error is AuthError {
+  return error in metricReasons;
+}
+
+function optionalError(error: AuthError | NotReady | undefined): RpcError | undefined {
+  return error === undefined ? undefined : rpcError(error);
+}
+
+/** Sets `ctx.caller`, or returns the error for a caller that is not admitted. */
+export function checkCaller(member: Member, logins: Logins, ctx: CallContext, rootOnly: boolean): RpcError | undefined {
+  return optionalError(authenticate(member, logins, ctx, rootOnly));
+}
+
+/** A token for a former password or a deleted user is reported as invalid. */
+export function toAuthError(denial: Denial): AuthError {
+  return denial === 'authOldRevision' ? 'badAuthToken' : denial;
+}
+
+/** Throws the error for a denied read or write. */
+export function throwIfDenied(denial: Denial | undefined): void {
+  if (denial !== undefined) throw rpcError(toAuthError(denial));
+}

@@ -1,0 +1,231 @@
+/**
+ * Guards that reject an RPC before it reaches its method, or end an open stream: for an unsupported client or a learner (`guardClients`), a
+ * missing leader (`guardLeader`), and a state that must not be served (`guardState`). etcd's counterpart is v3rpc/interceptor.go.
+ */
+
+import { isUtf8 } from 'node:buffer';
+import { AscendingMap } from '../../base/collections/ascending-map.ts';
+import { NO_MEMBER } from '../../storage/format/entry.ts';
+import type { HostTimer } from '../host-clock.ts';
+import type { Member } from '../member.ts';
+import { RpcError, rpcError, TryAnotherMember } from '../wire/errors.ts';
+import { wire } from '../wire/messages.ts';
+import { type CallContext, type Method, type Outgoing, onCallEnd, type ServiceTable } from '../wire/transport.ts';
+
+interface OpenStream {
+  readonly outgoing: Outgoing;
+  readonly ctx: CallContext;
+}
+
+export class OpenStreams {
+  readonly #streams = new AscendingMap<OpenStream>();
+  readonly #startTimer: () => HostTimer;
+  #timer: HostTimer | undefined;
+  #lastId = 0;
+
+  constructor(startTimer: () => HostTimer) {
+    this.#startTimer = startTimer;
+  }
+
+  add(outgoing: Outgoing, ctx: CallContext): void {
+    const id = ++this.#lastId;
+    this.#streams.add(id, { outgoing, ctx });
+    this.#timer ??= this.#startTimer();
+    onCallEnd(ctx, () => {
+      this.#streams.delete(id);
+      if (this.#streams.size > 0) return;
+      this.#timer?.cancel();
+      this.#timer = undefined;
+    });
+  }
+
+  all(): readonly OpenStream[] {
+    return this.#streams.values();
+  }
+}
+
+const clientVersionKey = 'client-api-version';
+const statusMethod = '/etcdserverpb.Maintenance/Status';
+const rangeMethod = '/etcdserverpb.KV/Range';
+const snapshotMethod = '/etcdserverpb.Maintenance/Snapshot';
+/** Versions 3.3 to 3.5, as their clients send them. */
+const olderClient = /^3\.[345](\.|$)/;
+const ascii = /^[ -~]*$/;
+
+/**
+ * Rejects RPCs whose client API version is not UTF-8, and those that a learner does not serve. Clients retry the latter on another member
+ * only if they recognize the status code, which etcd changed in 3.6.
+ */
+export function guardClients(table: ServiceTable, member: Member): ServiceTable {
+  const check = (name: string, ctx: CallContext, request?: Uint8Array): RpcError | undefined => {
+    const version = ctx.metadata.get(clientVersionKey) ?? '';
+    if (member.isLearner && !name.startsWith('/grpc.') && !isServedByLearner(name, request))
+      return learnerError(version);
+    // Metadata strings hold one byte per character.
+    return version === '' || ascii.test(version) || isUtf8(Buffer.from(version, 'latin1'))
+      ? undefined
+      : rpcError('invalidClientVersion');
+  };
+  return Object.fromEntries(
+    Object.entries(table).map(([name, method]) => [
+      name,
+      withGuard(method, { check: (ctx, request) => check(name, ctx, request) }),
+    ]),
+  );
+}
+
+function isServedByLearner(name: string, request: Uint8Array | undefined): boolean {
+  if (name === statusMethod || name === snapshotMethod) return true;
+  return name === rangeMethod && request !== undefined && wire.RangeRequest.decode(request).serializable;
+}
+
+function learnerError(version: string): RpcError {
+  const error = rpcError('notForLearners');
+  return olderClient.test(version) ? new RpcError('Unavailable', error.message) : error;
+}
+
+const hasLeaderKey = 'hasleader';
+const keepAliveMethod = '/etcdserverpb.Lease/LeaseKeepAlive';
+/** Streams end after this many consecutive checks without a leader, one election timeout apart. */
+const leaderlessChecksMax = 3;
+
+/**
+ * Implements the `hasleader: true` metadata. A member without a leader rejects such RPCs, and ends open streams with the same error after
+ * three election timeouts. A member that is cut off from its leader ends them with a timeout instead, so that clients resume on another
+ * member.
+ */
+export function guardLeader(table: ServiceTable, member: Member): ServiceTable {
+  const isLeaderless = (): boolean => member.status().leader === NO_MEMBER;
+  const streams: OpenStreams = new OpenStreams(() => {
+    let leaderlessChecks = 0;
+    return member.clock.every(member.options.electionTimeoutMs, () => {
+      leaderlessChecks = isLeaderless() || member.isCutOff ? leaderlessChecks + 1 : 0;
+      if (leaderlessChecks < leaderlessChecksMax) return;
+      for (const { outgoing } of streams.all()) outgoing.fail(rpcError(isLeaderless() ? 'noLeader' : 'timedOut'));
+    });
+  });
+  const guard: Guard = {
+    check: (ctx) => (requiresLeader(ctx) && isLeaderless() ? rpcError('noLeader') : undefined),
+    onStream: (outgoing, ctx) => {
+      if (requiresLeader(ctx)) streams.add(outgoing, ctx);
+    },
+  };
+  const lenient: Guard = {
+    ...guard,
+    check: (ctx) => (isLeaderless() && lostLeaderRecently(member) ? undefined : guard.check(ctx)),
+  };
+  const redirecting: Guard = {
+    ...guard,
+    check: (ctx) => (member.isCutOff ? redirect(lenient.check(ctx) ?? cutOffError(ctx)) : lenient.check(ctx)),
+  };
+  return Object.fromEntries(
+    Object.entries(table).map(([name, method]) => {
+      if (name === keepAliveMethod) return [name, withGuard(method, redirecting)];
+      const isEtcdStream = method.kind !== 'unary' && !name.startsWith('/leasehold.');
+      return [name, withGuard(method, isEtcdStream ? lenient : guard)];
+    }),
+  );
+}
+
+/**
+ * etcd notices a dead leader only after an election timeout, and admits the streams that its clients reopen in that time. Members here
+ * notice it at once, but must admit them too: Go's client cancels a watch permanently on "no leader".
+ */
+function lostLeaderRecently({ leaseHistory, options }: Member): boolean {
+  const change = leaseHistory.incidents.findLast(({ type }) => type === 'leader');
+  return change !== undefined && leaseHistory.nowMs - change.atMs < options.electionTimeoutMs;
+}
+
+/** After an ordinary error, Go's client waits half a second and may pick this member again, until its leases have expired (V13). */
+function redirect({ code, message }: RpcError): RpcError {
+  return new TryAnotherMember(code, message);
+}
+
+/** The error of a keep-alive stream on a member that is cut off. "No leader" would end the sessions of Go clients that require one. */
+export function cutOffError(ctx: CallContext): RpcError {
+  return rpcError(requiresLeader(ctx) ? 'timedOut' : 'noLeader');
+}
+
+function requiresLeader(ctx: CallContext): boolean {
+  return ctx.metadata.get(hasLeaderKey) === 'true';
+}
+
+/** How often the credentials of idle streams are checked. Each read and write is also checked individually. */
+const credentialCheckIntervalMs = 1_000;
+
+/**
+ * Guards the services that access keys and leases. If this member's state has diverged (D6), RPCs fail with etcd's `corrupt cluster`, and
+ * so do open streams, which may have delivered wrong data. A member without a state responds with `no leader`.
+ *
+ * Also ends idle streams whose credentials are stale: the user was deleted, its password was set, or authentication was enabled. Clients
+ * reopen them with a new token. Keep-alive streams are left to fail at their next request, with etcd's error.
+ */
+export function guardState(table: ServiceTable, member: Member): ServiceTable {
+  const streams = new OpenStreams(() => member.clock.every(credentialCheckIntervalMs, checkCredentials));
+  const keepAlives = new WeakSet<CallContext>();
+  let { settings } = member.state.users;
+  const checkCredentials = (): void => {
+    const { users, authorizer } = member.state;
+    if (users.settings === settings) return;
+    settings = users.settings;
+    for (const { outgoing, ctx } of streams.all())
+      if (!keepAlives.has(ctx) && authorizer.checkCaller(ctx.caller) !== undefined)
+        outgoing.fail(rpcError('usersChanged'));
+  };
+  member.onSuspended(() =>
+    queueMicrotask(() => {
+      for (const { outgoing } of streams.all()) outgoing.fail(rpcError(member.suspendReason ?? 'corrupt'));
+    }),
+  );
+  const createGuard = (name: string): Guard => ({
+    check: () => (member.suspendReason === undefined ? undefined : rpcError(member.suspendReason)),
+    onStream: (outgoing, ctx) => {
+      if (name.endsWith('KeepAlive')) keepAlives.add(ctx);
+      streams.add(outgoing, ctx);
+    },
+  });
+  return Object.fromEntries(
+    Object.entries(table).map(([name, method]) => [name, withGuard(method, createGuard(name))]),
+  );
+}
+
+export interface Guard {
+  /** Returns the error to reject the RPC with, or undefined to admit it. `request` is passed only for unary RPCs. */
+  readonly check: (ctx: CallContext, request?: Uint8Array) => RpcError | undefined;
+  /** Called for each admitted stream before its method runs. */
+  readonly onStream?: (outgoing: Outgoing, ctx: CallContext) => void;
+}
+
+export function withGuard(method: Method, { check, onStream }: Guard): Method {
+  const admitStream = (outgoing: Outgoing, ctx: CallContext): boolean => {
+    const error = check(ctx);
+    if (error === undefined) onStream?.(outgoing, ctx);
+    else outgoing.fail(error);
+    return error === undefined;
+  };
+  switch (method.kind) {
+    case 'unary':
+      return {
+        kind: 'unary',
+        call: (request, ctx, reply) => {
+          const error = check(ctx, request);
+          if (error === undefined) method.call(request, ctx, reply);
+          else reply.failed(error);
+        },
+      };
+    case 'serverStream':
+      return {
+        kind: 'serverStream',
+        call: (request, outgoing, ctx) => {
+          if (admitStream(outgoing, ctx)) method.call(request, outgoing, ctx);
+        },
+      };
+    case 'bidi':
+      return {
+        kind: 'bidi',
+        call: (incoming, outgoing, ctx) => {
+          if (admitStream(outgoing, ctx)) method.call(incoming, outgoing, ctx);
+        },
+      };
+  }
+}

@@ -1,0 +1,235 @@
+/**
+ * Records metrics for every RPC under the go-grpc-prometheus names that etcd's dashboards use. Also converts whatever a service throws into
+ * an `RpcError`, so that no other error reaches a transport.
+ */
+import type { AuthRejectionReason } from '../../ops/metrics/access.ts';
+import type { Metrics } from '../../ops/metrics/metrics.ts';
+import type { RpcMeter } from '../../ops/metrics/rpc.ts';
+import { declaredMethods } from '../wire/codec.ts';
+import type { LargeResponse } from '../wire/encode/large-response.ts';
+import { errorText, RpcError, toRpcError } from '../wire/errors.ts';
+import { deliver, sendFramed, sendLarge, totalLength } from '../wire/framed-messages.ts';
+import {
+  type BidiStream,
+  type CallContext,
+  grpcPrefixBytes,
+  type Method,
+  type Outgoing,
+  onCallEnd,
+  type Reply,
+  type ServerStream,
+  type ServiceTable,
+  type Sink,
+  splitMethodName,
+  type Unary,
+  type UnaryResponse,
+} from '../wire/transport.ts';
+
+/** The metadata key in which clientv3 sends its version. */
+const clientVersionKey = 'client-api-version';
+
+/** Maps the texts of auth errors to metric labels. */
+const authFailureReasons: ReadonlyMap<string, AuthRejectionReason> = new Map([
+  [errorText('userEmpty'), 'no_user'],
+  [errorText('badAuthToken'), 'bad_token'],
+  [errorText('authOldRevision'), 'bad_token'],
+  [errorText('authFailed'), 'wrong_password'],
+  [errorText('permissionDenied'), 'not_permitted'],
+]);
+
+interface Meter extends RpcMeter {
+  /** Records an RPC that failed. */
+  failed(error: RpcError, startedMs: number): void;
+}
+
+/** Adds metrics to every method. Also registers methods of `proto/` that are not served, so that every series exists from the start. */
+export function instrument(table: ServiceTable, metrics: Metrics, onBug: (error: unknown) => void): ServiceTable {
+  const counted: Record<string, Method> = {};
+  for (const [name, type] of declaredMethods()) {
+    const meter = createMeter(name, type, metrics);
+    const method = table[name];
+    if (method !== undefined) counted[name] = instrumentMethod(method, meter, onBug);
+  }
+  return counted;
+}
+
+/** Creates the metric series ahead of time, one method per step. Otherwise the first call of `instrument` creates them all at once. */
+export function* registerRpcSeries(metrics: Metrics): Generator<undefined, void> {
+  for (const [name, type] of declaredMethods()) {
+    createMeter(name, type, metrics);
+    yield;
+  }
+}
+
+function createMeter(name: string, type: string, metrics: Metrics): Meter {
+  const meter = metrics.rpc(...splitMethodName(name), type);
+  const failed = ({ code, message }: RpcError, startedMs: number): void => {
+    meter.handled(code, startedMs);
+    const reason = authFailureReasons.get(message);
+    if (reason !== undefined) metrics.access.rejected(reason);
+  };
+  return { ...meter, failed };
+}
+
+function instrumentMethod(method: Method, meter: Meter, onBug: (error: unknown) => void): Method {
+  switch (method.kind) {
+    case 'unary':
+      return { kind: 'unary', call: instrumentUnary(method.call, meter, onBug) };
+    case 'serverStream': {
+      const call: ServerStream = (request, outgoing, ctx) => {
+        meter.received(request.length);
+        const stream = new CountedOutgoing(outgoing, ctx, meter);
+        stream.guard(onBug, () => method.call(request, stream, ctx));
+      };
+      return { kind: 'serverStream', call };
+    }
+    case 'bidi': {
+      const call: BidiStream = (incoming, outgoing, ctx) => {
+        const stream = new CountedOutgoing(outgoing, ctx, meter);
+        const counted = {
+          listen: (sink: Sink) => incoming.listen(new CountedSink(sink, stream, meter, onBug)),
+          pause: () => incoming.pause(),
+          resume: () => incoming.resume(),
+        };
+        stream.guard(onBug, () => method.call(counted, stream, ctx));
+      };
+      return { kind: 'bidi', call };
+    }
+  }
+}
+
+function instrumentUnary(call: Unary, meter: Meter, onBug: (error: unknown) => void): Unary {
+  return (request, ctx, reply) => {
+    const counted = new CountedReply(reply, meter, onBug);
+    meter.started(ctx.metadata.get(clientVersionKey));
+    meter.received(request.length);
+    try {
+      call(request, ctx, counted);
+    } catch (error) {
+      counted.failed(error);
+    }
+  };
+}
+
+class CountedReply implements Reply {
+  readonly #reply: Reply;
+  readonly #meter: Meter;
+  readonly #onBug: (error: unknown) => void;
+  readonly #startedMs = performance.now();
+
+  constructor(reply: Reply, meter: Meter, onBug: (error: unknown) => void) {
+    this.#reply = reply;
+    this.#meter = meter;
+    this.#onBug = onBug;
+  }
+
+  done(response: UnaryResponse): void {
+    this.#meter.sent(response.length);
+    this.#meter.handled('OK', this.#startedMs);
+    this.#reply.done(response);
+  }
+
+  failed(error: unknown): void {
+    const status = toRpcError(error, this.#onBug);
+    this.#meter.failed(status, this.#startedMs);
+    this.#reply.failed(status);
+  }
+}
+
+/** Errors thrown by the sink end the stream. */
+class CountedSink implements Sink {
+  readonly #sink: Sink;
+  readonly #stream: CountedOutgoing;
+  readonly #meter: Meter;
+  readonly #onBug: (error: unknown) => void;
+
+  constructor(sink: Sink, stream: CountedOutgoing, meter: Meter, onBug: (error: unknown) => void) {
+    this.#sink = sink;
+    this.#stream = stream;
+    this.#meter = meter;
+    this.#onBug = onBug;
+  }
+
+  message(bytes: Uint8Array): void {
+    this.messageIn(bytes, 0, bytes.length);
+  }
+
+  messageIn(bytes: Uint8Array, from: number, to: number): void {
+    this.#meter.received(to - from);
+    try {
+      deliver(this.#sink, bytes, from, to);
+    } catch (error) {
+      this.#stream.fail(toRpcError(error, this.#onBug));
+    }
+  }
+
+  end(): void {
+    this.#stream.guard(this.#onBug, () => this.#sink.end());
+  }
+}
+
+class CountedOutgoing implements Outgoing {
+  readonly #outgoing: Outgoing;
+  readonly #meter: Meter;
+  readonly #startedMs = performance.now();
+  #ended = false;
+
+  constructor(outgoing: Outgoing, ctx: CallContext, meter: Meter) {
+    this.#outgoing = outgoing;
+    this.#meter = meter;
+    meter.started(ctx.metadata.get(clientVersionKey));
+    // The call failed below the service, for example at its deadline.
+    onCallEnd(ctx, (reason) => this.#recordEnd(reason instanceof RpcError ? reason : 'Canceled'));
+  }
+
+  write(message: Uint8Array): boolean {
+    this.#meter.sent(message.length);
+    return this.#outgoing.write(message);
+  }
+
+  writeFramed(pieces: readonly Uint8Array[], count: number): boolean {
+    this.#meter.sent(totalLength(pieces) - count * grpcPrefixBytes, count);
+    return sendFramed(this.#outgoing, pieces, count);
+  }
+
+  trySend(framed: DataView, bytes: number): boolean {
+    if (this.#outgoing.trySend?.(framed, bytes) !== true) return false;
+    this.#meter.sent(bytes - grpcPrefixBytes);
+    return true;
+  }
+
+  writeLarge(message: LargeResponse): Promise<void> {
+    this.#meter.sent(message.length);
+    return sendLarge(this.#outgoing, message);
+  }
+
+  whenWritable(): Promise<void> {
+    return this.#outgoing.whenWritable();
+  }
+
+  end(): void {
+    this.#recordEnd('OK');
+    this.#outgoing.end();
+  }
+
+  fail(error: RpcError): void {
+    this.#recordEnd(error);
+    this.#outgoing.fail(error);
+  }
+
+  /** Errors thrown by `step` end the stream. */
+  guard(onBug: (error: unknown) => void, step: () => void): void {
+    try {
+      step();
+    } catch (error) {
+      this.fail(toRpcError(error, onBug));
+    }
+  }
+
+  #recordEnd(end: RpcError | 'OK' | 'Canceled'): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    if (end instanceof RpcError) this.#meter.failed(end, this.#startedMs);
+    else this.#meter.handled(end, this.#startedMs);
+  }
+}

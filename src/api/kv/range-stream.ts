@@ -1,0 +1,94 @@
+/**
+ * etcd 3.7's KV.RangeStream: sends a range in messages of moderate size. The result refers to immutable versions, so all messages show the
+ * starting revision despite later writes and compactions. Each message is encoded only when the stream is writable, and its key count is
+ * adapted to the size of the previous one.
+ */
+
+import type { Sequence } from '../../base/collections/paged-list.ts';
+import { responseStallMsMax } from '../../base/limits.ts';
+import type { RangeResult } from '../../state/commands/outcome.ts';
+import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
+import { createDetachedVersion } from '../../state/mvcc/memory/version-writer.ts';
+import type { Admission } from '../admission/admission.ts';
+import type { ResponseHeaders } from '../header.ts';
+import { resolvesWithin } from '../host-clock.ts';
+import type { Member } from '../member.ts';
+import { toRange } from '../wire/convert.ts';
+import { encodeRangeStreamResponse } from '../wire/encode/large-kv-responses.ts';
+import { rejectionError, rpcError, toRpcError } from '../wire/errors.ts';
+import { type RangeRequest, wire } from '../wire/messages.ts';
+import { readScheduler } from '../wire/read-scheduler.ts';
+import type { CallContext, Method, Outgoing } from '../wire/transport.ts';
+import { openAuthorizedRange, readInSteps, waitUntilReadable } from './read.ts';
+import { checkRange } from './validate.ts';
+
+const initialKeyCount = 10;
+
+export function rangeStreamMethod(
+  member: Member,
+  admission: Admission,
+  headers: ResponseHeaders,
+  onBug: (error: unknown) => void,
+): Method {
+  return {
+    kind: 'serverStream',
+    call: (request, outgoing, ctx) => {
+      streamRange(member, admission, headers, wire.RangeRequest.decode(request), outgoing, ctx).then(
+        () => outgoing.end(),
+        (error: unknown) => outgoing.fail(toRpcError(error, onBug)),
+      );
+    },
+  };
+}
+
+async function streamRange(
+  member: Member,
+  admission: Admission,
+  headers: ResponseHeaders,
+  message: RangeRequest,
+  outgoing: Outgoing,
+  ctx: CallContext,
+): Promise<void> {
+  checkRange(message);
+  const range = toRange(message);
+  if (range.sortOrder !== 'none' && (range.sortOrder !== 'ascend' || range.sortTarget !== 'key'))
+    throw rpcError('sortedStream');
+  if (range.minModRevision || range.maxModRevision || range.minCreateRevision || range.maxCreateRevision)
+    throw rpcError('filteredStream');
+  await waitUntilReadable(member, ctx, message.serializable);
+  const { result, revision } = await readInSteps(member, admission, ctx, (state) =>
+    openAuthorizedRange(state, ctx, range),
+  );
+  // The client may consume this stream only after other reads have finished.
+  ctx.ticket?.release(true);
+  if (result.type === 'rejected') throw rejectionError(result.reason);
+  const header = headers.field(revision).bytes;
+  const versions = getVersions(result);
+  const targetBytes = member.options.maxRequestBytes;
+  let from = 0;
+  for (let keys = initialKeyCount; ; ) {
+    const to = Math.min(from + keys, versions.length);
+    const found = {
+      versions: Array.from({ length: to - from }, (_, at) => versions.at(from + at) as KeyVersion),
+      withValues: !range.keysOnly,
+    };
+    const isLast = to === versions.length;
+    const bytes = encodeRangeStreamResponse(
+      found,
+      isLast ? { header, more: result.more, count: result.count } : undefined,
+    );
+    readScheduler.charge(bytes.length);
+    if (!outgoing.write(bytes) && !(await resolvesWithin(member.clock, outgoing.whenWritable(), responseStallMsMax)))
+      throw rpcError('answerNotTaken');
+    if (isLast || ctx.signal.aborted) return;
+    if (bytes.length < targetBytes / 2) keys *= 2;
+    else if (bytes.length > targetBytes * 2) keys = Math.max(1, keys >> 1);
+    from = to;
+    await readScheduler.acquireLowPriority(ctx.peer);
+  }
+}
+
+/** Avoids reading `kvs` of a large result, which would copy all its keys and values. */
+function getVersions(result: RangeResult): Sequence<KeyVersion> {
+  return result.found?.versions ?? result.kvs.map((kv) => createDetachedVersion({ ...kv, sub: 0 }));
+}

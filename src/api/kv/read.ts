@@ -1,0 +1,96 @@
+/**
+ * The read path. A read waits for its barrier, unless it is serializable, and for a slot in the `ReadScheduler`. It then runs in steps, so
+ * that a range of a million keys does not block other requests. It sees the revision at which it began.
+ */
+import type { Range } from '../../state/commands/command.ts';
+import type { OpenRead } from '../../state/mvcc/open-read.ts';
+import type { Admission } from '../admission/admission.ts';
+import { isCatchingUp, waitForCatchUp } from '../catch-up.ts';
+import { throwIfDenied } from '../interceptors/auth.ts';
+import type { Member, MemberState } from '../member.ts';
+import { rpcError } from '../wire/errors.ts';
+import { readScheduler } from '../wire/read-scheduler.ts';
+import type { CallContext, Reply, UnaryResponse } from '../wire/transport.ts';
+import { ChainedWaiter, type MaybePromise, settle } from '../wire/waiter.ts';
+
+/** A read that takes more steps must be admitted as a large read. */
+const smallReadStepsMax = 4;
+
+export interface ReadResult<T> {
+  readonly result: T;
+  /** The store's revision when the read began. */
+  readonly revision: number;
+}
+
+/** Checks the caller's permission and opens a range read, both against the same state. */
+export function openAuthorizedRange(
+  state: MemberState,
+  { caller }: CallContext,
+  range: Range,
+): ReturnType<MemberState['openRange']> {
+  throwIfDenied(state.authorizer.checkRead(caller, range));
+  return state.openRange(range);
+}
+
+/** Runs a read to completion. The first step runs synchronously, on the state that the caller has waited for. */
+export async function readInSteps<T>(
+  member: Member,
+  admission: Admission,
+  ctx: CallContext,
+  open: (state: MemberState) => OpenRead<T>,
+): Promise<ReadResult<T>> {
+  for (let steps = 0; ; ) {
+    let queued: Promise<void> | undefined;
+    const { state } = member;
+    const { revision } = state;
+    const read = open(state);
+    try {
+      // Installing a snapshot replaces the state, which restarts the read.
+      while (state === member.state) {
+        if (read.result !== undefined) return { result: read.result.value, revision };
+        if (++steps === smallReadStepsMax) queued = admission.admitLargeRead(ctx);
+        // A read that must wait for admission also restarts, because an open read delays compaction.
+        if (queued !== undefined) break;
+        await readScheduler.step(ctx.peer);
+        if (ctx.signal.aborted) throw rpcError('callOver');
+        if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
+        read.step();
+      }
+    } finally {
+      read.close();
+    }
+    if (queued !== undefined) await queued;
+  }
+}
+
+/** Resolves when the read may run. */
+export async function waitUntilReadable(member: Member, ctx: CallContext, serializable: boolean): Promise<void> {
+  if (!serializable) await member.barrier(ctx);
+  else if (isCatchingUp(member)) await waitForCatchUp(member, ctx);
+  await readScheduler.acquire(ctx.peer);
+  checkCanRespond(member, ctx);
+}
+
+/** The callback form of `waitUntilReadable`: runs `read` when it is allowed, and replies with its result. */
+export function runWhenReadable(
+  member: Member,
+  ctx: CallContext,
+  serializable: boolean,
+  reply: Reply,
+  read: () => MaybePromise<UnaryResponse>,
+): void {
+  const checkedRead = (): MaybePromise<UnaryResponse> => {
+    checkCanRespond(member, ctx);
+    return read();
+  };
+  const waiter = new ChainedWaiter(reply, () => readScheduler.submit(ctx.peer, checkedRead));
+  if (!serializable) member.barrierFor(waiter, ctx);
+  else if (isCatchingUp(member)) settle(waiter, waitForCatchUp(member, ctx));
+  else waiter.done(undefined);
+}
+
+function checkCanRespond(member: Member, ctx: CallContext): void {
+  if (ctx.isBacklogged) throw rpcError('tooManyRequests');
+  // The member may have been suspended while this caller waited.
+  if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
+}

@@ -1,0 +1,224 @@
+/**
+ * etcd's KV service. Writes go through the Raft log. Reads, including read-only txns, wait for a read barrier and then read the applied
+ * state (K4, K6). Serializable reads skip the barrier and return this member's state (K5).
+ */
+
+import { extrasDataFormat } from '../../base/data-format.ts';
+import type { Steps } from '../../base/steps.ts';
+import { preEncodeTxn } from '../../state/commands/codec.ts';
+import { type NewLease, type Range, type Txn, withLeases } from '../../state/commands/command.ts';
+import type { RangeResult } from '../../state/commands/outcome.ts';
+import type { Rejection } from '../../state/mvcc/kv-store.ts';
+import { toRangeResult } from '../../state/mvcc/reads.ts';
+import { isSmallResult } from '../../state/mvcc/results.ts';
+import { isReadOnly } from '../../state/mvcc/txn.ts';
+import { largeTxnBytes, precomputeGrowth } from '../../state/quota.ts';
+import type { ServiceMethods } from '../access-levels.ts';
+import type { Admission } from '../admission/admission.ts';
+import { ResponseHeaders } from '../header.ts';
+import { throwIfDenied } from '../interceptors/auth.ts';
+import { toLeaseCaller } from '../lease/callers.ts';
+import type { Member, MemberState } from '../member.ts';
+import { accountResponse, callbackUnary, encodedUnary, unary, type WriteResult, write, writeFor } from '../method.ts';
+import { wireType } from '../wire/codec.ts';
+import { convertTxn, toDeleteRange, toFlatTxn, toPut, toRange, txnResponse } from '../wire/convert.ts';
+import { buildLargeResponse } from '../wire/encode/large-kv-responses.ts';
+import {
+  encodeDeleteRangeResponse,
+  encodePutResponse,
+  encodeRangeResponse,
+  encodeTxnResponse,
+} from '../wire/encode/responses.ts';
+import { encodeSingleKeyResponse } from '../wire/encode/version.ts';
+import { rejectionError, rpcError } from '../wire/errors.ts';
+import { type Int, toBigInt, toNumber } from '../wire/int64.ts';
+import { type TxnRequest, wire } from '../wire/messages.ts';
+import { readScheduler } from '../wire/read-scheduler.ts';
+import { type CallContext, hasCallEnded, type UnaryResponse } from '../wire/transport.ts';
+import { decodeNestedTxns, type FlatTxnRequest, flatTxnRequest, isFullyDecoded } from '../wire/txn-decode.ts';
+import { type MaybePromise, settle, toPromise } from '../wire/waiter.ts';
+import { rangeStreamMethod } from './range-stream.ts';
+import { openAuthorizedRange, readInSteps, runWhenReadable, waitUntilReadable } from './read.ts';
+import { checkDeleteRange, checkPut, checkRange, checkSimpleTxn, checkTxn, isSimpleTxn } from './validate.ts';
+
+/** A `LeasedTxnRequest` whose txn is left encoded. */
+const leasedTxnRequest = wireType<{
+  readonly txn: Uint8Array;
+  readonly leases: readonly { readonly id: Int; readonly ttlMs: Int }[];
+  readonly shortcut: boolean;
+}>('etcdserverpb.FlatLeasedTxnRequest');
+
+interface ParsedTxn {
+  readonly txn: Txn;
+  readonly readOnly: boolean;
+  readonly serializable: boolean;
+}
+
+export function kvService(member: Member, admission: Admission, onBug: (error: unknown) => void): ServiceMethods {
+  const headers = new ResponseHeaders(member);
+  const rangeReply = (
+    result: RangeResult | Rejection,
+    revision: number,
+    ctx: CallContext,
+  ): MaybePromise<UnaryResponse> => {
+    if (result.type === 'rejected') throw rejectionError(result.reason);
+    const header = headers.field(revision).bytes;
+    return accountResponse(buildLargeResponse(header, result, revision) ?? encodeRangeResponse(header, result), ctx);
+  };
+  const readSingleKey = (range: Range, ctx: CallContext): MaybePromise<UnaryResponse> => {
+    const { state } = member;
+    throwIfDenied(state.authorizer.checkRead(ctx.caller, range));
+    const found = state.findKey(range);
+    if ('reason' in found) throw rejectionError(found.reason);
+    if (!isSmallResult(found.versions)) return rangeReply(toRangeResult(range, found), state.revision, ctx);
+    return accountResponse(
+      encodeSingleKeyResponse(headers.field(state.revision).bytes, found.versions.at(0), !range.keysOnly, found.count),
+      ctx,
+    );
+  };
+  const putReply = ({ result, revision }: WriteResult<'put'>, ctx: CallContext): MaybePromise<UnaryResponse> => {
+    const header = headers.field(revision).bytes;
+    return accountResponse(buildLargeResponse(header, result, revision) ?? encodePutResponse(header, result), ctx);
+  };
+  const deleteReply = (
+    { result, revision }: WriteResult<'deleteRange'>,
+    ctx: CallContext,
+  ): MaybePromise<UnaryResponse> => {
+    const header = headers.field(revision).bytes;
+    return accountResponse(
+      buildLargeResponse(header, result, revision) ?? encodeDeleteRangeResponse(header, result),
+      ctx,
+    );
+  };
+  const txnReply = ({ result, revision }: WriteResult<'txn'>, ctx: CallContext): MaybePromise<UnaryResponse> => {
+    const header = headers.field(revision).bytes;
+    const response =
+      buildLargeResponse(header, result, revision) ??
+      encodeTxnResponse(header, result, revision) ??
+      wire.TxnResponse.encode(txnResponse(result, headers.at(revision), revision));
+    return accountResponse(response, ctx);
+  };
+  const parseTxn = (flat: FlatTxnRequest, ctx: CallContext): MaybePromise<ParsedTxn> => {
+    if (!isSimpleTxn(flat)) return runSteps(parseTxnInSteps(flat, member.options.maxTxnOps), ctx);
+    checkSimpleTxn(flat, member.options.maxTxnOps);
+    return classifyTxn(toFlatTxn(flat), flat);
+  };
+  const runTxn = async (
+    parsed: MaybePromise<ParsedTxn>,
+    leases: readonly NewLease[],
+    ctx: CallContext,
+    requestBytes: number,
+  ): Promise<UnaryResponse> => {
+    const { txn, readOnly, serializable } = await parsed;
+    if (readOnly) {
+      ctx.ticket?.release(false);
+      await waitUntilReadable(member, ctx, serializable);
+      const { result, revision } = await readInSteps(member, admission, ctx, (state) => {
+        throwIfDenied(state.authorizer.checkTxn(ctx.caller, txn));
+        return state.openTxn(txn);
+      });
+      if (result.type === 'rejected') throw rejectionError(result.reason);
+      return txnReply({ result, revision }, ctx);
+    }
+    const leasedTxn = leases.length === 0 ? txn : withLeases(txn, leases);
+    const command =
+      requestBytes < largeTxnBytes ? leasedTxn : await runSteps(prepareLargeTxn(leasedTxn, member.state), ctx);
+    return toPromise((reply) => writeFor(reply, member, command, 'txn', ctx, requestBytes, txnReply));
+  };
+  return {
+    '/etcdserverpb.KV/Range': callbackUnary(wire.RangeRequest, (message, ctx, reply) => {
+      checkRange(message);
+      const range = toRange(message);
+      runWhenReadable(member, ctx, message.serializable, reply, () => {
+        if (range.rangeEnd.length === 0) return readSingleKey(range, ctx);
+        const read = readInSteps(member, admission, ctx, (each) => openAuthorizedRange(each, ctx, range));
+        return read.then(({ result, revision }) => rangeReply(result, revision, ctx));
+      });
+    }),
+    '/etcdserverpb.KV/RangeStream': rangeStreamMethod(member, admission, headers, onBug),
+    '/etcdserverpb.KV/Put': callbackUnary(wire.PutRequest, (message, ctx, reply, requestBytes) => {
+      checkPut(message);
+      writeFor(reply, member, toPut(message), 'put', ctx, requestBytes, putReply);
+    }),
+    '/etcdserverpb.KV/DeleteRange': callbackUnary(wire.DeleteRangeRequest, (message, ctx, reply, requestBytes) => {
+      checkDeleteRange(message);
+      writeFor(reply, member, toDeleteRange(message), 'deleteRange', ctx, requestBytes, deleteReply);
+    }),
+    '/etcdserverpb.KV/Txn': callbackUnary(flatTxnRequest, (flat, ctx, reply, requestBytes) => {
+      const read = parseTxn(flat, ctx);
+      const isShortWrite = !(read instanceof Promise) && !read.readOnly && requestBytes < largeTxnBytes;
+      if (isShortWrite) writeFor(reply, member, read.txn, 'txn', ctx, requestBytes, txnReply);
+      else settle(reply, runTxn(read, [], ctx, requestBytes));
+    }),
+    '/leasehold.v1.KV/Txn': encodedUnary(leasedTxnRequest, async ({ txn, leases, shortcut }, ctx, requestBytes) => {
+      if (leases.length > member.options.maxTxnOps) throw rpcError('tooManyOps');
+      const newLeases = leases.map(({ id, ttlMs }) => ({
+        id: toBigInt(id),
+        ttlMs: Math.max(toNumber(ttlMs), member.options.minTtlMs),
+      }));
+      if (shortcut && !isEquivalentToGrant(member, newLeases)) throw rpcError('noShortcut');
+      const response = await runTxn(parseTxn(flatTxnRequest.decode(txn), ctx), newLeases, ctx, requestBytes);
+      for (const { id } of newLeases)
+        if (shortcut && member.state.lessor.slotOf(id) >= 0)
+          member.leaseCallers.recordGrant(id, toLeaseCaller(ctx, true), member.clock.nowMs());
+      return response;
+    }),
+    // With `physical`, the response waits until the compacted versions are gone from this member's memory and backend. Only defragmentation
+    // frees all their disk space.
+    '/etcdserverpb.KV/Compact': unary(
+      wire.CompactionRequest,
+      wire.CompactionResponse,
+      async (message, ctx, requestBytes) => {
+        const revision = toNumber(message.revision);
+        const compacted = await write(member, { type: 'compact', revision }, 'done', ctx, requestBytes);
+        if (message.physical) await member.waitForSweep(revision, ctx);
+        return { header: headers.at(compacted.revision) };
+      },
+    ),
+  };
+}
+
+/**
+ * Whether a txn would create these leases exactly as `LeaseGrant` does: with the same TTLs, and without upgrading the data format (decision
+ * 0037).
+ */
+function isEquivalentToGrant({ state, options }: Member, leases: readonly NewLease[]): boolean {
+  const isUpgraded = state.scalars.get('format') >= extrasDataFormat;
+  return isUpgraded && leases.every(({ ttlMs }) => ttlMs >= options.minTtlSeconds * 1_000);
+}
+
+/** Runs the first step at once, and further ones interleaved with other callers until the call ends. */
+function runSteps<T>(steps: Steps<T>, ctx: CallContext): MaybePromise<T> {
+  const step = steps.next();
+  if (step.done === true) return step.value;
+  return readScheduler.step(ctx.peer).then(() => {
+    if (hasCallEnded(ctx)) throw rpcError('callOver');
+    return runSteps(steps, ctx);
+  });
+}
+
+/** Validates and converts a txn in steps. The decoded message is dropped, because it takes several times as much memory. */
+function* parseTxnInSteps(flat: FlatTxnRequest, opsMax: number): Steps<ParsedTxn> {
+  const message = isFullyDecoded(flat) ? flat : yield* decodeNestedTxns(flat);
+  yield* checkTxn(message, opsMax);
+  return classifyTxn(yield* convertTxn(message), message);
+}
+
+function classifyTxn(txn: Txn, message: TxnRequest): ParsedTxn {
+  const readOnly = isReadOnly(txn);
+  return { txn, readOnly, serializable: readOnly && isSerializable(message) };
+}
+
+/** Encodes and measures a large txn in steps, which the node would otherwise do without yielding. */
+function* prepareLargeTxn(txn: Txn, state: MemberState): Steps<Txn> {
+  return yield* precomputeGrowth(yield* preEncodeTxn(txn), (key) => state.valueBytes(key));
+}
+
+/**
+ * Whether a read-only txn may be served from this member's local state: it has ranges, and all are serializable. A txn with only compares
+ * goes through a barrier, whereas etcd serves it locally.
+ */
+function isSerializable(message: TxnRequest): boolean {
+  const ops = [...message.success, ...message.failure];
+  return ops.length > 0 && ops.every((op) => op.requestRange?.serializable === true);
+}

@@ -1,0 +1,141 @@
+/**
+ * leasehold.v1.Lease/List: lists leases with their TTLs and keys, in pages. Any member can serve it: leases and keys come from its own
+ * state, and the remaining TTLs from batched queries to the leader.
+ */
+import { byteString } from '../../base/bytes.ts';
+import { keysPerStep, PauseCounter, type Steps } from '../../base/steps.ts';
+import type { FoundLease } from '../../lessor/search.ts';
+import { ClientLeaseQuery, type QuerySource } from '../../node/requests/lease-query.ts';
+import type { ClientLeaseResponse } from '../../node/requests/response.ts';
+import type { Authorizer } from '../../state/auth/authorizer.ts';
+import type { LeaseId } from '../../state/commands/command.ts';
+import { toInterval } from '../../state/mvcc/key-index.ts';
+import type { ServiceMethods } from '../access-levels.ts';
+import type { Admission } from '../admission/admission.ts';
+import { ResponseHeaders } from '../header.ts';
+import { throwIfDenied } from '../interceptors/auth.ts';
+import type { Member } from '../member.ts';
+import { accountResponse, encodedUnary } from '../method.ts';
+import { wireType } from '../wire/codec.ts';
+import { encodeListResponse, type ListedLease } from '../wire/encode/lease-lists.ts';
+import { unavailableError } from '../wire/errors.ts';
+import { type Int, toBigInt, toNumber } from '../wire/int64.ts';
+import { readScheduler } from '../wire/read-scheduler.ts';
+import type { CallContext } from '../wire/transport.ts';
+
+interface ListRequest {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+  readonly after: Int;
+  readonly limit: Int;
+  readonly leftBelowMs: Int;
+  readonly withoutKeys: boolean;
+  readonly keysMax: Int;
+}
+
+export const listWire = { ListRequest: wireType<ListRequest>('leasehold.v1.ListRequest') };
+
+export function leaseListService(member: Member, admission: Admission): ServiceMethods {
+  const headers = new ResponseHeaders(member);
+  return {
+    '/leasehold.v1.Lease/List': encodedUnary(listWire.ListRequest, async (message, ctx) => {
+      const { key, rangeEnd, withoutKeys } = message;
+      const search = {
+        keys: key.length === 0 ? undefined : toInterval(byteString(key), byteString(rangeEnd)),
+        after: toBigInt(message.after),
+        countMax: clampLimit(message.limit, 1_000, 10_000),
+        withoutKeys,
+        keysMax: clampLimit(message.keysMax, 10, 100),
+      };
+      await member.barrier(ctx);
+      await admission.admitLargeRead(ctx);
+      await member.whenFullyApplied();
+      const { authorizer } = member.state;
+      const { leases, next } = await readScheduler.runSteps(member.state.findLeases(search), ctx.peer);
+      throwIfDenied(authorizer.checkCaller(ctx.caller));
+      const readable = await readScheduler.runSteps(filterReadable(authorizer, leases, ctx), ctx.peer);
+      const below = toNumber(message.leftBelowMs);
+      const listed = await addTtls(member, admission, readable, ctx);
+      const matching = below > 0 ? listed.filter(({ leftMs }) => leftMs < below) : listed;
+      return accountResponse(
+        await readScheduler.runSteps(encodeListResponse(headers.field().bytes, matching, next), ctx.peer),
+        ctx,
+      );
+    }),
+  };
+}
+
+function clampLimit(requested: Int, byDefault: number, max: number): number {
+  const count = toNumber(requested);
+  return count > 0 ? Math.min(count, max) : byDefault;
+}
+
+/** Leaves out leases with keys that the caller may not read. */
+function* filterReadable(
+  permits: Authorizer,
+  leases: readonly FoundLease[],
+  { caller }: CallContext,
+): Steps<readonly FoundLease[]> {
+  if (permits.checkRoot(caller) === undefined) return leases;
+  const readable: FoundLease[] = [];
+  const pauses = new PauseCounter(keysPerStep);
+  for (const lease of leases) {
+    // Keys may have been attached to other leases since the search.
+    const denial =
+      (yield* permits.checkLease(caller, lease.id, 'read')) ?? (yield* permits.checkKeys(caller, lease.keys));
+    if (denial === undefined) readable.push(lease);
+    if (pauses.due(1 + lease.keys.length)) yield false;
+  }
+  return readable;
+}
+
+/** Adds the remaining TTLs from the leader, and drops leases that no longer exist. */
+async function addTtls(
+  member: Member,
+  admission: Admission,
+  leases: readonly FoundLease[],
+  ctx: CallContext,
+): Promise<readonly ListedLease[]> {
+  const listed: ListedLease[] = [];
+  for (let from = 0; from < leases.length; from += keysPerStep) {
+    const batch = leases.slice(from, from + keysPerStep);
+    const replies = await admission.admitLeaseQueries(ctx, batch.length, () => queryTtls(member, batch, ctx));
+    for (const [index, { id, keyCount, keys, withItsKeys }] of batch.entries()) {
+      const reply = replies[index];
+      if (reply?.type === 'unavailable') throw unavailableError(reply.reason);
+      if (reply?.type !== 'alive') continue;
+      const leftMs = Math.max(0, Math.floor(reply.remainingMs));
+      listed.push({ id, grantedMs: reply.grantedMs, leftMs, keyCount, keys, withItsKeys });
+    }
+  }
+  return listed;
+}
+
+class TtlQuery extends ClientLeaseQuery {
+  readonly index: number;
+
+  constructor(id: LeaseId, index: number, source: QuerySource) {
+    super('timeToLive', id, source);
+    this.index = index;
+  }
+}
+
+/** Queries the TTLs of all leases in one batch. The replies are in the same order. */
+function queryTtls(
+  member: Member,
+  leases: readonly FoundLease[],
+  ctx: CallContext,
+): Promise<readonly ClientLeaseResponse[]> {
+  return new Promise((resolve) => {
+    const replies = new Array<ClientLeaseResponse>(leases.length);
+    let pending = leases.length;
+    const source: QuerySource = {
+      onResponse: (query, reply) => {
+        replies[(query as TtlQuery).index] = reply;
+        if (--pending === 0) resolve(replies);
+      },
+    };
+    const queries = member.leaseQueries(ctx);
+    for (const [index, { id }] of leases.entries()) queries.add(new TtlQuery(id, index, source));
+  });
+}

@@ -1,0 +1,170 @@
+/**
+ * Diagnoses leases that expired although a client had been renewing them through this member. The client's connection is pinged
+ * immediately, because the client may recover later. Neither a paused process nor a partitioned one responds, but the host of a paused
+ * process still acknowledges TCP segments.
+ */
+import { type LeaseHistory, type RevocationRecord, revocationsMax } from '../../node/lease-history.ts';
+import type { LeaseId } from '../../state/commands/command.ts';
+import type { HostClock } from '../host-clock.ts';
+import type { ConnectionLiveness } from '../wire/transport.ts';
+import type { LastRenewal, LeaseCallers } from './callers.ts';
+
+/**
+ * The result of a probe.
+ * - `there`: the client responded promptly.
+ * - `closed`: its connection was closed.
+ * - `stopped`: its host acknowledged the ping, but the process did not respond.
+ * - `cut`: the ping was not acknowledged.
+ * - `silent`: either `stopped` or `cut`.
+ */
+export type ClientState = 'unknown' | 'there' | 'closed' | 'stopped' | 'cut' | 'silent';
+
+/** A liveness probe of one connection, shared by all of its leases that expired at about the same time. */
+export interface ClientProbe {
+  readonly liveness: ConnectionLiveness | undefined;
+  readonly startedMs: number;
+  state: ClientState;
+  /** When an unresponsive client sent data again; 0 until then. */
+  recoveredMs: number;
+  /** Whether the kernel's TCP state has been requested. */
+  tcpCheckStarted: boolean;
+}
+
+export interface LostLease {
+  readonly end: RevocationRecord;
+  readonly endedMs: number;
+  readonly renewal: LastRenewal;
+  readonly probe: ClientProbe;
+}
+
+const pingTimeoutMs = 1_000;
+/** Also allows for reading the kernel's TCP state, which is sampled once a second. */
+const probeTimeoutMs = 3 * pingTimeoutMs;
+/** Limits on the lease ends examined per poll, and on the outstanding probes. */
+const endsPerPoll = 10_000;
+const probesMax = 10_000;
+
+export class LostLeases {
+  readonly #notes: LeaseHistory;
+  readonly #callers: LeaseCallers;
+  readonly #clock: HostClock;
+  readonly #isAcknowledged: (ports: NonNullable<ConnectionLiveness['ports']>) => Promise<boolean | undefined>;
+  /** Ring buffers parallel to the ring of lease ends in `LeaseHistory`, which keeps a mass expiry cheap. */
+  readonly #renewals: (LastRenewal | undefined)[] = [];
+  readonly #probesByEnd: (ClientProbe | undefined)[] = [];
+  /** Outstanding probes, oldest first. */
+  #probes: ClientProbe[] = [];
+  /** The latest probe of each connection. */
+  readonly #latestProbes = new WeakMap<ConnectionLiveness, ClientProbe>();
+  /** Sequence numbers of the next lease end for `poll` and for `takeDiagnosed`. */
+  #next = 0;
+  #nextUnreported = 0;
+
+  constructor(
+    notes: LeaseHistory,
+    callers: LeaseCallers,
+    clock: HostClock,
+    isAcknowledged: (ports: NonNullable<ConnectionLiveness['ports']>) => Promise<boolean | undefined>,
+  ) {
+    this.#notes = notes;
+    this.#callers = callers;
+    this.#clock = clock;
+    this.#isAcknowledged = isAcknowledged;
+  }
+
+  /** Starts probes for newly expired leases and updates the outstanding ones. Call it several times a second. */
+  poll(): void {
+    const nowMs = this.#clock.nowMs();
+    const { count } = this.#notes;
+    const last = Math.min(count, this.#next + endsPerPoll);
+    for (; this.#next < last; this.#next++) this.#examine(this.#next, nowMs);
+    this.#probes = this.#probes.slice(-probesMax).filter((probe) => this.#updateProbe(probe, nowMs));
+  }
+
+  get(id: LeaseId): LostLease | undefined {
+    return this.#lostAt(this.#notes.findSequence(id));
+  }
+
+  /**
+   * Returns up to `countMax` renewed leases whose probes have finished or timed out, and the number omitted. Each lease is reported once.
+   */
+  takeDiagnosed(countMax: number): { readonly leases: readonly LostLease[]; readonly omitted: number } {
+    const nowMs = this.#clock.nowMs();
+    const leases: LostLease[] = [];
+    let omitted = 0;
+    this.#nextUnreported = Math.max(this.#nextUnreported, this.#next - revocationsMax);
+    for (; this.#nextUnreported < this.#next; this.#nextUnreported++) {
+      const slot = this.#nextUnreported % revocationsMax;
+      if (this.#renewals[slot]?.caller.isGrant !== false) continue;
+      if (this.#isPending(this.#probesByEnd[slot] as ClientProbe, nowMs)) break;
+      const lost = leases.length < countMax ? this.#lostAt(this.#nextUnreported) : undefined;
+      if (lost === undefined) omitted++;
+      else leases.push(lost);
+    }
+    return { leases, omitted };
+  }
+
+  /** Resolves when the probe has finished or timed out. */
+  async waitForProbe({ probe }: LostLease): Promise<void> {
+    while (this.#isPending(probe, this.#clock.nowMs())) {
+      await new Promise<void>((resolve) => this.#clock.after(50, resolve));
+      this.poll();
+    }
+  }
+
+  #isPending({ liveness, state, startedMs }: ClientProbe, nowMs: number): boolean {
+    return liveness !== undefined && state === 'unknown' && nowMs - startedMs < probeTimeoutMs;
+  }
+
+  #examine(sequence: number, nowMs: number): void {
+    const id = this.#notes.expiredIdAt(sequence);
+    const renewal = id === undefined ? undefined : this.#callers.getLastRenewal(id);
+    this.#renewals[sequence % revocationsMax] = renewal;
+    this.#probesByEnd[sequence % revocationsMax] = renewal && this.#startProbe(renewal.caller.liveness, nowMs);
+  }
+
+  #lostAt(sequence: number): LostLease | undefined {
+    if (sequence < 0 || sequence >= this.#next) return undefined;
+    const end = this.#notes.revocationAt(sequence);
+    const [renewal, probe] = [this.#renewals[sequence % revocationsMax], this.#probesByEnd[sequence % revocationsMax]];
+    if (end === undefined || renewal === undefined || probe === undefined) return undefined;
+    return { end, endedMs: this.#clock.nowMs() - (this.#notes.nowMs - end.atMs), renewal, probe };
+  }
+
+  #startProbe(liveness: ConnectionLiveness | undefined, nowMs: number): ClientProbe {
+    const latest = liveness && this.#latestProbes.get(liveness);
+    if (latest !== undefined && nowMs - latest.startedMs < pingTimeoutMs) return latest;
+    const probe: ClientProbe = { liveness, startedMs: nowMs, state: 'unknown', recoveredMs: 0, tcpCheckStarted: false };
+    if (liveness === undefined) return probe;
+    this.#latestProbes.set(liveness, probe);
+    if (this.#updateProbe(probe, nowMs)) {
+      liveness.ping();
+      this.#probes.push(probe);
+    }
+    return probe;
+  }
+
+  /** Updates a probe from the state of its connection. Returns whether it must be polled again. */
+  #updateProbe(probe: ClientProbe, nowMs: number): boolean {
+    const { liveness, startedMs, state } = probe;
+    if (liveness === undefined) return false;
+    if (liveness.lastReceivedMs > startedMs) {
+      if (state === 'unknown') probe.state = 'there';
+      else probe.recoveredMs = liveness.lastReceivedMs;
+      return false;
+    }
+    if (liveness.closedMs !== undefined) {
+      if (state === 'unknown') probe.state = 'closed';
+      return false;
+    }
+    if (state === 'unknown' && !probe.tcpCheckStarted && nowMs - startedMs >= pingTimeoutMs)
+      void this.#checkTcp(probe, liveness);
+    return true;
+  }
+
+  async #checkTcp(probe: ClientProbe, { ports }: ConnectionLiveness): Promise<void> {
+    probe.tcpCheckStarted = true;
+    const isAcknowledged = ports === undefined ? undefined : await this.#isAcknowledged(ports);
+    probe.state = isAcknowledged === undefined ? 'silent' : isAcknowledged ? 'stopped' : 'cut';
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * etcd's LeaseTimeToLive. The TTL comes from the leader and the attached keys from this member's state, after a read barrier. The leader
+ * needs no extra barrier: its own reply already waits for a quorum round and for all earlier commits to be applied.
+ */
+
+import { keysPerStep, type Steps } from '../../base/steps.ts';
+import type { ClientLeaseResponse } from '../../node/requests/response.ts';
+import type { LeaseId } from '../../state/commands/command.ts';
+import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
+import type { Admission } from '../admission/admission.ts';
+import type { ResponseHeaders } from '../header.ts';
+import { throwIfDenied } from '../interceptors/auth.ts';
+import type { Member } from '../member.ts';
+import { accountResponse, callbackUnary } from '../method.ts';
+import { appendLeaseKeys } from '../wire/encode/lease-lists.ts';
+import { encodeTimeToLiveResponse } from '../wire/encode/responses.ts';
+import { unavailableError } from '../wire/errors.ts';
+import { toBigInt } from '../wire/int64.ts';
+import { wire } from '../wire/messages.ts';
+import { readScheduler } from '../wire/read-scheduler.ts';
+import type { CallContext, Method, UnaryResponse } from '../wire/transport.ts';
+import { ChainedWaiter, type MaybePromise, settle } from '../wire/waiter.ts';
+import { wholeSeconds } from './common.ts';
+
+/** The TTLs of a lease, or undefined if it does not exist. */
+type LeaseTtl = { readonly grantedMs: number; readonly remainingMs: number } | undefined;
+
+export function timeToLiveMethod(member: Member, admission: Admission, headers: ResponseHeaders): Method {
+  const encode = (id: LeaseId, ttl: LeaseTtl, key?: KeyVersion): Uint8Array => {
+    const header = headers.field().bytes;
+    if (ttl === undefined) return encodeTimeToLiveResponse(header, id, -1, 0);
+    return encodeTimeToLiveResponse(header, id, Math.trunc(ttl.remainingMs / 1000), wholeSeconds(ttl.grantedMs), key);
+  };
+  const respondWithKeys = (
+    id: LeaseId,
+    ttl: LeaseTtl,
+    ctx: CallContext,
+    isAdmitted = false,
+  ): MaybePromise<UnaryResponse> => {
+    if (ttl === undefined) return encode(id, ttl);
+    const { state } = member;
+    if (!state.isBetweenEntries) return member.whenFullyApplied().then(() => respondWithKeys(id, ttl, ctx, isAdmitted));
+    // Most leases have one key, which needs neither sorting nor steps.
+    const keys = state.lessor.newestKeysOf(id, 2);
+    if (keys.length < 2 && !state.authorizer.enabled) return accountResponse(encode(id, ttl, keys[0]), ctx);
+    const isLarge = keys.length > 1 && state.lessor.keyCountAt(state.lessor.slotOf(id)) > keysPerStep;
+    const queued = isLarge && !isAdmitted ? admission.admitLargeRead(ctx) : undefined;
+    // The lease may expire or be revoked during the wait, so the leader is queried again.
+    if (queued !== undefined)
+      return queued.then(async () => respondWithKeys(id, unwrapTtl(await member.timeToLive(id, ctx)), ctx, true));
+    return readScheduler
+      .runSteps(appendReadableKeys(encode(id, ttl), member, id, ctx), ctx.peer)
+      .then((all) => accountResponse(all, ctx));
+  };
+  const respondAfterBarrier = async (
+    id: LeaseId,
+    ttlReply: MaybePromise<ClientLeaseResponse>,
+    ctx: CallContext,
+  ): Promise<UnaryResponse> => {
+    await member.barrier(ctx);
+    return respondWithKeys(id, unwrapTtl(await ttlReply), ctx);
+  };
+  return callbackUnary(wire.LeaseTimeToLiveRequest, ({ ID, keys }, ctx, reply) => {
+    const id = toBigInt(ID);
+    const term = member.leadingTerm;
+    const respond = (ttlReply: ClientLeaseResponse): MaybePromise<UnaryResponse> => {
+      const ttl = unwrapTtl(ttlReply);
+      if (!keys) return encode(id, ttl);
+      return term === member.leadingTerm ? respondWithKeys(id, ttl, ctx) : respondAfterBarrier(id, ttlReply, ctx);
+    };
+    if (keys && term === undefined) settle(reply, respondAfterBarrier(id, member.timeToLive(id, ctx), ctx));
+    else member.timeToLiveFor(new ChainedWaiter(reply, respond), id, ctx);
+  });
+}
+
+/** Appends a lease's keys to a response. Throws if the caller may not read them. */
+function* appendReadableKeys(
+  response: Uint8Array,
+  member: Member,
+  id: LeaseId,
+  { caller }: CallContext,
+): Steps<Uint8Array> {
+  const newest = member.state.lessor.newestKeysOf(id, 2);
+  const keys = newest.length < 2 ? newest : yield* member.state.listLeaseKeysInSteps(id);
+  const { authorizer } = member.state;
+  if (authorizer.enabled) throwIfDenied(yield* authorizer.checkKeys(caller, keys));
+  return yield* appendLeaseKeys(response, keys);
+}
+
+/** Throws an `RpcError` if the reply is `unavailable`. */
+function unwrapTtl(reply: ClientLeaseResponse): LeaseTtl {
+  if (reply.type === 'unavailable') throw unavailableError(reply.reason);
+  return reply.type === 'alive' ? reply : undefined;
+}

@@ -1,0 +1,253 @@
+/**
+ * Takes one Lock or Campaign RPC through its wait queue. It uses callbacks because thousands may wait, and a suspended async function costs
+ * a kilobyte. After a wait, success is reported only when the key is found to be first in a state read through a barrier (F3).
+ */
+import { byteString, compareBytes } from '../../base/bytes.ts';
+import type { ShardedMap } from '../../base/collections/sharded-map.ts';
+import type { Command, LeaseId } from '../../state/commands/command.ts';
+import {
+  type Candidate,
+  candidateKey,
+  type JoinResult,
+  joinCommand,
+  leaveCommand,
+  leaveUnknownCommand,
+  oldestKeyRange,
+  parseJoinResult,
+  proclaimCommand,
+  QueueWaiter,
+  queuePrefix,
+} from '../../state/lock/queue.ts';
+import { throwIfDenied } from '../interceptors/auth.ts';
+import type { Member } from '../member.ts';
+import { write } from '../method.ts';
+import { rpcError, UnavailableError } from '../wire/errors.ts';
+import { readScheduler } from '../wire/read-scheduler.ts';
+import { type CallContext, onCallEnd } from '../wire/transport.ts';
+
+export interface AcquireRequest {
+  readonly name: Uint8Array;
+  /** With NO_LEASE, the server grants a lease. */
+  readonly lease: LeaseId;
+  readonly value: Uint8Array;
+  /** Whether `value` replaces the value of a lease that is already in the queue. */
+  readonly replacesValue: boolean;
+  /** Encoded size of the request. */
+  readonly bytes: number;
+}
+
+/** Describes a key that has reached the front of its queue. */
+export interface Acquisition {
+  readonly key: Uint8Array;
+  /** The fencing token: the create revision of the key. */
+  readonly token: number;
+  readonly lease: LeaseId;
+  /** Revision of the store when the key entered the queue, or was found in it. */
+  readonly joinRevision: number;
+  /** Revision of the store at which the key was found to be first. */
+  readonly acquireRevision: number;
+}
+
+/** The RPCs on this member that share one key. */
+interface KeyUsage {
+  calls: number;
+  /** Whether one of them has acquired the lock, in which case the others must not remove the key when they fail. */
+  acquired: boolean;
+}
+
+export interface QueueHost {
+  readonly member: Member;
+  /** Indexed by create revision and key. */
+  readonly keyUsage: ShardedMap<KeyUsage>;
+  /** Removes a key in the background. `command` is called when the removal is about to be proposed. */
+  leave(command: () => Command): void;
+}
+
+export class AcquireCall {
+  readonly #host: QueueHost;
+  readonly #request: AcquireRequest;
+  readonly #ctx: CallContext;
+  readonly #removeOnFailure: boolean;
+  readonly #done: (result: Acquisition | 'gone') => void;
+  readonly #failed: (error: unknown) => void;
+  #candidate: Candidate | undefined;
+  #keyUsage: KeyUsage | undefined;
+  #joinRevision = 0;
+  #wait: QueueWaiter | undefined;
+  /** Whether the RPC is idle until the next call of `#wake`. */
+  #isIdle = false;
+
+  /** With `removeOnFailure`, a key that has not acquired the lock is removed when the RPC fails. Calls `done` or `failed` once. */
+  constructor(
+    host: QueueHost,
+    request: AcquireRequest,
+    ctx: CallContext,
+    removeOnFailure: boolean,
+    done: (result: Acquisition | 'gone') => void,
+    failed: (error: unknown) => void,
+  ) {
+    this.#host = host;
+    this.#request = request;
+    this.#ctx = ctx;
+    this.#removeOnFailure = removeOnFailure;
+    this.#done = done;
+    this.#failed = failed;
+  }
+
+  /** Enters the queue. If that fails it rejects, and calls neither `done` nor `failed`. */
+  async start(onJoined: () => void): Promise<void> {
+    if (this.#hasEnded()) throw rpcError('callOver');
+    const { name, lease, value, bytes } = this.#request;
+    const prefix = queuePrefix(name);
+    const { member } = this.#host;
+    const revisionBefore = member.state.revision;
+    try {
+      const { result, revision } = await write(member, joinCommand(prefix, lease, value), 'txn', this.#ctx, bytes);
+      onJoined();
+      this.#onJoined(parseJoinResult(prefix, lease, result, revision), revision);
+    } catch (error) {
+      // The join may still happen, or have happened. Its key is then newer than this member's state was.
+      if (error instanceof UnavailableError && this.#removeOnFailure)
+        this.#host.leave(() => leaveUnknownCommand(candidateKey(prefix, lease), revisionBefore));
+      throw error;
+    }
+  }
+
+  #onJoined({ candidate, created, first, value }: JoinResult, revision: number): void {
+    this.#candidate = candidate;
+    this.#joinRevision = revision;
+    this.#keyUsage = this.#retainKey(candidate);
+    const { replacesValue, value: newValue } = this.#request;
+    // If the caller has gone, a key that is new or must wait is removed. A key that was already first stays.
+    if (this.#hasEnded() && (created || !first)) this.#fail(rpcError('callOver'));
+    else if (replacesValue && !created && compareBytes(value, newValue) !== 0) this.#proclaim(candidate, first);
+    else this.#waitUntilFirst(first);
+  }
+
+  #proclaim({ key, createRevision }: Candidate, first: boolean): void {
+    const { lease, value, bytes } = this.#request;
+    proclaim(this.#host.member, { key, createRevision, lease }, value, this.#ctx, bytes).then(
+      (done) => (done === undefined ? this.#fail(rpcError('electionNotLeader')) : this.#waitUntilFirst(first)),
+      this.#fail,
+    );
+  }
+
+  #hasEnded(): boolean {
+    return this.#ctx.hasEnded ?? this.#ctx.signal.aborted;
+  }
+
+  #waitUntilFirst(first: boolean): void {
+    if (first) {
+      this.#onAcquired(this.#joinRevision);
+      return;
+    }
+    this.#wait = new QueueWaiter(this.#host.member.hub, this.#candidate as Candidate, this.#wake);
+    onCallEnd(this.#ctx, this.#wake);
+    this.#scheduleCheck(false);
+  }
+
+  /** Called inside a turn of the node, so the check is deferred. */
+  readonly #wake = (): void => {
+    if (!this.#isIdle) return;
+    this.#isIdle = false;
+    this.#scheduleCheck(false);
+  };
+
+  /**
+   * Goes through the scheduler, because one log entry may wake thousands of waiters. `confirmed` means that a barrier was passed since the
+   * key was found to be first.
+   */
+  #scheduleCheck(confirmed: boolean): void {
+    readScheduler
+      .step(this.#ctx.peer)
+      .then(() => this.#checkPosition(confirmed))
+      .catch(this.#fail);
+  }
+
+  #checkPosition(confirmed: boolean): void {
+    if (this.#hasEnded()) throw rpcError('callOver');
+    const { state } = this.#host.member;
+    if (state.authorizer.enabled) this.#checkPermissions();
+    this.#isIdle = true;
+    const position = (this.#wait as QueueWaiter).check(state);
+    if (position === 'waiting') return;
+    this.#isIdle = false;
+    if (position === 'gone') this.#end('gone');
+    else if (confirmed) this.#onAcquired(state.revision);
+    else this.#confirm(this.#ctx.signal).then((passed) => this.#scheduleCheck(passed), this.#fail);
+  }
+
+  /** The caller may have lost a permission while it waited. It must still be allowed to read the queue and to write its key (A1). */
+  #checkPermissions(): void {
+    const { prefix, key, createRevision } = this.#candidate as Candidate;
+    const { authorizer } = this.#host.member.state;
+    throwIfDenied(authorizer.checkRead(this.#ctx.caller, oldestKeyRange(prefix)));
+    throwIfDenied(authorizer.checkTxn(this.#ctx.caller, leaveCommand(key, createRevision)));
+  }
+
+  /** Waits for a read barrier. Returns false if there is no leader or the request timed out, so that the caller retries. */
+  async #confirm(signal: AbortSignal): Promise<boolean> {
+    try {
+      await this.#host.member.barrier({ timeoutMs: undefined, signal });
+      return true;
+    } catch (error) {
+      if (!(error instanceof UnavailableError && (error.why === 'noLeader' || error.why === 'timedOut'))) throw error;
+      // The barrier has already waited before failing, so one event loop iteration is enough backoff.
+      await new Promise((resolve) => setImmediate(resolve));
+      return false;
+    }
+  }
+
+  #onAcquired(acquireRevision: number): void {
+    const { key, createRevision: token } = this.#candidate as Candidate;
+    (this.#keyUsage as KeyUsage).acquired = true;
+    this.#end({ key, token, lease: this.#request.lease, joinRevision: this.#joinRevision, acquireRevision });
+  }
+
+  #end(result: Acquisition | 'gone'): void {
+    this.#releaseKey();
+    this.#done(result);
+  }
+
+  readonly #fail = (error: unknown): void => {
+    const { key, createRevision } = this.#candidate as Candidate;
+    const { calls, acquired } = this.#keyUsage as KeyUsage;
+    if (this.#removeOnFailure && calls === 1 && !acquired) this.#host.leave(() => leaveCommand(key, createRevision));
+    this.#releaseKey();
+    this.#failed(error);
+  };
+
+  #retainKey(candidate: Candidate): KeyUsage {
+    const name = usageKey(candidate);
+    const keyUsage = this.#host.keyUsage.get(name) ?? { calls: 0, acquired: false };
+    keyUsage.calls++;
+    this.#host.keyUsage.set(name, keyUsage);
+    return keyUsage;
+  }
+
+  #releaseKey(): void {
+    this.#wait?.close();
+    if (--(this.#keyUsage as KeyUsage).calls === 0) this.#host.keyUsage.delete(usageKey(this.#candidate as Candidate));
+  }
+}
+
+/** Sets a new value for a candidate's key. Returns the revision, or undefined if the key no longer exists. */
+export async function proclaim(
+  member: Member,
+  {
+    key,
+    createRevision,
+    lease,
+  }: { readonly key: Uint8Array; readonly createRevision: number; readonly lease: LeaseId },
+  value: Uint8Array,
+  ctx: CallContext,
+  bytes: number,
+): Promise<number | undefined> {
+  const command = proclaimCommand(key, createRevision, value, lease);
+  const { result, revision } = await write(member, command, 'txn', ctx, bytes);
+  return result.succeeded ? revision : undefined;
+}
+
+function usageKey({ key, createRevision }: Candidate): string {
+  return `${createRevision} ${byteString(key)}`;
+}

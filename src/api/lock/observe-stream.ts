@@ -1,0 +1,97 @@
+/**
+ * Serves Election.Observe, which reports an election's leaders in order (F5). They are read through a cursor only as fast as the client
+ * consumes them, so a stalled client costs one cursor and one bounded buffer (W12).
+ */
+import { watchPullBytesMax, watchPullsPerTurnMax } from '../../base/limits.ts';
+import type { Range } from '../../state/commands/command.ts';
+import { ElectionObserver } from '../../state/lock/election-observer.ts';
+import { oldestKeyRange } from '../../state/lock/queue.ts';
+import { ResponseHeaders } from '../header.ts';
+import type { Member } from '../member.ts';
+import { keyValueMessage } from '../wire/convert.ts';
+import { type RpcError, rpcError, UnavailableError, unavailableError, unknownError } from '../wire/errors.ts';
+import { lockWire } from '../wire/lock-messages.ts';
+import { readScheduler } from '../wire/read-scheduler.ts';
+import { type CallContext, type Outgoing, onCallEnd } from '../wire/transport.ts';
+
+export class ObserveStream {
+  readonly #member: Member;
+  readonly #headers: ResponseHeaders;
+  readonly #outgoing: Outgoing;
+  readonly #leaders: ElectionObserver;
+  readonly #ctx: CallContext;
+  readonly #range: Range;
+  #blocked = false;
+  #flushScheduled = false;
+  #closed = false;
+
+  constructor(member: Member, prefix: Uint8Array, outgoing: Outgoing, ctx: CallContext) {
+    this.#member = member;
+    this.#headers = new ResponseHeaders(member);
+    this.#outgoing = outgoing;
+    this.#ctx = ctx;
+    this.#range = oldestKeyRange(prefix);
+    this.#leaders = new ElectionObserver(member.hub, prefix, () => this.#flushSoon(queueMicrotask));
+    onCallEnd(ctx, () => this.#close());
+    void this.#start(ctx);
+  }
+
+  /** Starts at the cluster's current revision, which this member may not have applied yet. */
+  async #start(ctx: CallContext): Promise<void> {
+    try {
+      await this.#member.barrier(ctx);
+    } catch (error) {
+      if (!(error instanceof UnavailableError)) throw error;
+      this.#fail(unknownError(unavailableError(error.why)));
+    }
+    this.#flush();
+  }
+
+  #flushSoon(schedule: (step: () => void) => void): void {
+    if (this.#flushScheduled || this.#blocked || this.#closed) return;
+    this.#flushScheduled = true;
+    schedule(() => {
+      this.#flushScheduled = false;
+      this.#flush();
+    });
+  }
+
+  /** Pulls and sends until nothing is left, the caller is slow, or other work is due. */
+  #flush(): void {
+    for (let pulls = 0; pulls < watchPullsPerTurnMax && !this.#blocked && !this.#closed; pulls++) {
+      const { state } = this.#member;
+      const denial = state.authorizer.checkRead(this.#ctx.caller, this.#range);
+      if (denial !== undefined) {
+        this.#fail(denial === 'permissionDenied' ? unknownError(rpcError(denial)) : rpcError('usersChanged'));
+        return;
+      }
+      const pulled = this.#leaders.pull(state, watchPullBytesMax);
+      for (const { kv, revision } of pulled.updates) {
+        const response = { header: this.#headers.at(revision), kv: keyValueMessage(kv) };
+        this.#write(lockWire.LeaderResponse.encode(response));
+      }
+      if (pulled.shouldYield) this.#flushSoon((step) => void readScheduler.step(this.#ctx.peer).then(step));
+      if (pulled.shouldYield || !pulled.more) return;
+    }
+    this.#flushSoon(setImmediate);
+  }
+
+  #write(bytes: Uint8Array): void {
+    if (this.#outgoing.write(bytes) || this.#blocked) return;
+    this.#blocked = true;
+    this.#outgoing.whenWritable().then(() => {
+      this.#blocked = false;
+      this.#flushSoon(setImmediate);
+    });
+  }
+
+  #fail(error: RpcError): void {
+    this.#close();
+    this.#outgoing.fail(error);
+  }
+
+  #close(): void {
+    this.#closed = true;
+    this.#leaders.close();
+  }
+}

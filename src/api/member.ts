@@ -1,0 +1,218 @@
+/**
+ * The interface between the API services and the rest of a member, comparable to etcd's EtcdServer. The server implements it on top of the
+ * node. The member knows no wire format; it decides whether an operation needs the log, a quorum round or only local state.
+ */
+
+import type { Sequence } from '../base/collections/paged-list.ts';
+import type { Steps } from '../base/steps.ts';
+import type { FoundLeases, LeaseSearch } from '../lessor/search.ts';
+import type { Problem } from '../node/health/health.ts';
+import type { LeaseHistory } from '../node/lease-history.ts';
+import type { LeaseQueryBatch } from '../node/requests/lease-query.ts';
+import type { ClientLeaseResponse } from '../node/requests/response.ts';
+import type { RecentLine } from '../ops/log/recent-lines.ts';
+import type { Authorizer } from '../state/auth/authorizer.ts';
+import type { Caller } from '../state/auth/caller.ts';
+import type { AuthStore } from '../state/auth/store.ts';
+import type { Command, LeaseId, Range, Txn } from '../state/commands/command.ts';
+import type { Outcome, RangeResult, TxnResult } from '../state/commands/outcome.ts';
+import type { KvHash } from '../state/mvcc/hash-kv.ts';
+import type { History } from '../state/mvcc/history.ts';
+import type { Rejection } from '../state/mvcc/kv-store.ts';
+import type { KeyVersion } from '../state/mvcc/memory/key-version.ts';
+import type { OpenRead } from '../state/mvcc/open-read.ts';
+import type { Selection } from '../state/mvcc/range.ts';
+import type { Scalars } from '../state/scalars.ts';
+import type { RaisedAlarm } from '../state/schema/alarm-record.ts';
+import type { WatchHub } from '../state/watch/hub.ts';
+import type { MemberId } from '../storage/format/entry.ts';
+import type { HostClock } from './host-clock.ts';
+import type { LeaseCallers } from './lease/callers.ts';
+import type { LostLeases } from './lease/lost-leases.ts';
+import type { Waiter } from './wire/waiter.ts';
+
+/** The parts of a request that the node needs: its user, its timeout, and a signal that aborts when the caller stops waiting. */
+export interface RequestContext {
+  readonly caller?: Caller | undefined;
+  readonly timeoutMs: number | undefined;
+  readonly signal: AbortSignal;
+}
+
+/** An entry of the member list. `name` is empty until the member has published it. */
+export interface MemberEntry {
+  readonly id: MemberId;
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  readonly clientUrls: readonly string[];
+  readonly isLearner: boolean;
+}
+
+/**
+ * This member's applied state (a `StateMachine`). Installing a snapshot replaces the object, so do not keep it across steps. Key reads
+ * always see complete revisions. Before any other read, wait for `Member.whenFullyApplied`.
+ */
+export interface MemberState {
+  readonly revision: number;
+  readonly compactRevision: number;
+  /** Whether no entry is partially applied. */
+  readonly isBetweenEntries: boolean;
+  readonly users: AuthStore;
+  readonly authorizer: Authorizer;
+  readonly scalars: Pick<Scalars, 'get'>;
+  range(range: Range): RangeResult | Rejection;
+  /** Reads a single key without copying it. */
+  findKey(range: Range): Selection | Rejection;
+  /** Opens a range read that runs in steps, while entries continue to be applied. The caller must close it. */
+  openRange(range: Range): OpenRead<RangeResult | Rejection>;
+  /** Like `openRange`, for a read-only txn. */
+  openTxn(txn: Txn): OpenRead<TxnResult | Rejection>;
+  readonly lessor: LeaseView;
+  /** The changes of each revision that has not been compacted. */
+  readonly history: Pick<History, 'changeCount' | 'changeAt'>;
+  /** Returns the length of a key's value, or 0 if the key does not exist. */
+  valueBytes(key: Uint8Array): number;
+  /** Lists all lease ids in ascending order. */
+  listLeasesInSteps(): Steps<Sequence<LeaseId>>;
+  /** Lists a lease's keys in byte order. The list is empty for an unknown lease. */
+  listLeaseKeysInSteps(id: LeaseId): Steps<Sequence<KeyVersion>>;
+  /** Returns one page of matching leases. */
+  findLeases(search: LeaseSearch): Steps<FoundLeases>;
+  /** Hash of all key versions up to `revision`; 0 means the newest. */
+  hashKv(revision: number): Steps<KvHash | Rejection>;
+}
+
+/** Lease lookups that are cheap enough to run synchronously. */
+interface LeaseView {
+  readonly count: number;
+  slotOf(id: LeaseId): number;
+  keyCountAt(slot: number): number;
+  /** Returns a lease's keys, newest first. The list is empty for an unknown lease. */
+  newestKeysOf(id: LeaseId, countMax: number): readonly KeyVersion[];
+}
+
+/** For Maintenance.Status, health and `hasleader`. */
+export interface MemberStatus {
+  /** NO_MEMBER if unknown. */
+  readonly leader: MemberId;
+  readonly isLeader: boolean;
+  readonly isLearner: boolean;
+  readonly term: number;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  /** Size of the state, as the quota counts it. */
+  readonly sizeBytes: number;
+  /** Negative without a quota. */
+  readonly quotaBytes: number;
+  /** Alarms of all members, in this member's applied state, ascending by member. */
+  readonly alarms: readonly RaisedAlarm[];
+  /** Damage to this member's data directory that is not repaired yet, and the state of the repair. */
+  readonly diskDamage?: string | undefined;
+}
+
+/** The fields of a response header. `revision` is the latest applied revision. */
+export interface MemberHeader {
+  readonly clusterId: bigint;
+  readonly memberId: MemberId;
+  readonly revision: number;
+  readonly term: number;
+}
+
+export interface StateDigest {
+  /** Index of the last applied entry. */
+  readonly index: number;
+  readonly digest: string;
+  readonly revision: number;
+}
+
+/** A snapshot file (formats.md) for one reader. Always close it. */
+export interface MemberSnapshot {
+  /** Size without the hash at the end. */
+  readonly totalBytes: number;
+  /** Can be iterated only once. Throws `RpcError` if the backend cannot be read. */
+  readonly pieces: AsyncIterable<Uint8Array>;
+  close(): Promise<void>;
+}
+
+export interface MemberOptions {
+  readonly name: string;
+  /** Smallest TTL granted: ceil(1.5 election timeouts) in seconds, etcd's formula (server.go). */
+  readonly minTtlSeconds: number;
+  /** Smallest TTL for leasehold's own grant RPCs: one heartbeat interval, and at least 100 ms. */
+  readonly minTtlMs: number;
+  readonly maxTxnOps: number;
+  readonly maxRequestBytes: number;
+  readonly electionTimeoutMs: number;
+  /** Returns a positive id, random enough that no two members choose the same. */
+  newLeaseId(): LeaseId;
+}
+
+export interface Member {
+  /** Replicates a command and resolves once it is applied. Throws `UnavailableError`. A rejection by the state machine is an `Outcome`. */
+  propose(command: Command, ctx: RequestContext): Promise<Outcome>;
+  /** A linearizable read barrier: resolves when this member has applied everything committed before the call. Throws `UnavailableError`. */
+  barrier(ctx: RequestContext): Promise<void>;
+  /** Callback forms of `propose`, `barrier` and `timeToLive`. The waiter is called asynchronously, outside the node's turn. */
+  proposeFor(waiter: Waiter<Outcome>, command: Command, ctx: RequestContext): void;
+  barrierFor(waiter: Waiter<void>, ctx: RequestContext): void;
+  timeToLiveFor(waiter: Waiter<ClientLeaseResponse>, id: LeaseId, ctx: RequestContext): void;
+  /**
+   * Resolves when the data removed by a compaction at `revision` is gone from this member's memory and backend. May throw
+   * `UnavailableError`, in which case the compaction has still taken effect.
+   */
+  waitForSweep(revision: number, ctx: RequestContext): Promise<void>;
+  /** Starts a batch of lease queries, whose replies arrive asynchronously. Start a new batch once the node has taken this one. */
+  leaseQueries(ctx: RequestContext): LeaseQueryBatch;
+  /** Queries the leader for a lease's TTL. Never rejects: a failure is an `unavailable` reply. */
+  timeToLive(id: LeaseId, ctx: RequestContext): Promise<ClientLeaseResponse>;
+  /**
+   * Whether this member was added as a learner and awaits promotion. A member added as a voter cannot vote until it is in sync either, but
+   * serves clients from the start. Read on every RPC.
+   */
+  readonly isLearner: boolean;
+  /** The start time, on `clock`. */
+  readonly startedMs: number;
+  /** Whether this member has seen its name and client URLs in the member list since it started. */
+  readonly isPublished: boolean;
+  /** Another member has reported that this one was removed from the cluster. */
+  readonly isRemoved: boolean;
+  /** The current term if this member is the leader, otherwise undefined. */
+  readonly leadingTerm: number | undefined;
+  /** The error for clients while this member's state must not be served (D6), otherwise undefined. */
+  readonly suspendReason: 'corrupt' | 'noLeader' | undefined;
+  /** Calls `listener` each time `suspendReason` becomes set. It runs inside a turn of the node, so it must defer any real work. */
+  onSuspended(listener: () => void): void;
+  /** Whether broken peer links or a hung disk keep this member from serving, so that its clients should use another one. */
+  readonly isCutOff: boolean;
+  /** The disk and link problems that this member observes in itself and its peers. */
+  problems(): readonly Problem[];
+  readonly state: MemberState;
+  /** Diagnostics for Lease/Explain: recently ended leases and incidents, the clients of those leases, and what happened to them. */
+  readonly leaseHistory: LeaseHistory;
+  readonly leaseCallers: LeaseCallers;
+  readonly lostLeases: LostLeases;
+  /** Finds the leases that expire first. The result is exact on the leader, and estimated from the TTLs elsewhere. */
+  findNextToExpire(countMax: number): Steps<readonly LeaseId[]>;
+  /** Resolves at a point where no entry is partially applied. */
+  whenFullyApplied(): Promise<void>;
+  readonly hub: WatchHub;
+  /** Members of the cluster, in this member's applied state, ascending by id. */
+  members(): readonly MemberEntry[];
+  status(): MemberStatus;
+  header(): MemberHeader;
+  /** Returns a digest of the whole state. Call it after `whenFullyApplied`. Members at the same index have the same digest (D1). */
+  digest(): StateDigest;
+  /** Transfers leadership. Resolves with true once `target` is the leader. */
+  moveLeader(target: MemberId, ctx: RequestContext): Promise<boolean>;
+  /** Defragments this member's disk. Resolves when done. */
+  defragment(ctx: RequestContext): Promise<void>;
+  /** Opens a consistent snapshot of this member's applied state. */
+  snapshot(ctx: RequestContext): Promise<MemberSnapshot>;
+  /** The remaining time of a lease freeze as known to this member, or 0 if there is none. */
+  readonly frozenLeftMs: number;
+  /** Fetches a peer's encoded `MemberReport`. Resolves with undefined on timeout. */
+  fetchReport(member: MemberId): Promise<Uint8Array | undefined>;
+  /** Returns this member's most recent log messages, oldest first. */
+  recentLines(): readonly RecentLine[];
+  readonly options: MemberOptions;
+  readonly clock: HostClock;
+}

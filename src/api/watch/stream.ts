@@ -1,0 +1,389 @@
+/**
+ * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor that is pulled only while the client keeps reading, so a stalled
+ * client costs one cursor per watcher and one bounded buffer (W12).
+ *
+ * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). No header revision is ahead of
+ * an undelivered event (W6), so a watcher that starts in the past is created with the revision before its start.
+ */
+
+import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
+import { receiveSlackBytes, watchersPerStreamMax, watchPullBytesMax } from '../../base/limits.ts';
+import type { Steps } from '../../base/steps.ts';
+import { toKeyRange, type Watcher, type WatchSpec } from '../../state/watch/watcher.ts';
+import type { Admission } from '../admission/admission.ts';
+import type { Client } from '../admission/client.ts';
+import { requestCostUs, watcherWeight } from '../admission/costs.ts';
+import { ResponseHeaders } from '../header.ts';
+import type { HostTimer } from '../host-clock.ts';
+import type { Member } from '../member.ts';
+import type { Sparse } from '../wire/codec.ts';
+import type { LargeResponse } from '../wire/encode/large-response.ts';
+import { buildLargeWatchResponses, sendLargeResponses } from '../wire/encode/large-watch-responses.ts';
+import { type EventCache, type FieldBytes, WatchResponses, watchIdField } from '../wire/encode/watch-responses.ts';
+import { goErrorText, rpcError } from '../wire/errors.ts';
+import { type Int, toBigInt, toInt64, toNumber } from '../wire/int64.ts';
+import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messages.ts';
+import { type CallContext, type Incoming, type Outgoing, onCallEnd } from '../wire/transport.ts';
+import { type CreateRejection, toCancelReason, toWatchSpec } from '../wire/watch-convert.ts';
+import type { Sender, WatchScheduler, WatchTaskQueue, WatchTasks } from './scheduler.ts';
+
+/** Shared by all watch streams of a member. */
+export interface SharedWatchState {
+  readonly admission: Admission;
+  readonly events: EventCache;
+  readonly scheduler: WatchScheduler;
+  readonly tasks: WatchTaskQueue;
+  /** Called for each watcher that is denied permission. */
+  readonly onDenied: () => void;
+}
+
+export interface StreamWatcher extends Linked<StreamWatcher> {
+  readonly id: bigint;
+  /** `id`, encoded. */
+  readonly idField: FieldBytes;
+  readonly watcher: Watcher;
+  readonly progressNotify: boolean;
+  readonly fragment: boolean;
+  /** No event was sent since the last progress response. */
+  quiet: boolean;
+}
+
+export class StreamWatchers {
+  readonly live = new Map<bigint, StreamWatcher>();
+  /** Ids of watchers ended by compaction. They stay taken until the caller cancels them too, as in etcd. */
+  readonly compacted = new Set<bigint>();
+  #nextId = 0n;
+
+  /** The number of ids in use. */
+  get count(): number {
+    return this.live.size + this.compacted.size;
+  }
+
+  isTaken(id: bigint): boolean {
+    return this.live.has(id) || this.compacted.has(id);
+  }
+
+  /** Generated ids count up and are not used twice. */
+  allocateId(): bigint {
+    while (this.isTaken(this.#nextId)) this.#nextId++;
+    return this.#nextId++;
+  }
+}
+
+/** Returns etcd's `cancel_reason` if the caller may not watch this range. Checked at creation and before each pull (A1). */
+export function watchDenial(
+  { state }: Member,
+  { caller }: CallContext,
+  spec: WatchSpec,
+  { onDenied }: SharedWatchState,
+): string | undefined {
+  const { authorizer } = state;
+  const denial = authorizer.enabled ? authorizer.checkRead(caller, spec) : undefined;
+  if (denial === undefined) return undefined;
+  onDenied();
+  return goErrorText(denial);
+}
+
+/** The watch id of a rejected creation, or of a progress response for all watchers. */
+const noWatchId = -1;
+
+/** Responses are flushed at this size, to detect backpressure before more is pulled. */
+const flushBytesMin = 16 * 1024;
+
+/**
+ * Scheduling costs: encoding `eventsPerPull` events counts as one extra pull, and a long scan or a large revision as `longPullCost` pulls.
+ */
+const [eventsPerPull, longPullCost] = [16, 32];
+
+function specWeight({ key, rangeEnd }: WatchSpec): number {
+  return watcherWeight(key.length + rangeEnd.length);
+}
+
+export class WatchStream implements Sender {
+  readonly #member: Member;
+  /** Whether this is a `leasehold.v1.Watch` stream, which reports the causes of deletions. */
+  readonly #withCauses: boolean;
+  readonly #shared: SharedWatchState;
+  readonly #headers: ResponseHeaders;
+  readonly #incoming: Incoming;
+  readonly #outgoing: Outgoing;
+  readonly #ctx: CallContext;
+  readonly #client: Client;
+  readonly #watchers = new StreamWatchers();
+  /** Watchers with events to pull, in round-robin order. While there are any, this stream is either blocked or scheduled. */
+  readonly #lagging = new LinkedQueue<StreamWatcher>();
+  /** Pulled but not yet sent. */
+  readonly #responses = new WatchResponses();
+  readonly #progressTimer: HostTimer;
+  #progressRequested = false;
+  #isNotifyingProgress = false;
+  #blocked = false;
+  /** Responses queued behind a large response; undefined unless one is being sent. */
+  #deferred: Uint8Array[] | undefined;
+  #closed = false;
+
+  constructor(
+    member: Member,
+    shared: SharedWatchState,
+    incoming: Incoming,
+    outgoing: Outgoing,
+    ctx: CallContext,
+    progressIntervalMs: number,
+    withCauses = false,
+  ) {
+    this.#member = member;
+    this.#withCauses = withCauses;
+    this.#shared = shared;
+    this.#headers = new ResponseHeaders(member);
+    this.#incoming = incoming;
+    this.#outgoing = outgoing;
+    this.#ctx = ctx;
+    this.#client = shared.admission.getClient(ctx);
+    this.#progressTimer = member.clock.every(progressIntervalMs, () => shared.tasks.add(this.#notifyProgress()));
+    onCallEnd(ctx, () => this.#close());
+    // As in etcd, a half-close is ignored: events continue until the client cancels.
+    incoming.listen({ message: (bytes) => this.#receive(bytes), end: () => {} });
+  }
+
+  #receive(bytes: Uint8Array): void {
+    if (this.#closed || this.#endIfCredentialsAreStale()) return;
+    this.#client.record(1, bytes.length, requestCostUs(bytes.length));
+    const message = wire.WatchRequest.decode(bytes);
+    if (message.requestUnion === 'createRequest' && message.createRequest !== null) this.#create(message.createRequest);
+    else if (message.requestUnion === 'cancelRequest' && message.cancelRequest !== null) {
+      this.#cancel(message.cancelRequest.watchId);
+    } else if (message.requestUnion === 'progressRequest') {
+      this.#progressRequested = true;
+      if (this.#lagging.isEmpty && !this.#blocked) this.#sendRequestedProgress();
+    }
+  }
+
+  /** Clients resume their watchers after Unavailable, with a new token. They never resume a canceled watcher. */
+  #endIfCredentialsAreStale(): boolean {
+    const { authorizer } = this.#member.state;
+    if (!authorizer.enabled || authorizer.checkCaller(this.#ctx.caller) === undefined) return false;
+    this.#outgoing.fail(rpcError('usersChanged'));
+    return true;
+  }
+
+  #create(message: WatchCreateRequest): void {
+    const { hub } = this.#member;
+    const requestedId = toBigInt(message.watchId);
+    const start = toNumber(message.startRevision);
+    const spec = toWatchSpec(message);
+    let entry: StreamWatcher | undefined;
+    const result = this.#checkCreate(spec, requestedId, start) ?? this.#watch(spec, () => this.#wake(entry));
+    const cancelReason = 'type' in result ? toCancelReason(result) : undefined;
+    if (cancelReason !== undefined) {
+      this.#reject(cancelReason);
+      return;
+    }
+    const id = requestedId === 0n ? this.#watchers.allocateId() : requestedId;
+    const watchId = toInt64(id);
+    const createdRevision = start === 0 ? hub.revision : Math.min(hub.revision, start - 1);
+    this.#send({ header: this.#headers.at(createdRevision), watchId, created: true });
+    if ('type' in result) {
+      this.#cancelCompacted(id, result.type === 'compacted' ? result.compacted : 0);
+      return;
+    }
+    // Sending that response may have closed the stream of a client that does not read.
+    if (this.#closed) {
+      this.#unwatch(result);
+      return;
+    }
+    const { progressNotify, fragment } = message;
+    entry = { id, idField: watchIdField(id), watcher: result, progressNotify, fragment, quiet: true };
+    this.#watchers.live.set(id, entry);
+    if (hub.isSynced(result)) return;
+    this.#lagging.add(entry);
+    this.#shared.scheduler.add(this);
+  }
+
+  #watch(spec: WatchSpec, wake: () => void): Watcher | CreateRejection {
+    if (!this.#client.acquire('watchers', specWeight(spec))) return { type: 'tooMany' };
+    const result = this.#member.hub.watch(spec, wake);
+    if ('type' in result) this.#client.release('watchers', specWeight(spec));
+    return result;
+  }
+
+  #unwatch(watcher: Watcher): void {
+    if (!watcher.cancelled) this.#client.release('watchers', specWeight(watcher.spec));
+    this.#member.hub.cancel(watcher);
+  }
+
+  /** Validates a create request in etcd's order, before the hub's own checks. */
+  #checkCreate(spec: WatchSpec, requestedId: bigint, start: number): CreateRejection | undefined {
+    if (toKeyRange(spec) === undefined) return { type: 'emptyRange' };
+    if (requestedId !== 0n && this.#watchers.isTaken(requestedId)) return { type: 'duplicateId' };
+    if (start < 0) return { type: 'negativeStart' };
+    const denial = watchDenial(this.#member, this.#ctx, spec, this.#shared);
+    if (denial !== undefined) return { type: 'denied', reason: denial };
+    return this.#watchers.count >= watchersPerStreamMax ? { type: 'tooMany' } : undefined;
+  }
+
+  #reject(reason: string): void {
+    const header = this.#headers.at(this.#member.hub.revision);
+    this.#send({ header, watchId: noWatchId, created: true, canceled: true, cancelReason: reason });
+  }
+
+  /** Ignores an unknown id, as etcd does. */
+  #cancel(watchId: Int): void {
+    const id = toBigInt(watchId);
+    const entry = this.#watchers.live.get(id);
+    if (entry !== undefined) this.#remove(entry);
+    else if (!this.#watchers.compacted.delete(id)) return;
+    this.#send({ header: this.#headers.at(this.#member.hub.revision), watchId, canceled: true });
+    // A progress response may have waited only for this watcher.
+    this.#shared.scheduler.add(this);
+  }
+
+  #remove(entry: StreamWatcher): void {
+    this.#unwatch(entry.watcher);
+    this.#watchers.live.delete(entry.id);
+    this.#lagging.remove(entry);
+  }
+
+  /** Cancels a watcher whose next revision was compacted, and notifies the client (W9). */
+  #cancelCompacted(id: bigint, compactRevision: number): void {
+    this.#watchers.compacted.add(id);
+    this.#send({ header: this.#headers.at(0), watchId: toInt64(id), canceled: true, compactRevision });
+  }
+
+  /** Called inside a turn of the node, so it only queues the watcher for sending. */
+  #wake(entry: StreamWatcher | undefined): void {
+    if (entry === undefined || this.#closed) return;
+    if (this.#lagging.isEmpty && !this.#blocked) this.#shared.scheduler.add(this);
+    this.#lagging.add(entry);
+  }
+
+  /** Pulls and sends for each watcher in turn, until none lags, the caller is slow, or `pullsMax` is reached. */
+  send(pullsMax: number): number {
+    if (this.#endIfCredentialsAreStale()) return 0;
+    let pulls = 0;
+    // A watcher that still lags after its pull is added again, and so comes last in this loop.
+    while (!this.#lagging.isEmpty && pulls < pullsMax && !this.#blocked && !this.#closed) {
+      pulls += this.#pull(this.#lagging.take() as StreamWatcher);
+      if (this.#responses.bytes >= flushBytesMin) this.#flush();
+    }
+    this.#flush();
+    if (this.#blocked || this.#closed) return pulls;
+    if (!this.#lagging.isEmpty) this.#shared.scheduler.add(this);
+    else this.#sendRequestedProgress();
+    return pulls;
+  }
+
+  /** Pulls one watcher's events. Returns the scheduling cost, which is at least 1. */
+  #pull(entry: StreamWatcher): number {
+    const cancelReason = watchDenial(this.#member, this.#ctx, entry.watcher.spec, this.#shared);
+    if (cancelReason !== undefined) {
+      this.#remove(entry);
+      const header = this.#headers.at(this.#member.hub.revision);
+      this.#send({ header, watchId: toInt64(entry.id), canceled: true, cancelReason });
+      return 1;
+    }
+    const { hub } = this.#member;
+    const pulled = hub.pull(entry.watcher, watchPullBytesMax);
+    if (pulled.type === 'compacted') {
+      this.#remove(entry);
+      this.#cancelCompacted(entry.id, pulled.compacted);
+      return 1;
+    }
+    if (!hub.isSynced(entry.watcher)) this.#lagging.add(entry);
+    if (pulled.type === 'events' && pulled.events.length === 0) return hub.isSynced(entry.watcher) ? 1 : longPullCost;
+    const header = this.#headers.field(pulled.revision).bytes;
+    const frame = { header, watchId: entry.idField, withCauses: this.#withCauses };
+    const bytesMax = entry.fragment ? this.#member.options.maxRequestBytes + receiveSlackBytes : undefined;
+    if (pulled.type === 'large') {
+      this.#sendLarge(entry, buildLargeWatchResponses(frame, pulled.steps, bytesMax));
+      return longPullCost;
+    }
+    entry.quiet = false;
+    const { events } = this.#shared;
+    const before = events.encoded;
+    const run = events.run(pulled.events);
+    if (bytesMax === undefined) this.#responses.add(frame, run);
+    else this.#responses.addFragmented(frame, run, bytesMax);
+    return 1 + Math.floor((events.encoded - before) / eventsPerPull);
+  }
+
+  /** Sends a large revision in steps, interleaved with other requests. This stream is blocked meanwhile. */
+  #sendLarge(entry: StreamWatcher, responses: Steps<readonly LargeResponse[]>): void {
+    this.#flush();
+    const deferred: Uint8Array[] = [];
+    this.#deferred = deferred;
+    this.#blocked = true;
+    this.#incoming.pause();
+    sendLargeResponses(responses, this.#outgoing, this.#ctx.peer, () => this.#closed).then((sent) => {
+      if (sent > 0) entry.quiet = false;
+      this.#deferred = undefined;
+      for (const response of deferred) this.#outgoing.write(response);
+      this.#unblock();
+    });
+  }
+
+  /** Sends pulled events first, then this response. */
+  #send(response: Sparse<WatchResponse>): void {
+    const bytes = wire.WatchResponse.encode(response);
+    if (this.#deferred !== undefined) this.#deferred.push(bytes);
+    else {
+      this.#flush();
+      this.#applyBackpressure(this.#outgoing.write(bytes));
+    }
+  }
+
+  #flush(): void {
+    const messages = this.#responses.take();
+    if (messages !== undefined) this.#applyBackpressure(messages.send(this.#outgoing));
+  }
+
+  #applyBackpressure(isWritable: boolean): void {
+    if (isWritable || this.#blocked) return;
+    // The caller is slow. Until it has caught up, no events are pulled and no requests are read.
+    this.#blocked = true;
+    this.#incoming.pause();
+    this.#outgoing.whenWritable().then(() => {
+      if (this.#deferred === undefined) this.#unblock();
+    });
+  }
+
+  #unblock(): void {
+    this.#blocked = false;
+    if (this.#closed) return;
+    this.#incoming.resume();
+    this.#shared.scheduler.add(this);
+  }
+
+  /** Responds to a pending progress request. Call it only when no watcher lags. */
+  #sendRequestedProgress(): void {
+    if (!this.#progressRequested) return;
+    this.#progressRequested = this.#member.hub.waking;
+    if (this.#progressRequested) this.#shared.scheduler.add(this);
+    else this.#send({ header: this.#headers.at(this.#member.hub.revision), watchId: noWatchId });
+  }
+
+  /** Sends the periodic progress notification to watchers that requested it, are synced, and received no event since the last one. */
+  *#notifyProgress(): WatchTasks {
+    if (this.#isNotifyingProgress || this.#blocked) return;
+    this.#isNotifyingProgress = true;
+    const { hub } = this.#member;
+    for (const entry of this.#watchers.live.values()) {
+      if (this.#closed) break;
+      if (!entry.progressNotify || !hub.isSynced(entry.watcher)) continue;
+      if (entry.quiet) this.#send({ header: this.#headers.at(hub.revision), watchId: toInt64(entry.id) });
+      entry.quiet = true;
+      yield;
+    }
+    this.#isNotifyingProgress = false;
+  }
+
+  #close(): void {
+    this.#closed = true;
+    this.#progressTimer.cancel();
+    this.#shared.scheduler.remove(this);
+    this.#shared.tasks.add(this.#removeAll());
+  }
+
+  *#removeAll(): WatchTasks {
+    for (const entry of this.#watchers.live.values()) yield this.#remove(entry);
+  }
+}

@@ -1,0 +1,181 @@
+/**
+ * Decodes and encodes messages with protobufjs, according to the files in `proto/`. The casts here are unchecked; a test compares the
+ * TypeScript message types with the proto files.
+ */
+import protobuf from 'protobufjs';
+import { assert } from '../../base/assert.ts';
+import { asBuffer, emptyBytes } from '../../base/bytes.ts';
+import { messageDepthMax } from '../../base/limits.ts';
+import type { Steps } from '../../base/steps.ts';
+import { rpcError } from './errors.ts';
+import type { Int } from './int64.ts';
+import { buildTypes } from './schema/build-types.ts';
+import type { CallKind, ProtoMethod } from './schema/proto-files.ts';
+import { declared } from './schema/protos.ts';
+
+/** Message to encode. Every field may be missing, as in proto3. */
+export type Sparse<T> = T extends Int | Uint8Array | string | boolean
+  ? T
+  : T extends readonly (infer Item)[]
+    ? readonly Sparse<Item>[]
+    : T extends object
+      ? { readonly [Field in keyof T]?: Sparse<T[Field]> | undefined }
+      : T;
+
+/** One message type. Decoding gives unset fields proto3's defaults; encoding takes sparse messages. */
+export interface WireType<T> {
+  readonly name: string;
+  /** Drops unknown fields. Throws `malformed` for invalid bytes, `tooManyOps` for a txn nested too deep. */
+  decode(bytes: Uint8Array): T;
+  encode(message: Sparse<T>): Uint8Array;
+}
+
+/** protobufjs's error for messages nested too deeply. Its limit is global to the process. */
+const depthError = 'max depth exceeded';
+
+/** The codecs of these types are generated during loading. Otherwise the first txn would generate them all without yielding. */
+const txnTypes = ['RangeRequest', 'PutRequest', 'DeleteRangeRequest', 'FlatCompare', 'FlatRequestOp', 'FlatTxnRequest'];
+
+let loadedRoot: protobuf.Root | undefined;
+
+const loading = loadTypes();
+
+/** Returns all types, first finishing their loading if necessary. */
+function root(): protobuf.Root {
+  for (let hasMore = true; hasMore && loadedRoot === undefined; ) hasMore = stepTypeLoading();
+  assert(loadedRoot !== undefined, 'wire: the types load');
+  return loadedRoot;
+}
+
+function* loadTypes(): Steps<void> {
+  protobuf.Reader.recursionLimit = messageDepthMax;
+  protobuf.util.recursionLimit = messageDepthMax;
+  // protobufjs defaults to a plain array instead of a `Uint8Array`, so an omitted bytes field would crash the member.
+  Object.assign(protobuf.types.defaults, { bytes: emptyBytes });
+  yield false;
+  const types = yield* buildTypes(declared('types'));
+  yield false;
+  defineFlatTxn(types);
+  types.resolveAll();
+  cacheOneofCase(types.lookupType('etcdserverpb.FlatRequestOp'), 'request');
+  cacheOneofCase(types.lookupType('etcdserverpb.FlatCompare'), 'targetUnion');
+  loadedRoot = types;
+  for (const name of txnTypes) {
+    yield false;
+    types.lookupType(`etcdserverpb.${name}`).setup();
+  }
+}
+
+/** Runs one step of loading the types, which takes 20 to 40 ms in total. Returns whether more steps remain. */
+export function stepTypeLoading(): boolean {
+  return loading.next().done !== true;
+}
+
+/** Defines `FlatTxnRequest`, a `TxnRequest` whose nested txns stay encoded, for `decodeNestedTxns`. */
+function defineFlatTxn(types: protobuf.Root): void {
+  const { fields, ...op } = types.lookupType('etcdserverpb.RequestOp').toJSON();
+  const flatOp = { ...op, fields: { ...fields, requestTxn: { type: 'bytes', id: 4 } } };
+  const { fields: lists } = types.lookupType('etcdserverpb.TxnRequest').toJSON();
+  const flatLists = Object.fromEntries(
+    Object.entries(lists).map(([name, field]) => [name, { ...field, type: `Flat${field.type}` }]),
+  );
+  const namespace = types.lookup('etcdserverpb');
+  if (!(namespace instanceof protobuf.Namespace)) throw new Error('proto/ declares etcdserverpb');
+  namespace.addJSON({
+    FlatCompare: types.lookupType('etcdserverpb.Compare').toJSON(),
+    FlatRequestOp: flatOp,
+    FlatTxnRequest: { fields: flatLists },
+    FlatLeasedTxnRequest: {
+      fields: {
+        txn: { type: 'bytes', id: 1 },
+        leases: { rule: 'repeated', type: 'leasehold.v1.NewLease', id: 2 },
+        shortcut: { type: 'bool', id: 3 },
+      },
+    },
+  });
+}
+
+/** Makes decoded messages store which field of a oneof is set. By default protobufjs scans all their keys on every access. */
+function cacheOneofCase(type: protobuf.Type, oneof: string): void {
+  type OneofHolder = Record<string, unknown> & { chosen?: string };
+  const choice = {
+    get(this: OneofHolder): string | undefined {
+      return this.chosen;
+    },
+    set(this: OneofHolder, field: string): void {
+      if (this.chosen !== undefined && this.chosen !== field) delete this[this.chosen];
+      this.chosen = field;
+    },
+  };
+  Object.assign(type.ctor, { prototype: Object.create(type.ctor.prototype, { [oneof]: choice }) });
+}
+
+/** Generates the codecs of all messages, one type per step. Otherwise the first use of each takes a few milliseconds. */
+export function* precompileCodecs(): Steps<void> {
+  const namespaces: protobuf.Namespace[] = [root()];
+  for (const namespace of namespaces) {
+    yield false;
+    if (namespace instanceof protobuf.Type) namespace.setup();
+    for (const each of namespace.nestedArray) if (each instanceof protobuf.Namespace) namespaces.push(each);
+  }
+}
+
+/** Returns the codec for a full type name, such as `etcdserverpb.PutRequest`. */
+export function wireType<T>(name: string): WireType<T> {
+  let cached: protobuf.Type | undefined;
+  const type = (): protobuf.Type => {
+    cached ??= root().lookupType(name);
+    return cached;
+  };
+  return {
+    name,
+    decode(bytes: Uint8Array): T {
+      const decoder = type();
+      const reader = protobuf.Reader.create(asBuffer(bytes));
+      reader.discardUnknown = true;
+      try {
+        return decoder.decode(reader) as unknown as T;
+      } catch (error) {
+        // Only txns can nest arbitrarily deep.
+        throw rpcError(error instanceof Error && error.message === depthError ? 'tooManyOps' : 'malformed');
+      }
+    },
+    encode(message: Sparse<T>): Uint8Array {
+      return type()
+        .encode(message as unknown as protobuf.Message)
+        .finish();
+    },
+  };
+}
+
+/** Returns the kind of every method in `proto/`, by full name. */
+export function declaredMethods(): ReadonlyMap<string, CallKind> {
+  return new Map(Object.entries(declared('methods')).map(([name, { kind }]) => [name, kind]));
+}
+
+/** Declaration of a message type, for the JSON gateway, which uses the declared names of fields. */
+export function lookupType(typeName: string): protobuf.Type {
+  return root().lookupType(typeName);
+}
+
+/** Paths of a method's `google.api.http` option, main binding first; empty if HTTP cannot reach it. */
+export function httpPaths(fullName: string): readonly string[] {
+  return lookupMethod(fullName).paths;
+}
+
+/** Field names of a message type, for the test that checks the shapes of messages against the proto files. */
+export function fieldNames(typeName: string): readonly string[] {
+  return Object.keys(lookupType(typeName).fields);
+}
+
+/** Returns the names of a method's request and response types. */
+export function methodTypes(fullName: string): { readonly request: string; readonly response: string } {
+  const { request, response } = lookupMethod(fullName);
+  return { request, response };
+}
+
+function lookupMethod(fullName: string): ProtoMethod {
+  const method = declared('methods')[fullName];
+  if (method === undefined) throw new Error(`no such method: ${fullName}`);
+  return method;
+}

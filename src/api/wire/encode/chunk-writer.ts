@@ -1,0 +1,103 @@
+/** Writes a large response into fixed-size chunks, whose buffers are pooled. */
+import { responsePartBytes } from '../../../base/limits.ts';
+import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
+import { VersionFields } from '../../../state/mvcc/memory/version-fields.ts';
+import { putCopy, putHalvesField, putLength } from './fields.ts';
+import { putBytesPrefix, putNumbers, putVersion, versionSize } from './version.ts';
+import { putVersionFast } from './version-fast-path.ts';
+
+/** Limits the fields per chunk, and so the time to encode it: 30,000 could fit otherwise. */
+export const piecesPerChunkMax = 1_024;
+const smallMessageBytesMax = 2_048;
+/** Maximum size of a KeyValue field without its key and value. */
+export const versionOverheadBytesMax = 80;
+
+/** Buffers of chunks that were sent. They are reused because new memory is not in the CPU cache. */
+const pool: Buffer[] = [];
+const poolSizeMax = 8;
+/** The buffer of each chunk in flight. */
+const buffers = new WeakMap<Uint8Array, Buffer>();
+
+/** Returns the buffer of a chunk that is no longer read to the pool. Ignores arrays that did not come from the pool. */
+export function recycleChunk(chunk: Uint8Array): void {
+  const buffer = buffers.get(chunk);
+  if (buffers.delete(chunk) && buffer !== undefined && pool.length < poolSizeMax) pool.push(buffer);
+}
+
+function acquireBuffer(): Buffer {
+  return pool.pop() ?? Buffer.allocUnsafeSlow(responsePartBytes);
+}
+
+export class ChunkWriter {
+  buffer: Buffer;
+  view: DataView;
+  offset = 0;
+  pieces = 0;
+
+  /** Pass `bytes` to write a response of that size into a single buffer. */
+  constructor(bytes?: number) {
+    this.buffer = bytes === undefined ? acquireBuffer() : Buffer.allocUnsafeSlow(bytes);
+    this.view = new DataView(this.buffer.buffer);
+  }
+
+  get freeBytes(): number {
+    return this.buffer.length - this.offset;
+  }
+
+  fitsInline(bytes: number): boolean {
+    return bytes <= Math.min(this.freeBytes, smallMessageBytesMax) && this.pieces < piecesPerChunkMax;
+  }
+
+  take(): Uint8Array {
+    const bytes = this.buffer.subarray(0, this.offset);
+    this.offset = 0;
+    this.pieces = 0;
+    // A short chunk is copied, so that it does not retain the whole buffer.
+    if (bytes.length < responsePartBytes / 2) return Buffer.from(bytes);
+    buffers.set(bytes, this.buffer);
+    this.buffer = acquireBuffer();
+    this.view = new DataView(this.buffer.buffer);
+    return bytes;
+  }
+
+  *bytes(piece: Uint8Array): Generator<Uint8Array> {
+    for (let from = 0; from < piece.length; ) {
+      if (this.freeBytes === 0) yield this.take();
+      const to = Math.min(piece.length, from + this.freeBytes);
+      this.offset = putCopy(this.buffer, this.offset, piece.subarray(from, to));
+      from = to;
+    }
+  }
+
+  /** Writes a version if it fits. Returns whether it did. */
+  version(field: number, version: KeyVersion, withValue: boolean): boolean {
+    const end =
+      putVersionFast(this, field, version.block, version.at, withValue) ||
+      putVersion(this.buffer, this.view, this.offset, field, version, withValue);
+    if (end >= 0) this.offset = end;
+    return end >= 0;
+  }
+
+  /** Writes a version that is larger than a chunk, splitting its key and value. The current chunk must be empty. */
+  *writeLargeVersion(field: number, version: KeyVersion, withValue: boolean): Generator<Uint8Array> {
+    const fields = new VersionFields().read(version);
+    const valueLength = withValue ? fields.valueLength : 0;
+    this.offset = putLength(this.buffer, this.offset, field, versionSize(fields, withValue));
+    this.offset = putBytesPrefix(this.buffer, this.offset, 1, fields.keyLength);
+    yield* this.#writeSplit(fields.keyLength, (from, to) => version.copyKey(this.buffer, this.offset, from, to));
+    if (this.freeBytes < versionOverheadBytesMax) yield this.take();
+    this.offset = putBytesPrefix(this.buffer, putNumbers(this.buffer, this.offset, fields), 5, valueLength);
+    yield* this.#writeSplit(valueLength, (from, to) => version.copyValue(this.buffer, this.offset, from, to));
+    if (this.freeBytes < versionOverheadBytesMax) yield this.take();
+    this.offset = putHalvesField(this.buffer, this.offset, 6, fields.leaseHigh, fields.leaseLow);
+  }
+
+  *#writeSplit(length: number, copy: (from: number, to: number) => number): Generator<Uint8Array> {
+    for (let from = 0; from < length; ) {
+      if (this.freeBytes === 0) yield this.take();
+      const to = Math.min(length, from + this.freeBytes);
+      this.offset = copy(from, to);
+      from = to;
+    }
+  }
+}

@@ -1,0 +1,65 @@
+/** Encodes mvccpb.KeyValue and mvccpb.Event by hand, for ranges and watches. */
+
+import type { KeyValue } from '../../../state/commands/outcome.ts';
+import type { EventView } from '../../../state/mvcc/events.ts';
+import {
+  bytesFieldSize,
+  halvesFieldSize,
+  lengthFieldSize,
+  numberFieldSize,
+  putBytesField,
+  putHalvesField,
+  putLength,
+  putNumberField,
+  splitInt64,
+} from './fields.ts';
+
+export function keyValueSize({ key, createRevision, modRevision, version, value, lease }: KeyValue): number {
+  const size =
+    bytesFieldSize(key) +
+    numberFieldSize(createRevision) +
+    numberFieldSize(modRevision) +
+    numberFieldSize(version) +
+    bytesFieldSize(value);
+  if (lease === 0n) return size;
+  const { hi, lo } = splitInt64(lease);
+  return size + halvesFieldSize(hi, lo);
+}
+
+export function putKeyValue(bytes: Uint8Array, start: number, kv: KeyValue): number {
+  let offset = putBytesField(bytes, start, 1, kv.key);
+  offset = putNumberField(bytes, offset, 2, kv.createRevision);
+  offset = putNumberField(bytes, offset, 3, kv.modRevision);
+  offset = putNumberField(bytes, offset, 4, kv.version);
+  offset = putBytesField(bytes, offset, 5, kv.value);
+  if (kv.lease === 0n) return offset;
+  const { hi, lo } = splitInt64(kv.lease);
+  return putHalvesField(bytes, offset, 6, hi, lo);
+}
+
+/** Encoded events of at least this size may be passed to sockets, which can retain them for a long time. Smaller ones are copied. */
+export const sharedBytesMin = 1024;
+const slabBytes = 32 * 1024;
+let slab = new ArrayBuffer(0);
+let slabUsed = 0;
+
+/** Encoded events are cached, so they must not pin slabs of Node's buffer pool. Small ones share a slab with events of similar lifetime. */
+function allocateEvent(length: number): Uint8Array {
+  if (length >= sharedBytesMin) return Buffer.allocUnsafeSlow(length);
+  if (slabUsed + length > slab.byteLength) [slab, slabUsed] = [new ArrayBuffer(slabBytes), 0];
+  slabUsed += length;
+  return Buffer.from(slab, slabUsed - length, length);
+}
+
+/** Encodes an event as the given field. */
+export function encodeEventField(field: number, { type, kv, prevKv }: EventView): Uint8Array {
+  const kvSize = keyValueSize(kv);
+  const prevSize = prevKv === undefined ? 0 : keyValueSize(prevKv);
+  const kind = type === 'delete' ? 1 : 0;
+  const size = numberFieldSize(kind) + lengthFieldSize(kvSize) + (prevKv === undefined ? 0 : lengthFieldSize(prevSize));
+  const bytes = allocateEvent(lengthFieldSize(size));
+  let offset = putNumberField(bytes, putLength(bytes, 0, field, size), 1, kind);
+  offset = putKeyValue(bytes, putLength(bytes, offset, 2, kvSize), kv);
+  if (prevKv !== undefined) putKeyValue(bytes, putLength(bytes, offset, 3, prevSize), prevKv);
+  return bytes;
+}

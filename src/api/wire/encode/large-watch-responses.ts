@@ -1,0 +1,108 @@
+/**
+ * Builds the watch responses for a revision with many events, which are encoded while they are sent. A property test compares the output
+ * with that of `WatchResponses`, which encodes all other revisions.
+ */
+import { PauseCounter, type Steps } from '../../../base/steps.ts';
+import type { DeleteInfo } from '../../../state/mvcc/delete-cause.ts';
+import type { LargeRevisionEvents } from '../../../state/mvcc/events.ts';
+import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
+import { sendLarge } from '../framed-messages.ts';
+import { readScheduler } from '../read-scheduler.ts';
+import type { Outgoing } from '../transport.ts';
+import { lengthFieldSize, numberFieldSize, putNumberField } from './fields.ts';
+import { LargeResponse, type Piece, piecesSize } from './large-response.ts';
+import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
+import { eventsNumber, fragmentNumber, frameSize, type ResponseFrame } from './watch-responses.ts';
+
+const eventsPerStep = 128;
+const deleteTypeField = numberField(1, 1);
+const fragmentField = numberField(fragmentNumber, 1);
+
+/**
+ * Reads the events and builds their response, or none if there are no events. With `bytesMax`, the response is fragmented as by
+ * `WatchResponses.addFragmented`.
+ */
+export function* buildLargeWatchResponses(
+  frame: ResponseFrame,
+  readEvents: Steps<LargeRevisionEvents>,
+  bytesMax: number | undefined,
+): Steps<readonly LargeResponse[]> {
+  const events = yield* readEvents;
+  const count = events.changes.length;
+  if (count === 0) return [];
+  if (bytesMax === undefined || count < 2) return [yield* buildResponse(frame, events, 0, count, false)];
+  const pauses = new PauseCounter(eventsPerStep);
+  const causeBytes = frame.withCauses === true ? causeBytesMax : 0;
+  const frameBytes = frameSize(frame, true);
+  const responses: LargeResponse[] = [];
+  let [from, partBytes, allBytes] = [0, 0, frameSize(frame, false)];
+  for (let index = 0; index < count; index++) {
+    const bytes = lengthFieldSize(piecesSize(eventPieces(events, index))) + causeBytes;
+    if (index > from && frameBytes + partBytes + bytes >= bytesMax) {
+      responses.push(yield* buildResponse(frame, events, from, index, true));
+      from = index;
+      partBytes = 0;
+    }
+    partBytes += bytes;
+    allBytes += bytes;
+    if (pauses.due()) yield false;
+  }
+  if (allBytes < bytesMax) return [yield* buildResponse(frame, events, 0, count, false)];
+  responses.push(yield* buildResponse(frame, events, from, count, false));
+  return responses;
+}
+
+/** Sends responses, interleaved with other requests, until `isClosed` returns true. Returns the number of responses built. */
+export async function sendLargeResponses(
+  build: Steps<readonly LargeResponse[]>,
+  outgoing: Outgoing,
+  caller: string,
+  isClosed: () => boolean,
+): Promise<number> {
+  const responses = await readScheduler.runSteps(runUntil(isClosed, build), caller);
+  for (const each of responses ?? []) {
+    await readScheduler.runSteps(runUntil(isClosed, each.measure()), caller);
+    if (isClosed()) break;
+    await sendLarge(outgoing, each);
+  }
+  return responses?.length ?? 0;
+}
+
+function* runUntil<T>(isClosed: () => boolean, steps: Steps<T>): Steps<T | undefined> {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    if (isClosed()) return undefined;
+    yield step.value;
+  }
+}
+
+function* buildResponse(
+  frame: ResponseFrame,
+  events: LargeRevisionEvents,
+  from: number,
+  to: number,
+  fragment: boolean,
+): Steps<LargeResponse> {
+  const build = (index: number): readonly Piece[] => eventPieces(events, from + index);
+  const list = { field: eventsNumber, count: to - from, build };
+  const endingAt = (index: number): DeleteInfo | undefined => events.changes.at(from + index)?.deleteInfo;
+  const causes = frame.withCauses === true ? yield* encodeCauses(to - from, endingAt) : noCauses;
+  return new LargeResponse([frame.header, frame.watchId, ...(fragment ? [fragmentField] : []), causes, list]);
+}
+
+/** Returns the fields of one Event message. */
+function eventPieces({ changes, prevValues }: LargeRevisionEvents, index: number): readonly Piece[] {
+  const change = changes.at(index) as KeyVersion;
+  const previous = prevValues?.at(index);
+  const kv = { field: 2, found: { versions: [change], withValues: true } };
+  const pieces: Piece[] = change.version === 0 ? [deleteTypeField, kv] : [kv];
+  if (previous !== undefined) pieces.push({ field: 3, found: { versions: [previous], withValues: true } });
+  return pieces;
+}
+
+function numberField(field: number, value: number): Uint8Array {
+  const bytes = new Uint8Array(numberFieldSize(value));
+  putNumberField(bytes, 0, field, value);
+  return bytes;
+}

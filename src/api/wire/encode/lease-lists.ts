@@ -1,0 +1,100 @@
+/** Encodes the Lease responses that contain long lists, in steps. */
+
+import type { ByteString } from '../../../base/bytes.ts';
+import type { Sequence } from '../../../base/collections/paged-list.ts';
+import { PauseCounter, type Steps } from '../../../base/steps.ts';
+import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
+import {
+  halvesFieldSize,
+  lengthFieldSize,
+  numberFieldSize,
+  putCopy,
+  putHalvesField,
+  putLength,
+  putNumberField,
+  splitInt64,
+} from './fields.ts';
+
+const itemsPerStep = 512;
+
+/** Encodes a LeaseLeasesResponse. `header` is a complete encoded field. */
+export function* encodeLeasesResponse(header: Uint8Array, ids: Sequence<bigint>): Steps<Uint8Array> {
+  const pauses = new PauseCounter(itemsPerStep);
+  // An id takes up to ten bytes, its fields three more.
+  const bytes = Buffer.allocUnsafe(header.length + ids.length * 14);
+  let offset = putCopy(bytes, 0, header);
+  for (const id of ids) {
+    const { hi, lo } = splitInt64(id);
+    offset = putHalvesField(bytes, putLength(bytes, offset, 2, halvesFieldSize(hi, lo)), 1, hi, lo);
+    if (pauses.due()) yield false;
+  }
+  return bytes.subarray(0, offset);
+}
+
+/** A `LeaseInfo`. */
+export interface ListedLease {
+  readonly id: bigint;
+  readonly grantedMs: number;
+  readonly leftMs: number;
+  readonly keyCount: number;
+  readonly withItsKeys: boolean;
+  readonly keys: readonly { readonly key: ByteString }[];
+}
+
+/** Encodes a leasehold.v1.ListResponse. */
+export function* encodeListResponse(
+  header: Uint8Array,
+  leases: readonly ListedLease[],
+  next: bigint,
+): Steps<Uint8Array> {
+  const pauses = new PauseCounter(itemsPerStep);
+  const sizes: number[] = [];
+  for (const { id, grantedMs, leftMs, keyCount, keys, withItsKeys } of leases) {
+    const { hi, lo } = splitInt64(id);
+    let size =
+      halvesFieldSize(hi, lo) + numberFieldSize(grantedMs) + numberFieldSize(leftMs) + numberFieldSize(keyCount);
+    for (const { key } of keys) size += lengthFieldSize(key.length);
+    sizes.push(size + numberFieldSize(Number(withItsKeys)));
+    if (pauses.due(1 + keys.length)) yield false;
+  }
+  const end = splitInt64(next);
+  const tailSize = halvesFieldSize(end.hi, end.lo);
+  const bytes = Buffer.allocUnsafe(sizes.reduce((sum, size) => sum + lengthFieldSize(size), header.length + tailSize));
+  let offset = putCopy(bytes, 0, header);
+  for (const [index, { id, grantedMs, leftMs, keyCount, keys, withItsKeys }] of leases.entries()) {
+    const { hi, lo } = splitInt64(id);
+    offset = putHalvesField(bytes, putLength(bytes, offset, 2, sizes[index] as number), 1, hi, lo);
+    offset = putNumberField(
+      bytes,
+      putNumberField(bytes, putNumberField(bytes, offset, 2, grantedMs), 3, leftMs),
+      4,
+      keyCount,
+    );
+    for (const { key } of keys) {
+      offset = putLength(bytes, offset, 5, key.length);
+      offset += bytes.write(key, offset, 'latin1');
+    }
+    offset = putNumberField(bytes, offset, 6, Number(withItsKeys));
+    if (pauses.due(1 + keys.length)) yield false;
+  }
+  putHalvesField(bytes, offset, 3, end.hi, end.lo);
+  return bytes;
+}
+
+/** Appends keys to an encoded LeaseTimeToLiveResponse. */
+export function* appendLeaseKeys(response: Uint8Array, keys: Sequence<KeyVersion>): Steps<Uint8Array> {
+  if (keys.length === 0) return response;
+  const pauses = new PauseCounter(itemsPerStep);
+  let size = response.length;
+  for (const { keyLength } of keys) {
+    size += lengthFieldSize(keyLength);
+    if (pauses.due()) yield false;
+  }
+  const bytes = Buffer.allocUnsafe(size);
+  let offset = putCopy(bytes, 0, response);
+  for (const version of keys) {
+    offset = version.copyKey(bytes, putLength(bytes, offset, 5, version.keyLength));
+    if (pauses.due()) yield false;
+  }
+  return bytes;
+}

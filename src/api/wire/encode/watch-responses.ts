@@ -1,0 +1,233 @@
+/**
+ * A hand-written encoder for watch responses with events. Each event is encoded once and shared by all its watchers, in a bounded cache
+ * (W12). The pending responses of a stream are written together. A property test compares the output with protobufjs, which also encodes
+ * the responses without events.
+ */
+import { watchCachedBatchBytesMax, watchEventCacheBytesMax } from '../../../base/limits.ts';
+import { runToCompletion } from '../../../base/steps.ts';
+import type { DeleteInfo } from '../../../state/mvcc/delete-cause.ts';
+import type { EventView } from '../../../state/mvcc/events.ts';
+import { FramedMessages } from '../framed-messages.ts';
+import { grpcPrefixBytes } from '../transport.ts';
+import { halvesFieldSize, putCopy, putHalvesField, putNumberField, splitInt64 } from './fields.ts';
+import { encodeEventField, sharedBytesMin } from './key-value.ts';
+import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
+
+/** Events of one pull, encoded as WatchResponse's fields `events`, with tags and lengths. */
+export class EventRun {
+  readonly events: readonly EventView[];
+  /** One for each event. */
+  readonly pieces: readonly Uint8Array[];
+  /** Size of all events. */
+  readonly bytes: number;
+  /** All events in one piece, once a second watcher gets them. */
+  joined: Uint8Array | undefined;
+
+  constructor(pieces: readonly Uint8Array[], events: readonly EventView[]) {
+    this.pieces = pieces;
+    this.events = events;
+    let bytes = 0;
+    for (const { length } of pieces) bytes += length;
+    this.bytes = bytes;
+  }
+
+  /** Joins the events into one piece when a second watcher gets them, as one piece is copied faster. */
+  join(): void {
+    if (this.joined !== undefined) return;
+    if (this.pieces.length === 1) {
+      this.joined = this.pieces[0];
+      return;
+    }
+    const joined = Buffer.allocUnsafe(this.bytes);
+    this.#copy(joined, 0, 0, this.pieces.length);
+    this.joined = joined;
+  }
+
+  /** Writes the events from index `from` up to, not including, `to`; returns where they end. */
+  put(bytes: Uint8Array, offset: number, from: number, to: number): number {
+    const { joined } = this;
+    if (joined === undefined || to - from < this.pieces.length) return this.#copy(bytes, offset, from, to);
+    return putCopy(bytes, offset, joined);
+  }
+
+  #copy(bytes: Uint8Array, start: number, from: number, to: number): number {
+    let offset = start;
+    for (let index = from; index < to; index++) offset = putCopy(bytes, offset, this.pieces[index] as Uint8Array);
+    return offset;
+  }
+}
+
+const noEvents = new EventRun([], []);
+/** With more entries, the cache would outlive V8's young generation. */
+const cachedEventsMax = 4_096;
+
+/** Caches encoded events for other watchers. All streams of a member share one instance. */
+export class EventCache {
+  readonly #cachedBytesMax: number;
+  #cache = new WeakMap<EventView, Uint8Array>();
+  #cachedBytes = 0;
+  #encoded = 0;
+  #lastEvents: readonly EventView[] | undefined;
+  #lastRun = noEvents;
+
+  constructor(cachedBytesMax = watchEventCacheBytesMax) {
+    this.#cachedBytesMax = cachedBytesMax;
+  }
+
+  /** Number of events encoded so far. */
+  get encoded(): number {
+    return this.#encoded;
+  }
+
+  get cachedBytes(): number {
+    return this.#cachedBytes;
+  }
+
+  /** Encodes the events of a pull. Watchers that got the same list from the hub share the result. */
+  run(events: readonly EventView[]): EventRun {
+    if (events === this.#lastEvents) {
+      this.#lastRun.join();
+      return this.#lastRun;
+    }
+    const run = new EventRun(
+      events.map((event) => this.#encodeEvent(event)),
+      events,
+    );
+    const isCacheable = run.bytes <= watchCachedBatchBytesMax;
+    this.#lastEvents = isCacheable ? events : undefined;
+    this.#lastRun = isCacheable ? run : noEvents;
+    return run;
+  }
+
+  #encodeEvent(event: EventView): Uint8Array {
+    const cached = this.#cache.get(event);
+    if (cached !== undefined) return cached;
+    const bytes = encodeEventField(eventsNumber, event);
+    this.#encoded++;
+    if (this.#cachedBytes + bytes.length > this.#cachedBytesMax || this.#encoded % cachedEventsMax === 0) {
+      // Clearing the whole cache is cheap: old events are not needed again, and recent ones are quickly re-encoded.
+      this.#cache = new WeakMap();
+      this.#cachedBytes = 0;
+    }
+    if (bytes.length > this.#cachedBytesMax) return bytes;
+    this.#cache.set(event, bytes);
+    this.#cachedBytes += bytes.length;
+    return bytes;
+  }
+}
+
+/** An encoded field that many responses share. */
+export type FieldBytes = Uint8Array;
+
+/** The field `watch_id` of a response; empty for id 0. */
+export function watchIdField(id: bigint): FieldBytes {
+  const { hi, lo } = splitInt64(id);
+  const bytes = new Uint8Array(halvesFieldSize(hi, lo));
+  putHalvesField(bytes, 0, watchIdNumber, hi, lo);
+  return bytes;
+}
+
+/** The parts of a response other than its events. */
+export interface ResponseFrame {
+  /** From `ResponseHeaders.field`. */
+  readonly header: FieldBytes;
+  /** From `watchIdField`. */
+  readonly watchId: FieldBytes;
+  /** Whether to include the causes of deletions. */
+  readonly withCauses?: boolean;
+}
+
+/** A response that is not yet written, with the events `[from, to)` of a run. */
+interface PendingResponse {
+  readonly frame: ResponseFrame;
+  readonly run: EventRun;
+  readonly from: number;
+  readonly to: number;
+  readonly fragment: boolean;
+  readonly causes: FieldBytes;
+}
+
+const watchIdNumber = 2;
+export const fragmentNumber = 7;
+export const eventsNumber = 11;
+
+/** Responses of one stream that go out together. */
+export class WatchResponses {
+  #parts: PendingResponse[] = [];
+  #bytes = 0;
+
+  /** The size of the pending responses, including their gRPC prefixes. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Adds one response with all events of the run. */
+  add(frame: ResponseFrame, run: EventRun): void {
+    this.#add(frame, run, 0, run.pieces.length, false, run.bytes);
+  }
+
+  /**
+   * Adds the response split as in etcd (v3rpc/watch.go): whole if it is smaller than `bytesMax` or has one event. Otherwise each part takes
+   * events while it stays below, at least one, and all but the last are marked.
+   */
+  addFragmented(frame: ResponseFrame, run: EventRun, bytesMax: number): void {
+    const { pieces } = run;
+    const causeBytes = frame.withCauses === true ? causeBytesMax : 0;
+    if (frameSize(frame, false) + run.bytes + causeBytes * pieces.length < bytesMax || pieces.length < 2) {
+      this.add(frame, run);
+      return;
+    }
+    const frameBytes = frameSize(frame, true);
+    let from = 0;
+    let partBytes = 0;
+    for (const [index, { length }] of pieces.entries()) {
+      if (index > from && frameBytes + partBytes + length + causeBytes * (index + 1 - from) >= bytesMax) {
+        this.#add(frame, run, from, index, true, partBytes);
+        from = index;
+        partBytes = 0;
+      }
+      partBytes += length;
+    }
+    this.#add(frame, run, from, pieces.length, false, partBytes);
+  }
+
+  /** Writes all responses; undefined if there are none. */
+  take(): FramedMessages | undefined {
+    if (this.#parts.length === 0) return undefined;
+    let sharedBytes = 0;
+    for (const part of this.#parts) sharedBytes += sharedEvents(part)?.length ?? 0;
+    const messages = new FramedMessages(this.#bytes - sharedBytes);
+    for (const part of this.#parts) putResponse(messages, part);
+    this.#parts = [];
+    this.#bytes = 0;
+    return messages;
+  }
+
+  #add(frame: ResponseFrame, run: EventRun, from: number, to: number, fragment: boolean, eventBytes: number): void {
+    const endingAt = (index: number): DeleteInfo | undefined => run.events[from + index]?.deleteInfo;
+    const causes = frame.withCauses === true ? runToCompletion(encodeCauses(to - from, endingAt)) : noCauses;
+    this.#parts.push({ frame, run, from, to, fragment, causes });
+    this.#bytes += grpcPrefixBytes + frameSize(frame, fragment) + causes.length + eventBytes;
+  }
+}
+
+export function frameSize({ header, watchId }: ResponseFrame, fragment: boolean): number {
+  return header.length + watchId.length + (fragment ? 2 : 0);
+}
+
+/** Returns the events of a response as one shared buffer, if sending that is cheaper than copying it. */
+function sharedEvents({ run, from, to }: PendingResponse): Uint8Array | undefined {
+  return run.bytes >= sharedBytesMin && to - from === run.pieces.length ? run.joined : undefined;
+}
+
+function putResponse(messages: FramedMessages, part: PendingResponse): void {
+  const { frame, run, from, to, fragment, causes } = part;
+  const { bytes } = messages;
+  let offset = putCopy(bytes, messages.offset, frame.header);
+  offset = putCopy(bytes, offset, frame.watchId);
+  if (fragment) offset = putNumberField(bytes, offset, fragmentNumber, 1);
+  offset = putCopy(bytes, offset, causes);
+  const shared = sharedEvents(part);
+  if (shared !== undefined) messages.closeWith(offset, shared);
+  else messages.close(run.put(bytes, offset, from, to));
+}

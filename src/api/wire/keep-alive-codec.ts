@@ -1,0 +1,156 @@
+/**
+ * Hand-written codecs for keep-alive messages: etcd's, with one lease each, and leasehold's batches. Non-canonical encodings fall back to
+ * protobufjs. A property test compares the two paths.
+ */
+import { BufferView } from '../../base/binary/buffer-view.ts';
+import {
+  bytesType,
+  halvesFieldSize,
+  halvesSize,
+  lengthFieldSize,
+  numberFieldSize,
+  putCopy,
+  putHalves,
+  putHalvesField,
+  putLength,
+  putNumberField,
+  putVarint,
+  varintSize,
+  varintSizeMax,
+  varintType,
+} from './encode/fields.ts';
+import { FramedMessages } from './framed-messages.ts';
+import type { Int } from './int64.ts';
+import { grpcPrefixBytes, type Outgoing } from './transport.ts';
+
+/** Receives lease ids as int32 halves. */
+export interface LeaseIdSink {
+  onLeaseId(hi: number, lo: number): void;
+}
+
+/** The result for one lease: its id as int32 halves, the encoded header, and the TTL. */
+export interface RenewalResult {
+  readonly hi: number;
+  readonly lo: number;
+  readonly header: { readonly bytes: Uint8Array };
+  ttl: number;
+}
+
+const idTag = (1 << 3) | varintType;
+const idsTag = (1 << 3) | bytesType;
+
+/** Reads the id of the LeaseKeepAliveRequest in `bytes[from, to)`. `fallback` decodes non-canonical encodings. */
+export function readKeepAlive(
+  bytes: Uint8Array,
+  from: number,
+  to: number,
+  sink: LeaseIdSink,
+  fallback: (bytes: Uint8Array) => Int,
+): void {
+  if (bytes[from] === idTag && readVarints(bytes, from + 1, to, 1, sink)) return;
+  const id = fallback(bytes.subarray(from, to));
+  if (typeof id === 'number') sink.onLeaseId(Math.floor(id / 2 ** 32) | 0, id | 0);
+  else sink.onLeaseId(id.high | 0, id.low | 0);
+}
+
+/** Reads the ids of a leasehold.v1.KeepAliveRequest. Returns false unless they are one packed field of at most `idsMax`. */
+export function readKeepAliveBatch(bytes: Uint8Array, idsMax: number, sink: LeaseIdSink): boolean {
+  if (bytes[0] !== idsTag) return false;
+  // The length must be in its shortest form and cover the rest of the message.
+  const { length } = bytes;
+  let start = 2;
+  while (start < length && (bytes[start - 1] as number) >= 0x80) start++;
+  if (varintSize(length - start) !== start - 1) return false;
+  const lengthPrefix = new Uint8Array(start - 1);
+  putVarint(lengthPrefix, 0, length - start);
+  for (let offset = 1; offset < start; offset++) if (bytes[offset] !== lengthPrefix[offset - 1]) return false;
+  let count = 0;
+  for (let offset = start; offset < length; offset++) if ((bytes[offset] as number) < 0x80) count++;
+  if (count > idsMax || !areVarints(bytes, start)) return false;
+  return readVarints(bytes, start, length, count, sink);
+}
+
+/** Whether all bytes from `start` on are varints of at most ten bytes. */
+function areVarints(bytes: Uint8Array, start: number): boolean {
+  let begin = start;
+  for (let offset = start; offset < bytes.length; offset++) {
+    if ((bytes[offset] as number) >= 0x80) continue;
+    if (offset - begin >= varintSizeMax) return false;
+    begin = offset + 1;
+  }
+  return begin === bytes.length;
+}
+
+/** Reads `count` varints that must fill the range exactly. Otherwise returns false, without passing the last one to the sink. */
+function readVarints(bytes: Uint8Array, start: number, end: number, count: number, sink: LeaseIdSink): boolean {
+  let offset = start;
+  for (let read = 1; read <= count; read++) {
+    let lo = 0;
+    let hi = 0;
+    let shift = 0;
+    for (;;) {
+      if (offset >= end || shift > 63) return false;
+      const byte = bytes[offset++] as number;
+      const bits = byte & 0x7f;
+      if (shift < 28) lo |= bits << shift;
+      else if (shift === 28) {
+        lo |= bits << 28;
+        hi = bits >>> 4;
+      } else hi |= bits << (shift - 32);
+      if (byte < 0x80) break;
+      shift += 7;
+    }
+    if (read === count && offset !== end) return false;
+    sink.onLeaseId(hi, lo);
+  }
+  return true;
+}
+
+/** Encodes one LeaseKeepAliveResponse per result. `ttl` is in whole seconds. */
+export function encodeKeepAliveResponses(results: readonly RenewalResult[]): FramedMessages {
+  let bytes = 0;
+  for (const { hi, lo, header, ttl } of results)
+    bytes += grpcPrefixBytes + header.bytes.length + halvesFieldSize(hi, lo) + numberFieldSize(ttl);
+  const messages = new FramedMessages(bytes);
+  for (const result of results)
+    messages.close(putLease(messages.bytes, putCopy(messages.bytes, messages.offset, result.header.bytes), result));
+  return messages;
+}
+
+function putLease(bytes: Uint8Array, offset: number, { hi, lo, ttl }: RenewalResult): number {
+  return putNumberField(bytes, putHalvesField(bytes, offset, 2, hi, lo), 3, ttl);
+}
+
+/** A reusable buffer for one response of at most six integers, and the header that it currently contains. */
+const scratch = new BufferView(Buffer.alloc(grpcPrefixBytes + 2 + 6 * (1 + varintSizeMax)));
+let scratchHeader: Uint8Array | undefined;
+
+/** Tries to send one LeaseKeepAliveResponse through `Outgoing.trySend`, without allocating. Returns whether it was sent. */
+export function trySendKeepAlive(result: RenewalResult, outgoing: Outgoing): boolean {
+  const header = result.header.bytes;
+  if (header !== scratchHeader) putCopy(scratch.bytes, grpcPrefixBytes, header);
+  scratchHeader = header;
+  const end = putLease(scratch.bytes, grpcPrefixBytes + header.length, result);
+  scratch.view.setUint32(1, end - grpcPrefixBytes);
+  return outgoing.trySend?.(scratch.view, end) === true;
+}
+
+/** Encodes one leasehold.v1.KeepAliveResponse for all results. `ttl` is in milliseconds. */
+export function encodeKeepAliveBatch(results: readonly RenewalResult[], header: Uint8Array): FramedMessages {
+  let idBytes = 0;
+  let ttlBytes = 0;
+  for (const { hi, lo, ttl } of results) {
+    idBytes += halvesSize(hi, lo);
+    ttlBytes += varintSize(ttl);
+  }
+  const messages = new FramedMessages(
+    grpcPrefixBytes + header.length + lengthFieldSize(idBytes) + lengthFieldSize(ttlBytes),
+  );
+  const { bytes } = messages;
+  let offset = putLength(bytes, putCopy(bytes, messages.offset, header), 2, idBytes);
+  for (const { hi, lo } of results) offset = putHalves(bytes, offset, hi, lo);
+  offset = putLength(bytes, offset, 3, ttlBytes);
+  for (const { ttl } of results) offset = putVarint(bytes, offset, ttl);
+  messages.close(offset);
+  return messages;
+}

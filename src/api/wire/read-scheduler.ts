@@ -1,0 +1,130 @@
+/**
+ * Limits the reads and response bytes per event loop iteration. Reads run immediately while the budget lasts, and are otherwise queued and
+ * released round-robin by client. Without this, a thousand 1 MB reads released by one quorum round would all be encoded before a heartbeat
+ * or the first response could be sent.
+ */
+import { readsPerTurnMax, responseBytesPerTurnMax } from '../../base/limits.ts';
+import { type Steps, stepsMsMax } from '../../base/steps.ts';
+import { RequestPriority } from './request-priority.ts';
+import type { MaybePromise } from './waiter.ts';
+
+/** The budget charged for one step. A step takes about a millisecond, as does encoding this many bytes. */
+const stepBytes = responseBytesPerTurnMax / 4;
+
+/**
+ * A client's reads are released in runs, so that their responses share a socket write. Runs are short enough to serve this many clients per
+ * iteration.
+ */
+const callersPerIterationMin = 8;
+
+const resolved = Promise.resolve();
+
+export class ReadScheduler {
+  readonly priority = new RequestPriority();
+  /** Waiting reads by caller; the first caller is next. */
+  readonly #waiting = new Map<string, (() => void)[]>();
+  readonly #bytesMax: number;
+  #spentBytes = 0;
+  #admitted = 0;
+  /** The size of the largest recent response, halved in each iteration. */
+  #largestBytes = 0;
+  #isScheduled = false;
+  /** When the first reads of this iteration were released. */
+  #startedMs = 0;
+
+  constructor(bytesMax = responseBytesPerTurnMax) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /** Resolves when the caller may run a read. `caller` is any string that identifies the client. */
+  acquire(caller: string): Promise<void> {
+    if (this.#tryAcquire()) return resolved;
+    return new Promise<void>((resolve) => {
+      const queue = this.#waiting.get(caller);
+      if (queue === undefined) this.#waiting.set(caller, [resolve]);
+      else queue.push(resolve);
+      this.#schedule();
+    });
+  }
+
+  /** Runs `read` synchronously if the budget allows, and otherwise when the caller is scheduled. */
+  submit<T>(caller: string, read: () => MaybePromise<T>): MaybePromise<T> {
+    return this.#tryAcquire() ? read() : this.acquire(caller).then(read);
+  }
+
+  /** Charges one step of a long operation, and resolves when the next may run. */
+  async step(caller: string): Promise<void> {
+    this.charge(stepBytes);
+    await this.acquireLowPriority(caller);
+    // The last step of an operation is never charged. Without this, the number released would double in each iteration.
+    this.#largestBytes = Math.max(this.#largestBytes, stepBytes);
+  }
+
+  /** Resolves when the caller may continue a large response, after giving priority to small requests. */
+  acquireLowPriority(caller: string): Promise<void> {
+    return this.priority.pause()?.then(() => this.acquire(caller)) ?? this.acquire(caller);
+  }
+
+  /** Runs `steps` to completion, interleaved with other callers. */
+  async runSteps<T>(steps: Steps<T>, caller: string): Promise<T> {
+    for (;;) {
+      const step = steps.next();
+      if (step.done === true) return step.value;
+      await this.step(caller);
+    }
+  }
+
+  /** Charges a response to the budget. A large response exhausts the budget if the iteration is already over its time limit. */
+  charge(bytes: number): void {
+    this.#spentBytes += bytes;
+    if (bytes >= stepBytes && this.#isOverTime()) this.#spentBytes = this.#bytesMax;
+    this.#largestBytes = Math.max(this.#largestBytes, bytes);
+    this.#schedule();
+  }
+
+  #tryAcquire(): boolean {
+    if (this.#spentBytes >= this.#bytesMax || this.#admitted >= readsPerTurnMax || this.#waiting.size > 0) return false;
+    // The read is counted now, because many may be admitted before the first response is encoded.
+    if (this.#admitted++ === 0) this.#startedMs = performance.now();
+    this.#schedule();
+    return true;
+  }
+
+  #isOverTime(): boolean {
+    return this.#admitted > 0 && performance.now() - this.#startedMs > stepsMsMax;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    setImmediate(() => this.#run());
+  }
+
+  /**
+   * Releases as many reads as fit the budget, assuming that each is as large as the largest recent response. They run after this returns.
+   */
+  #run(): void {
+    this.#isScheduled = false;
+    this.#spentBytes = 0;
+    this.#admitted = 0;
+    this.#startedMs = performance.now();
+    const fit = Math.floor(this.#bytesMax / Math.max(1, this.#largestBytes));
+    let left = Math.min(readsPerTurnMax, Math.max(1, fit));
+    const runMax = Math.ceil(left / callersPerIterationMin);
+    this.#largestBytes = Math.floor(this.#largestBytes / 2);
+    // A caller with more reads goes behind all others.
+    for (const [caller, waiters] of this.#waiting) {
+      this.#waiting.delete(caller);
+      const run = waiters.splice(0, Math.min(left, runMax));
+      if (waiters.length > 0) this.#waiting.set(caller, waiters);
+      for (const next of run) next();
+      this.#admitted += run.length;
+      left -= run.length;
+      if (left === 0) break;
+    }
+    if (this.#waiting.size > 0) this.#schedule();
+  }
+}
+
+/** There is one scheduler per event loop. */
+export const readScheduler = new ReadScheduler();

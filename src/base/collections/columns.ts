@@ -1,0 +1,85 @@
+/**
+ * Growable numeric arrays indexed by slot. A column consists of fixed-size chunks that are allocated on first write, so growth copies
+ * nothing, and unwritten ranges use no memory and read as 0. Each element type has its own class because shared code would be polymorphic
+ * and make V8 box doubles.
+ */
+import { allocStateMemory } from '../bytes.ts';
+
+/** A chunk has 2^14 slots, which is at most 128 KiB. */
+const CHUNK_BITS = 14;
+const CHUNK_SLOTS = 1 << CHUNK_BITS;
+const CHUNK_MASK = CHUNK_SLOTS - 1;
+
+export class Float64Column {
+  readonly #chunks: (Float64Array | undefined)[] = [];
+
+  get(slot: number): number {
+    const chunk = this.#chunks[slot >>> CHUNK_BITS];
+    return chunk === undefined ? 0 : (chunk[slot & CHUNK_MASK] as number);
+  }
+
+  set(slot: number, value: number): void {
+    let chunk = this.#chunks[slot >>> CHUNK_BITS];
+    if (chunk === undefined) {
+      chunk = new Float64Array(allocStateMemory(8 * CHUNK_SLOTS));
+      storeChunk(this.#chunks, slot >>> CHUNK_BITS, chunk);
+    }
+    chunk[slot & CHUNK_MASK] = value;
+  }
+}
+
+export class Int32Column {
+  readonly #chunks: (Int32Array | undefined)[] = [];
+
+  get(slot: number): number {
+    const chunk = this.#chunks[slot >>> CHUNK_BITS];
+    return chunk === undefined ? 0 : (chunk[slot & CHUNK_MASK] as number);
+  }
+
+  set(slot: number, value: number): void {
+    let chunk = this.#chunks[slot >>> CHUNK_BITS];
+    if (chunk === undefined) {
+      chunk = new Int32Array(allocStateMemory(4 * CHUNK_SLOTS));
+      storeChunk(this.#chunks, slot >>> CHUNK_BITS, chunk);
+    }
+    chunk[slot & CHUNK_MASK] = value;
+  }
+
+  /** Sets `count` values, starting at slot `first`. */
+  setAll(first: number, values: Int32Array, count: number): void {
+    const bytes = new Uint8Array(values.buffer, values.byteOffset, 4 * count);
+    for (let done = 0; done < count; ) {
+      this.set(first + done, 0);
+      const chunk = this.#chunks[(first + done) >>> CHUNK_BITS] as Int32Array;
+      const at = (first + done) & CHUNK_MASK;
+      const end = Math.min(count, done + CHUNK_SLOTS - at);
+      // `fill` is faster than `set`, which copies shared memory byte by byte.
+      Buffer.from(chunk.buffer, 4 * at, 4 * (end - done)).fill(bytes.subarray(4 * done, 4 * end));
+      done = end;
+    }
+  }
+}
+
+export class Uint8Column {
+  readonly #chunks: (Uint8Array | undefined)[] = [];
+
+  get(slot: number): number {
+    const chunk = this.#chunks[slot >>> CHUNK_BITS];
+    return chunk === undefined ? 0 : (chunk[slot & CHUNK_MASK] as number);
+  }
+
+  set(slot: number, value: number): void {
+    let chunk = this.#chunks[slot >>> CHUNK_BITS];
+    if (chunk === undefined) {
+      chunk = new Uint8Array(allocStateMemory(CHUNK_SLOTS));
+      storeChunk(this.#chunks, slot >>> CHUNK_BITS, chunk);
+    }
+    chunk[slot & CHUNK_MASK] = value;
+  }
+}
+
+/** Stores a chunk without leaving holes in the array, which would make access slower. */
+function storeChunk<T>(chunks: (T | undefined)[], at: number, chunk: T): void {
+  while (chunks.length <= at) chunks.push(undefined);
+  chunks[at] = chunk;
+}

@@ -1,0 +1,243 @@
+/**
+ * Maps int64 ids to slots. A slot is a small, dense integer that is reused after its id is removed.
+ *
+ * The table uses open addressing over typed arrays, so an id costs about 17 bytes and no garbage collection work. A cell holds a slot and
+ * four bits of the id's hash, so a lookup usually reads one cell and one id. Removal shifts cells back instead of leaving tombstones.
+ * Rehashing is incremental, because moving a million ids at once would stall the member. Ids are passed as bigints or as two int32 halves,
+ * never as doubles.
+ */
+
+import { assert } from '../assert.ts';
+import { high32, int64From, low32 } from '../binary/int64.ts';
+import { Int32Column } from './columns.ts';
+
+/** The slot returned for a missing id. */
+export const NO_SLOT = -1;
+
+/** Safe only for ids that clients cannot choose. */
+const DEFAULT_SEED = 0x297a2d39;
+
+/** These bits of a cell hold the slot plus 1. The other bits are the highest bits of the hash. */
+const SLOT_MASK = 0x0fff_ffff;
+
+/** A table with at most this many cells is rehashed in one step. */
+const cellsAtOnceMax = 4_096;
+/** Ids rehashed per insertion while the table grows. */
+const copiesPerAdd = 8;
+const cellsPerPage = 1_024;
+
+export class IdTable {
+  /** See `SLOT_MASK`. An empty cell is 0. Growth starts when half of the cells are occupied. */
+  #cells = new Int32Array(16);
+  /** During growth, the array that will replace `#cells`. It contains the slots below `#copied`, which is 0 at other times. */
+  #larger = this.#cells;
+  #copied = 0;
+  /** Number of cells of `#larger` whose pages have been touched. */
+  #touched = 0;
+  /** The high and low half of each slot's id. In a free slot, the low half links to the next free slot. */
+  readonly #pairs = new Int32Column();
+  #slotCount = 0;
+  #free = NO_SLOT;
+  #size = 0;
+  /** Receives values that are read only to load them into the CPU cache. */
+  readonly #prefetchSink = new Int32Array(1);
+  readonly #seed: number;
+
+  /** `seed` is a uint32 that must be secret from clients, which could otherwise choose colliding ids. */
+  constructor(seed = DEFAULT_SEED) {
+    this.#seed = seed;
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  /** Exclusive upper bound of all slots allocated so far. */
+  get slotCount(): number {
+    return this.#slotCount;
+  }
+
+  /** The slot of `id`, an int64, or `NO_SLOT`. */
+  find(id: bigint): number {
+    return this.findHalves(high32(id), low32(id));
+  }
+
+  findHalves(hi: number, lo: number): number {
+    const found = this.#cells[this.#findCell(hi, lo, hashId(hi, lo, this.#seed))] as number;
+    return (found & SLOT_MASK) - 1;
+  }
+
+  /** Adds an id that is not in the table, and returns its slot. */
+  add(id: bigint): number {
+    return this.addHalves(high32(id), low32(id));
+  }
+
+  addHalves(hi: number, lo: number): number {
+    this.#growIfNeeded();
+    const hash = hashId(hi, lo, this.#seed);
+    const cell = this.#findCell(hi, lo, hash);
+    assert(this.#cells[cell] === 0, 'id-table: an id is added once');
+    const slot = this.#allocateSlot();
+    this.#put(cell, hash, slot, hi, lo);
+    return slot;
+  }
+
+  /**
+   * Adds an id in a given slot, at or above `slotCount`, to copy another table. Skipped slots are free. Returns false and changes nothing
+   * if the id exists.
+   */
+  restoreHalves(slot: number, hi: number, lo: number): boolean {
+    assert(slot >= this.#slotCount, 'id-table: slots are restored in ascending order');
+    this.#growIfNeeded();
+    const hash = hashId(hi, lo, this.#seed);
+    const cell = this.#findCell(hi, lo, hash);
+    if (this.#cells[cell] !== 0) return false;
+    for (; this.#slotCount < slot; this.#slotCount++) {
+      this.#pairs.set(2 * this.#slotCount + 1, this.#free);
+      this.#free = this.#slotCount;
+    }
+    this.#slotCount++;
+    this.#put(cell, hash, slot, hi, lo);
+    return true;
+  }
+
+  /** Removes the id in an occupied slot and frees the slot. */
+  remove(slot: number): void {
+    this.#removeFrom(this.#cells, slot);
+    if (slot < this.#copied) this.#removeFrom(this.#larger, slot);
+    this.#pairs.set(2 * slot + 1, this.#free);
+    this.#free = slot;
+    this.#size--;
+  }
+
+  #removeFrom(cells: Int32Array, slot: number): void {
+    const mask = cells.length - 1;
+    const hash = this.#hashAt(slot);
+    const target = encodeCell(hash, slot);
+    let hole = hash & mask;
+    while (cells[hole] !== target) {
+      assert(cells[hole] !== 0, 'id-table: only a taken slot is removed');
+      hole = (hole + 1) & mask;
+    }
+    // Move back every later cell of the run whose home does not lie between the hole and the cell.
+    for (let cell = (hole + 1) & mask; cells[cell] !== 0; cell = (cell + 1) & mask) {
+      const home = this.#hashAt(((cells[cell] as number) & SLOT_MASK) - 1) & mask;
+      if (((cell - home) & mask) < ((cell - hole) & mask)) continue;
+      cells[hole] = cells[cell] as number;
+      hole = cell;
+    }
+    cells[hole] = 0;
+  }
+
+  /** Returns the id in an occupied slot. */
+  idAt(slot: number): bigint {
+    return int64From(this.hiAt(slot), this.loAt(slot));
+  }
+
+  hiAt(slot: number): number {
+    return this.#pairs.get(2 * slot);
+  }
+
+  loAt(slot: number): number {
+    return this.#pairs.get(2 * slot + 1);
+  }
+
+  #allocateSlot(): number {
+    if (this.#free !== NO_SLOT) {
+      const slot = this.#free;
+      this.#free = this.#pairs.get(2 * slot + 1);
+      return slot;
+    }
+    return this.#slotCount++;
+  }
+
+  /** Returns the index of the id's cell, or of the empty cell where it would be inserted. */
+  #findCell(hi: number, lo: number, hash: number): number {
+    const mask = this.#cells.length - 1;
+    for (let at = hash & mask; ; at = (at + 1) & mask) {
+      const cell = this.#cells[at] as number;
+      if (cell === 0) return at;
+      if (((cell ^ hash) & ~SLOT_MASK) !== 0) continue;
+      const slot = (cell & SLOT_MASK) - 1;
+      if (this.#pairs.get(2 * slot + 1) === lo && this.#pairs.get(2 * slot) === hi) return at;
+    }
+  }
+
+  #put(cell: number, hash: number, slot: number, hi: number, lo: number): void {
+    this.#cells[cell] = encodeCell(hash, slot);
+    this.#pairs.set(2 * slot, hi);
+    this.#pairs.set(2 * slot + 1, lo);
+    if (slot < this.#copied) insertCell(this.#larger, hash, slot);
+    this.#size++;
+  }
+
+  #growIfNeeded(): void {
+    if (this.#larger !== this.#cells) {
+      if (this.#touched < this.#larger.length) this.#touchPage();
+      else this.#rehashStep();
+    } else if ((this.#size + 1) * 2 > this.#cells.length) {
+      this.#larger = new Int32Array(this.#cells.length * 2);
+      this.#touched = 0;
+      if (this.#cells.length <= cellsAtOnceMax) this.#rehashAll();
+    }
+  }
+
+  /** Takes page faults one at a time. Rehashing would otherwise touch all pages in a single turn. */
+  #touchPage(): void {
+    this.#larger[this.#touched] = 0;
+    this.#touched += cellsPerPage;
+  }
+
+  #rehashAll(): void {
+    for (const cell of this.#cells) {
+      const slot = (cell & SLOT_MASK) - 1;
+      if (slot !== NO_SLOT) insertCell(this.#larger, this.#hashAt(slot), slot);
+    }
+    this.#cells = this.#larger;
+  }
+
+  /** Rehashes in slot order, for locality. A restored table may have far more slots than ids, so the step size scales with that ratio. */
+  #rehashStep(): void {
+    const slotsPerId = Math.ceil((2 * this.#slotCount) / this.#cells.length - 0.5);
+    const isFull = this.#size * 4 >= this.#cells.length * 3;
+    const end = isFull ? this.#slotCount : Math.min(this.#slotCount, this.#copied + copiesPerAdd * slotsPerId);
+    for (let slot = this.#copied; slot < end; slot++) this.#prefetch(this.#larger, this.#hashAt(slot));
+    for (let slot = this.#copied; slot < end; slot++) {
+      const isOccupied = this.#free === NO_SLOT || this.findHalves(this.hiAt(slot), this.loAt(slot)) === slot;
+      if (isOccupied) insertCell(this.#larger, this.#hashAt(slot), slot);
+    }
+    this.#copied = end < this.#slotCount ? end : 0;
+    if (this.#copied === 0) this.#cells = this.#larger;
+  }
+
+  /** Nothing depends on this read, so the CPU can overlap the cache misses of many calls. */
+  #prefetch(cells: Int32Array, hash: number): void {
+    this.#prefetchSink[0] = cells[hash & (cells.length - 1)] as number;
+  }
+
+  #hashAt(slot: number): number {
+    return hashId(this.#pairs.get(2 * slot), this.#pairs.get(2 * slot + 1), this.#seed);
+  }
+}
+
+/** Inserts a slot by linear probing. */
+function insertCell(cells: Int32Array, hash: number, slot: number): void {
+  const mask = cells.length - 1;
+  let at = hash & mask;
+  while (cells[at] !== 0) at = (at + 1) & mask;
+  cells[at] = encodeCell(hash, slot);
+}
+
+/** The assertion can fail only with 2^28 ids, which would not fit in memory. */
+function encodeCell(hash: number, slot: number): number {
+  assert(slot < SLOT_MASK, 'id-table: slots fit in a cell');
+  return (hash & ~SLOT_MASK) | (slot + 1);
+}
+
+/** Both halves affect every low bit, so consecutive ids and ids that differ only in the high half spread equally well. */
+export function hashId(hi: number, lo: number, seed: number): number {
+  let hash = Math.imul(lo ^ seed, 0x2c1b3c6d);
+  hash = Math.imul(hash ^ (hash >>> 16) ^ hi, seed | 1);
+  hash = Math.imul(hash ^ (hash >>> 15), 0x9e3779b1);
+  return hash ^ (hash >>> 16);
+}

@@ -1,0 +1,157 @@
+/**
+ * Stores many mostly short lists of uint32 values in a few large arrays. A million single-element lists use 8 MB and cause no garbage
+ * collection work. A list is identified by a positive integer handle. Handle 0 is the empty list.
+ */
+import { assert } from '../assert.ts';
+import { allocStateMemory } from '../bytes.ts';
+
+/** Lists of size class n have 2^(n + 1) cells: their length, then their numbers. */
+const CLASS_BITS = 5;
+const CLASS_MASK = 31;
+/** A chunk has 2^14 cells. Larger lists get a chunk each. */
+const CHUNK_BITS = 14;
+
+/** All lists of one size class. */
+class SizeClass {
+  readonly #cellBits: number;
+  /** Log2 of the number of lists per chunk. */
+  readonly #chunkBits: number;
+  readonly #chunks: Uint32Array[] = [];
+  /** Number of lists allocated, including freed ones. */
+  #allocated = 0;
+  /** Head of the free list, as index plus 1. The first element of a freed list links to the next. */
+  #free = 0;
+
+  constructor(sizeClass: number) {
+    this.#cellBits = sizeClass + 1;
+    this.#chunkBits = Math.max(0, CHUNK_BITS - this.#cellBits);
+  }
+
+  get capacity(): number {
+    return (1 << this.#cellBits) - 1;
+  }
+
+  /** Whether `listsMax` lists are allocated and none is free. */
+  isFull(listsMax: number): boolean {
+    return this.#free === 0 && this.#allocated >= listsMax;
+  }
+
+  /** Returns an empty list. */
+  allocate(): number {
+    const list = this.#free > 0 ? this.#free - 1 : this.#allocated++;
+    if (this.#free > 0) this.#free = this.chunk(list)[this.start(list) + 1] as number;
+    const at = list >>> this.#chunkBits;
+    if (at === this.#chunks.length || this.#chunkBits === 0)
+      this.#chunks[at] = new Uint32Array(allocStateMemory(4 << (this.#chunkBits + this.#cellBits)));
+    this.chunk(list)[this.start(list)] = 0;
+    return list;
+  }
+
+  free(list: number): void {
+    // A dedicated chunk is too large to keep for reuse.
+    if (this.#chunkBits === 0) this.#chunks[list] = new Uint32Array(2);
+    this.chunk(list)[this.start(list) + 1] = this.#free;
+    this.#free = list + 1;
+  }
+
+  chunk(list: number): Uint32Array {
+    return this.#chunks[list >>> this.#chunkBits] as Uint32Array;
+  }
+
+  /** Returns the list's offset in its chunk. */
+  start(list: number): number {
+    return (list & ((1 << this.#chunkBits) - 1)) << this.#cellBits;
+  }
+}
+
+export class NumberLists {
+  readonly #classes: SizeClass[] = [];
+  readonly #listsMax: number;
+
+  /** `listsMax` limits each size class so that handles fit in 31 bits. Tests lower it. */
+  constructor(listsMax = 2 ** (31 - CLASS_BITS)) {
+    this.#listsMax = listsMax;
+  }
+
+  length(list: number): number {
+    if (list === 0) return 0;
+    const from = this.#classOf(list);
+    const at = list >>> CLASS_BITS;
+    return from.chunk(at)[from.start(at)] as number;
+  }
+
+  /** `index` must be less than the list's length. */
+  at(list: number, index: number): number {
+    const from = this.#classOf(list);
+    const at = list >>> CLASS_BITS;
+    return from.chunk(at)[from.start(at) + 1 + index] as number;
+  }
+
+  set(list: number, index: number, number: number): void {
+    const from = this.#classOf(list);
+    const at = list >>> CLASS_BITS;
+    from.chunk(at)[from.start(at) + 1 + index] = number;
+  }
+
+  /** Appends a number. Returns the list's handle, which may have changed. */
+  push(list: number, number: number): number {
+    const length = this.length(list);
+    const longer = list === 0 || length === this.#classOf(list).capacity ? this.#reallocate(list, 0, length + 1) : list;
+    const to = this.#classOf(longer);
+    const at = longer >>> CLASS_BITS;
+    const chunk = to.chunk(at);
+    const start = to.start(at);
+    chunk[start] = length + 1;
+    chunk[start + 1 + length] = number;
+    return longer;
+  }
+
+  /** Removes the first `count` numbers. Returns the list's handle, which may have changed. */
+  dropFirst(list: number, count: number): number {
+    const remaining = this.length(list) - count;
+    assert(remaining >= 0, 'number-lists: count does not exceed the length');
+    if (count === 0) return list;
+    const from = this.#classOf(list);
+    if (remaining <= from.capacity >>> 2) return this.#reallocate(list, count, remaining);
+    const at = list >>> CLASS_BITS;
+    const chunk = from.chunk(at);
+    const start = from.start(at);
+    chunk.copyWithin(start + 1, start + 1 + count, start + 1 + count + remaining);
+    chunk[start] = remaining;
+    return list;
+  }
+
+  /** Copies the numbers from index `first` on to a new list of at least `capacity`, and frees the old list. */
+  #reallocate(list: number, first: number, capacity: number): number {
+    const length = this.length(list) - first;
+    const to = capacity === 0 ? 0 : this.#allocate(capacity);
+    if (list === 0) return to;
+    const from = this.#classOf(list);
+    const at = list >>> CLASS_BITS;
+    if (to !== 0) {
+      const target = this.#classOf(to);
+      const targetAt = to >>> CLASS_BITS;
+      const chunk = target.chunk(targetAt);
+      const start = target.start(targetAt);
+      const source = from.start(at) + 1 + first;
+      chunk.set(from.chunk(at).subarray(source, source + length), start + 1);
+      chunk[start] = length;
+    }
+    from.free(at);
+    return to;
+  }
+
+  #allocate(capacity: number): number {
+    let sizeClass = 31 - Math.clz32(capacity);
+    // Overflow into a larger class. Deleting a huge range creates a single-element list per key, and must not fail.
+    while (this.#classes[sizeClass]?.isFull(this.#listsMax) === true) sizeClass += 1;
+    while (this.#classes.length <= sizeClass) this.#classes.push(new SizeClass(this.#classes.length));
+    const at = (this.#classes[sizeClass] as SizeClass).allocate();
+    assert(at < this.#listsMax, 'number-lists: a handle fits in 31 bits');
+    return at * (CLASS_MASK + 1) + sizeClass + 1;
+  }
+
+  #classOf(list: number): SizeClass {
+    return this.#classes[(list & CLASS_MASK) - 1] as SizeClass;
+  }
+}

@@ -1,0 +1,186 @@
+/**
+ * A hash table from keys to slots, using open addressing over typed arrays. A 4-byte cell holds a slot and four bits of the key's hash, so
+ * a lookup usually compares only one key. The table consists of segments that grow and split independently (extendible hashing), which
+ * avoids long rehashing pauses.
+ */
+import { assert } from '../assert.ts';
+import { hashKey } from '../binary/key-hash.ts';
+import { allocStateMemory } from '../bytes.ts';
+import { Int32Column } from './columns.ts';
+import { Int32ArrayPool } from './int32-array-pool.ts';
+
+/** The upper 16 bits of a hash select the segment, and the lowest bits select the cell. */
+const SEGMENT_SHIFT = 16;
+const segmentsMax = 2 ** (32 - SEGMENT_SHIFT);
+const cellsMin = 8;
+/** A segment with this many cells splits instead of growing. */
+const cellsMax = 2_048;
+const cellsPerPage = 1_024;
+/** These bits of a cell hold the slot plus 1. The other bits come from the hash. An empty cell is 0. */
+const SLOT_MASK = 0x0fff_ffff;
+/** Planned entries per segment in `reserve`. It is low enough that few segments need to split. */
+const reservedSlots = 1_440;
+const segmentsPerStep = 16;
+/** Exclusive upper bound of slot numbers. */
+export const slotsMax = SLOT_MASK;
+
+interface Segment {
+  readonly cells: Int32Array;
+  size: number;
+  /** Distance between the directory entries that point to this segment. */
+  stride: number;
+}
+
+export interface KeyMatcher {
+  hasKey(slot: number, key: Uint8Array): boolean;
+}
+
+export class SlotHashTable {
+  readonly #keys: KeyMatcher;
+  #directory = [newSegment(cellsMin, 1)];
+  /** The hash of each slot's key, so that rehashing does not read keys. */
+  readonly #hashes = new Int32Column();
+  /** Memory for full-size segments. Nothing is released to the pool, so its arrays are always zeroed. */
+  readonly #pool = new Int32ArrayPool(cellsMax);
+  /** Receives values that are read only to load them into the CPU cache. */
+  readonly #prefetchSink = new Int32Array(1);
+  readonly #seed: number;
+
+  /** `seed` is a uint32 that must be secret from clients, which could otherwise choose colliding keys. */
+  constructor(keys: KeyMatcher, seed: number) {
+    this.#keys = keys;
+    this.#seed = seed;
+  }
+
+  /** Returns the key's slot, or -1 if not found. */
+  find(key: Uint8Array, hash = this.hash(key)): number {
+    const { cells } = this.#segmentFor(hash);
+    const mask = cells.length - 1;
+    const tag = hashTag(hash);
+    for (let at = hash & mask; ; at = (at + 1) & mask) {
+      const cell = cells[at] as number;
+      if (cell === 0) return -1;
+      const slot = (cell & SLOT_MASK) - 1;
+      if ((cell & ~SLOT_MASK) === tag && this.#hashes.get(slot) === hash && this.#keys.hasKey(slot, key)) return slot;
+    }
+  }
+
+  /** Adds a slot. Its key must not be in the table. */
+  add(slot: number, hash: number): void {
+    assert(slot < slotsMax, 'S5: a member holds fewer than 2^28 keys');
+    this.#hashes.set(slot, hash);
+    const segment = this.#segmentFor(hash);
+    put(segment, hash, slot);
+    if (segment.size * 4 > segment.cells.length * 3) this.#grow(segment, (hash >>> SEGMENT_SHIFT) % segment.stride);
+  }
+
+  /** Adds the first `count` slots. */
+  addAll(slots: Int32Array, hashes: Int32Array, count: number): void {
+    for (let i = 0; i < count; i++) this.#prefetch(hashes[i] as number);
+    for (let i = 0; i < count; i++) this.add(slots[i] as number, hashes[i] as number);
+  }
+
+  /** Preallocates an empty table for `count` slots, in steps. Nothing may be added until it finishes. */
+  *reserve(count: number): Generator<void, void> {
+    let stride = 1;
+    while (stride * reservedSlots < count && stride < segmentsMax) stride *= 2;
+    if (stride === 1) return;
+    const directory: Segment[] = [];
+    while (directory.length < stride) {
+      const cells = this.#pool.acquire();
+      // Touch each page now, so that a single `addAll` does not take hundreds of page faults.
+      for (let at = 0; at < cellsMax; at += cellsPerPage) cells[at] = 0;
+      if (directory.push({ cells, size: 0, stride }) % segmentsPerStep === 0) yield;
+    }
+    this.#directory = directory;
+  }
+
+  /** Nothing depends on this read, so the CPU can overlap the cache misses of many calls. */
+  #prefetch(hash: number): void {
+    const { cells } = this.#segmentFor(hash);
+    this.#prefetchSink[0] = cells[hash & (cells.length - 1)] as number;
+  }
+
+  /** Removes an existing slot. Shifts later cells back instead of leaving a tombstone, so churn does not slow lookups. */
+  delete(slot: number): void {
+    const hash = this.#hashes.get(slot);
+    const segment = this.#segmentFor(hash);
+    const { cells } = segment;
+    const mask = cells.length - 1;
+    let hole = hash & mask;
+    while (((cells[hole] as number) & SLOT_MASK) !== slot + 1) hole = (hole + 1) & mask;
+    for (let at = (hole + 1) & mask; cells[at] !== 0; at = (at + 1) & mask) {
+      const home = this.#hashAt(cells[at] as number) & mask;
+      // A cell may fill the hole unless its probe sequence starts after the hole.
+      if (((at - home) & mask) < ((at - hole) & mask)) continue;
+      cells[hole] = cells[at] as number;
+      hole = at;
+    }
+    cells[hole] = 0;
+    segment.size -= 1;
+  }
+
+  #segmentFor(hash: number): Segment {
+    return this.#directory[(hash >>> SEGMENT_SHIFT) & (this.#directory.length - 1)] as Segment;
+  }
+
+  /** Grows or splits a full segment. `first` is its first index in the directory. */
+  #grow(segment: Segment, first: number): void {
+    const { stride } = segment;
+    let { cells } = segment;
+    if (cells.length < cellsMax || stride === segmentsMax)
+      this.#addToDirectory(newSegment(2 * cells.length, stride), first);
+    else {
+      if (stride === this.#directory.length) this.#directory = this.#directory.concat(this.#directory);
+      // Reuse the segment as one of the halves. V8 does not count this memory and would be slow to free it.
+      cells = cells.slice();
+      segment.cells.fill(0);
+      segment.size = 0;
+      segment.stride *= 2;
+      this.#addToDirectory({ cells: this.#pool.acquire(), size: 0, stride: segment.stride }, first + stride);
+    }
+    // Prefetch the hashes, which are scattered in memory.
+    for (let at = 0; at < cells.length; at++)
+      this.#prefetchSink[0] = this.#hashes.get(Math.max(0, ((cells[at] as number) & SLOT_MASK) - 1));
+    for (let at = 0; at < cells.length; at++) {
+      const cell = cells[at] as number;
+      if (cell === 0) continue;
+      const hash = this.#hashAt(cell);
+      put(this.#segmentFor(hash), hash, (cell & SLOT_MASK) - 1);
+    }
+  }
+
+  #addToDirectory(segment: Segment, first: number): void {
+    for (let at = first; at < this.#directory.length; at += segment.stride) this.#directory[at] = segment;
+  }
+
+  #hashAt(cell: number): number {
+    return this.#hashes.get((cell & SLOT_MASK) - 1);
+  }
+
+  hash(key: Uint8Array): number {
+    return hashKey(key, 0, key.length, this.#seed);
+  }
+
+  /** Hashes the key in `bytes[start, start + length)`. `view` must cover the same memory. */
+  hashRange(bytes: Uint8Array, start: number, length: number, view: DataView): number {
+    return hashKey(bytes, start, length, this.#seed, view);
+  }
+}
+
+function newSegment(cellCount: number, stride: number): Segment {
+  return { cells: new Int32Array(allocStateMemory(4 * cellCount)), size: 0, stride };
+}
+
+function hashTag(hash: number): number {
+  return (hash << 16) & ~SLOT_MASK;
+}
+
+function put(segment: Segment, hash: number, slot: number): void {
+  const { cells } = segment;
+  segment.size += 1;
+  const mask = cells.length - 1;
+  let at = hash & mask;
+  while (cells[at] !== 0) at = (at + 1) & mask;
+  cells[at] = hashTag(hash) | (slot + 1);
+}

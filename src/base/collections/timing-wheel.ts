@@ -1,0 +1,204 @@
+/**
+ * A lazy hierarchical timing wheel that tracks a due time for each slot (a small integer). It is built for a million slots that are
+ * postponed repeatedly: postponing is one array write, and the slot moves only when the wheel reaches its old bucket. The caller supplies
+ * the time. The wheel never moves backwards, and rounds up to whole milliseconds so that no slot is returned early.
+ *
+ * There are four levels of 256 buckets (1 ms, 256 ms, 65.5 s and 4.66 h wide) and one list of due slots. Slots more than 2^32 ms ahead wait
+ * in the farthest bucket and are rescheduled from there. Buckets are circular doubly linked lists stored in two columns. Nodes below
+ * `SENTINELS` are list heads, and the others are slots. A slot keeps its due time after `take`, so it can be put back.
+ */
+import { assert } from '../assert.ts';
+import { Float64Column, Int32Column, Uint8Column } from './columns.ts';
+
+const LEVELS = 4;
+const BUCKETS = 256;
+/** Head of the list of due slots, after those of the buckets. */
+const DUE_HEAD = LEVELS * BUCKETS;
+const SENTINELS = DUE_HEAD + 1;
+/** Special values of `#level`. The values 1 to LEVELS are the levels of the wheel. */
+const UNLINKED = 0;
+const DUE = LEVELS + 1;
+/** Width in milliseconds of one bucket, by level. */
+const WIDTHS = [1, 256, 65_536, 16_777_216] as const;
+const HORIZON_MS = 4_294_967_296;
+
+export class TimingWheel {
+  /** Due time of each slot; 0 if it was never set or was removed. */
+  readonly #dueMs = new Float64Column();
+  readonly #level = new Uint8Column();
+  readonly #next = new Int32Column();
+  readonly #prev = new Int32Column();
+  /** Every slot due before this millisecond is in the list of due slots. */
+  #cursor: number;
+  /** Number of slots on each level, used to skip empty intervals. The last element counts the due list. */
+  readonly #counts = new Int32Array(DUE + 1);
+
+  constructor(nowMs: number) {
+    this.#cursor = Math.floor(nowMs);
+    for (let head = 0; head < SENTINELS; head++) {
+      this.#next.set(head, head);
+      this.#prev.set(head, head);
+    }
+  }
+
+  /** Slots in the list of due slots; a few of them may have been postponed since. */
+  get dueCount(): number {
+    return this.#counts[DUE] as number;
+  }
+
+  /** Due time of the slot in milliseconds, also after it was taken out; 0 if it was never set or was removed. */
+  dueAt(slot: number): number {
+    return this.#dueMs.get(slot);
+  }
+
+  /** True while the slot is in the wheel or in the list of due slots. */
+  has(slot: number): boolean {
+    return this.#level.get(slot) !== UNLINKED;
+  }
+
+  /** Sets the slot's due time, whether or not it had one. */
+  set(slot: number, dueMs: number): void {
+    this.#unlink(slot);
+    this.#dueMs.set(slot, dueMs);
+    this.#schedule(slot);
+  }
+
+  /** Postpones a slot if `dueMs` is later than its due time; does not add a slot to the wheel. */
+  postpone(slot: number, dueMs: number): void {
+    if (dueMs <= this.#dueMs.get(slot)) return;
+    this.#dueMs.set(slot, dueMs);
+    if (this.#level.get(slot) !== DUE) return;
+    this.#unlink(slot);
+    this.#schedule(slot);
+  }
+
+  /** Returns a taken slot to the head of the due list, which keeps earlier slots first. */
+  putBack(slot: number): void {
+    assert(!this.has(slot), 'wheel: puts back a slot that is in it');
+    this.#link(slot, DUE, DUE_HEAD, this.#next.get(DUE_HEAD));
+  }
+
+  /** Forgets the slot and its due time. */
+  remove(slot: number): void {
+    this.#unlink(slot);
+    if (this.#dueMs.get(slot) !== 0) this.#dueMs.set(slot, 0);
+  }
+
+  /**
+   * Moves slots due at `nowMs` into the due list, in order of time to the millisecond. Stops after about `movesMax` moves; returns false if
+   * work is left, and continues there at the next call.
+   */
+  advance(nowMs: number, movesMax: number): boolean {
+    const end = Math.floor(nowMs);
+    let moves = 0;
+    while (this.#cursor <= end) {
+      // Cascade from the higher levels first. The loop can be resumed after any move.
+      for (let level = LEVELS - 1; level >= 0; level--) {
+        const width = WIDTHS[level] as number;
+        if (this.#cursor % width !== 0) continue;
+        const head = level * BUCKETS + (Math.floor(this.#cursor / width) % BUCKETS);
+        for (let node = this.#next.get(head); node !== head; node = this.#next.get(head)) {
+          if (++moves > movesMax) return false;
+          const slot = node - SENTINELS;
+          this.#unlink(slot);
+          if (this.#dueMs.get(slot) <= this.#cursor) {
+            this.#link(slot, DUE, this.#prev.get(DUE_HEAD), DUE_HEAD);
+          } else this.#schedule(slot);
+        }
+      }
+      this.#cursor = Math.min(this.#cursor + this.#stride(), end + 1);
+    }
+    return true;
+  }
+
+  /** Returns the earliest due slot, or -1. Reschedules any postponed slots that it finds. */
+  peekDue(nowMs: number): number {
+    for (;;) {
+      const node = this.#next.get(DUE_HEAD);
+      if (node === DUE_HEAD) return -1;
+      const slot = node - SENTINELS;
+      if (this.#dueMs.get(slot) <= nowMs) return slot;
+      this.#unlink(slot);
+      this.#schedule(slot);
+    }
+  }
+
+  /**
+   * Returns the first millisecond up to `untilMs` at which a slot is due or a higher bucket cascades. Returns undefined if there is none,
+   * or after scanning `scanMax` postponed slots. Call it right after `advance` has returned true for the current time.
+   */
+  nextDue(untilMs: number, scanMax: number): number | undefined {
+    let scanned = 0;
+    for (let ms = this.#cursor; ms <= untilMs; ms++) {
+      if (ms % BUCKETS === 0 && this.#cascadesAt(ms)) return ms;
+      if (this.#counts[1] === 0) {
+        ms += BUCKETS - 1 - (ms % BUCKETS);
+        continue;
+      }
+      const head = ms % BUCKETS;
+      for (let node = this.#next.get(head); node !== head; node = this.#next.get(node)) {
+        if (this.#dueMs.get(node - SENTINELS) <= ms) return ms;
+        if (++scanned === scanMax) return undefined;
+      }
+    }
+    return undefined;
+  }
+
+  /** Removes a slot from the wheel but keeps its due time. */
+  take(slot: number): void {
+    assert(this.has(slot), 'wheel: takes a slot that is not in it');
+    this.#unlink(slot);
+  }
+
+  /** Returns how far the cursor can advance without passing an occupied bucket. */
+  #stride(): number {
+    let width = 1;
+    for (let level = 1; level < LEVELS && this.#counts[level] === 0; level++) width = WIDTHS[level] as number;
+    return width - (this.#cursor % width);
+  }
+
+  /** Whether a non-empty higher bucket cascades at `ms`, which is a multiple of 256. */
+  #cascadesAt(ms: number): boolean {
+    for (let level = 1; level < LEVELS; level++) {
+      const width = WIDTHS[level] as number;
+      if (ms % width !== 0) return false;
+      const head = level * BUCKETS + (Math.floor(ms / width) % BUCKETS);
+      if (this.#next.get(head) !== head) return true;
+    }
+    return false;
+  }
+
+  /** Inserts an unlinked slot into the bucket for its due time. */
+  #schedule(slot: number): void {
+    // Overdue slots go through the cursor's own bucket, which keeps the order in time.
+    const due = Math.max(Math.ceil(this.#dueMs.get(slot)), this.#cursor);
+    const ahead = due - this.#cursor;
+    let level = 0;
+    while (level < LEVELS - 1 && ahead >= (WIDTHS[level + 1] as number)) level++;
+    const bucketMs = ahead < HORIZON_MS ? due : this.#cursor + HORIZON_MS - 1;
+    const head = level * BUCKETS + (Math.floor(bucketMs / (WIDTHS[level] as number)) % BUCKETS);
+    this.#link(slot, level + 1, this.#prev.get(head), head);
+  }
+
+  #link(slot: number, level: number, before: number, after: number): void {
+    const node = slot + SENTINELS;
+    this.#next.set(before, node);
+    this.#prev.set(node, before);
+    this.#next.set(node, after);
+    this.#prev.set(after, node);
+    this.#level.set(slot, level);
+    this.#counts[level] = (this.#counts[level] as number) + 1;
+  }
+
+  #unlink(slot: number): void {
+    const level = this.#level.get(slot);
+    if (level === UNLINKED) return;
+    const node = slot + SENTINELS;
+    const before = this.#prev.get(node);
+    const after = this.#next.get(node);
+    this.#next.set(before, after);
+    this.#prev.set(after, before);
+    this.#level.set(slot, UNLINKED);
+    this.#counts[level] = (this.#counts[level] as number) - 1;
+  }
+}

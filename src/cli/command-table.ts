@@ -1,0 +1,89 @@
+/** Lists all commands in the order of the help page, and resolves a command line to one of them. */
+import { nearestName } from '../base/argv.ts';
+import { authCommands } from './commands/auth.ts';
+import { benchCommands } from './commands/bench.ts';
+import { certCommands } from './commands/cert.ts';
+import { checkCommands } from './commands/check.ts';
+import { doctorCommands } from './commands/doctor.ts';
+import { endpointCommands } from './commands/endpoint.ts';
+import { freezeCommands } from './commands/freeze.ts';
+import { keyCommands } from './commands/kv.ts';
+import { leaseCommands } from './commands/lease.ts';
+import { lockCommands } from './commands/lock.ts';
+import { logCommands } from './commands/log.ts';
+import { maintenanceCommands } from './commands/maintenance.ts';
+import { memberCommands } from './commands/member.ts';
+import { mirrorCommands } from './commands/mirror.ts';
+import { roleCommands } from './commands/role.ts';
+import { snapshotCommands } from './commands/snapshot.ts';
+import { toolCommands } from './commands/tool.ts';
+import { topCommands } from './commands/top.ts';
+import { txnCommands } from './commands/txn.ts';
+import { watchCommands } from './commands/watch.ts';
+import { whyCommands } from './commands/why.ts';
+import type { Command, CommandGroup } from './context.ts';
+import { badUsage, type Exit } from './exit.ts';
+
+export const groups: readonly CommandGroup[] = [
+  { title: 'Keys', commands: [...keyCommands, ...txnCommands, ...watchCommands] },
+  { title: 'Leases', commands: [...leaseCommands, ...freezeCommands, ...whyCommands] },
+  { title: 'Locks and elections', commands: lockCommands },
+  {
+    title: 'The cluster',
+    commands: [
+      ...topCommands,
+      ...doctorCommands,
+      ...benchCommands,
+      ...endpointCommands,
+      ...memberCommands,
+      ...maintenanceCommands,
+      ...snapshotCommands,
+      ...logCommands,
+    ],
+  },
+  { title: 'Users and roles', commands: [...authCommands, ...roleCommands] },
+  { title: 'More', commands: [...certCommands, ...checkCommands, ...mirrorCommands, ...toolCommands] },
+];
+
+export const allCommands: readonly Command[] = groups.flatMap(({ commands }) => commands);
+
+/** A command, or a family of commands with the same first word. */
+export type CommandMatch = { readonly command: Command; readonly words: number } | { readonly family: string };
+
+/** Finds a command by its words or by unambiguous prefixes of them. Throws an `Exit` if there is no match. */
+export function resolveCommand([first = '', second]: readonly string[]): CommandMatch {
+  const firstWords = [...new Set(allCommands.map(({ name }) => name.split(' ')[0] ?? ''))];
+  const exactOnly = allCommands.flatMap(({ name, noAbbreviation }) => (noAbbreviation ? [name] : []));
+  const word = exactOnly.includes(first)
+    ? first
+    : matchPrefix(
+        first,
+        firstWords.filter((each) => !exactOnly.includes(each)),
+      );
+  const family = allCommands.filter(({ name }) => name.split(' ')[0] === word);
+  const [only] = family;
+  if (word === undefined || only === undefined) throw unknownCommandError(first, firstWords, first);
+  if (!only.name.includes(' ')) return { command: only, words: 1 };
+  if (second === undefined || second === 'help') return { family: word };
+  const secondWords = family.map(({ name }) => name.split(' ')[1] ?? '');
+  const found = matchPrefix(second, secondWords);
+  const command = family.find(({ name }) => name === `${word} ${found}`);
+  if (command === undefined) throw unknownCommandError(second, secondWords, `${word} ${second}`);
+  return { command, words: 2 };
+}
+
+/** Returns the exact match, or else the only word with this prefix. */
+function matchPrefix(typed: string, words: readonly string[]): string | undefined {
+  if (words.includes(typed)) return typed;
+  const matches = words.filter((word) => word.startsWith(typed));
+  return typed !== '' && matches.length === 1 ? matches[0] : undefined;
+}
+
+function unknownCommandError(word: string, words: readonly string[], typed: string): Exit {
+  const matches = words.filter((each) => each.startsWith(word));
+  const near = nearestName(word, words);
+  const suggestion = near === undefined ? '' : `${typed.slice(0, typed.length - word.length)}${near}`;
+  const hint =
+    matches.length > 1 ? ` (${matches.join(' or ')}?)` : near === undefined ? '' : ` (did you mean "${suggestion}"?)`;
+  return badUsage(`unknown command "${typed}" for "leasectl"${hint}\nRun 'leasectl --help' for usage.`);
+}

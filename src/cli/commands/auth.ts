@@ -1,0 +1,220 @@
+/** `leasectl auth …` and `user …`: authentication and users. */
+import { LeaseError } from '../../client/errors.ts';
+import type { ResponseOf } from '../../client/wire/codec.ts';
+import { type Command, type Context, requireOneArgument } from '../context.ts';
+import { badArgs } from '../exit.ts';
+import { type Flag, switchFlag, valueFlag } from '../flags.ts';
+import { confirmationView } from '../output/output.ts';
+import { roleView } from './role.ts';
+
+function requireNoArguments({ args }: Context, message: string): void {
+  if (args.length > 0) throw badArgs(message);
+}
+
+const status: Command = {
+  name: 'auth status',
+  usage: '',
+  summary: 'Show whether authentication is enabled',
+  flags: [],
+  async run(context) {
+    requireNoArguments(context, 'auth status command does not accept any arguments');
+    const message = await context.call('authStatus', {}, 'read');
+    const { enabled, authRevision } = message;
+    context.output.show({
+      type: 'AuthStatusResponse',
+      message,
+      simple: () => [`Authentication Status: ${enabled}\nAuthRevision: ${authRevision}\n`],
+      fields: (lines) => lines.header(message.header).plain('Enabled', enabled).plain('AuthRevision', authRevision),
+    });
+  },
+};
+
+const enable: Command = {
+  name: 'auth enable',
+  usage: '',
+  summary: 'Enable authentication; the user root must exist',
+  flags: [],
+  prints: 'anything',
+  async run(context) {
+    requireNoArguments(context, 'auth enable command does not accept any arguments');
+    try {
+      await context.call('authEnable', {}, 'repeatable');
+    } catch (error) {
+      // As in etcdctl: creates the role root if only that is missing.
+      if (!(error instanceof LeaseError) || !error.message.includes('root user does not have root role')) throw error;
+      await context.call('roleAdd', { name: 'root' }, 'once').catch(() => {});
+      await context.call('userGrantRole', { user: 'root', role: 'root' }, 'once');
+      await context.call('authEnable', {}, 'repeatable');
+    }
+    context.sink.out('Authentication Enabled\n');
+  },
+};
+
+const disable: Command = {
+  name: 'auth disable',
+  usage: '',
+  summary: 'Disable authentication',
+  flags: [],
+  prints: 'anything',
+  async run(context) {
+    requireNoArguments(context, 'auth disable command does not accept any arguments');
+    await context.call('authDisable', {}, 'repeatable');
+    context.sink.out('Authentication Disabled\n');
+  },
+};
+
+const interactive: Flag = {
+  ...switchFlag('interactive', 'Ask for the password on the terminal; =false reads it from standard input'),
+  defaultValue: 'true',
+};
+
+async function readNewPassword(context: Context, name: string): Promise<string> {
+  if (!context.values.isOn('interactive')) {
+    const [first = ''] = Buffer.from(await context.input())
+      .toString()
+      .split(/\s/);
+    return first;
+  }
+  const password = await context.promptSecret(`Password of ${name}: `);
+  if (password === '') throw badArgs('empty password');
+  const confirmation = await context.promptSecret(`Type password of ${name} again for confirmation: `);
+  if (password !== confirmation) throw badArgs('given passwords are different');
+  return password;
+}
+
+const userAdd: Command = {
+  name: 'user add',
+  usage: '<name>[:password]',
+  summary: 'Add a user',
+  examples: ['user add anna', 'user add svc --new-user-password="$PASSWORD"'],
+  flags: [
+    valueFlag('new-user-password', '', 'Password of the new user'),
+    switchFlag('no-password', 'Create a user that authenticates with a client certificate'),
+    interactive,
+  ],
+  async run(context) {
+    const { values } = context;
+    const argument = requireOneArgument(context, 'user add command requires user name as its argument');
+    const noPassword = values.isOn('no-password');
+    const colon = noPassword || values.text('new-user-password') !== '' ? -1 : argument.indexOf(':');
+    const name = colon < 0 ? argument : argument.slice(0, colon);
+    if (name === '') throw badArgs('empty user name is not allowed');
+    let password = colon < 0 ? values.text('new-user-password') : argument.slice(colon + 1);
+    if (!noPassword && colon < 0 && password === '') password = await readNewPassword(context, name);
+    const request = { name, password: noPassword ? '' : password, options: { noPassword } };
+    context.output.show(confirmationView(await context.call('userAdd', request, 'once'), `User ${name} created`));
+  },
+};
+
+const userDelete: Command = {
+  name: 'user delete',
+  usage: '<name>',
+  summary: 'Delete a user',
+  flags: [],
+  async run(context) {
+    const name = requireOneArgument(context, 'user delete command requires user name as its argument');
+    context.output.show(confirmationView(await context.call('userDelete', { name }, 'once'), `User ${name} deleted`));
+  },
+};
+
+const userGet: Command = {
+  name: 'user get',
+  usage: '<name>',
+  summary: 'Show the roles of a user',
+  flags: [switchFlag('detail', 'Also show the permissions of each role')],
+  async run(context) {
+    const name = requireOneArgument(context, 'user get command requires user name as its argument');
+    const message = await context.call('userGet', { name }, 'read');
+    if (context.values.isOn('detail')) {
+      context.sink.out(`User: ${name}\n`);
+      for (const role of message.roles) {
+        context.sink.out('\n');
+        context.output.show(roleView(role, await context.call('roleGet', { role }, 'read')));
+      }
+      return;
+    }
+    context.output.show({
+      type: 'AuthUserGetResponse',
+      message,
+      simple: () => [`User: ${name}\nRoles:${message.roles.map((role) => ` ${role}`).join('')}\n`],
+      fields: (lines) => {
+        lines.header(message.header);
+        for (const role of message.roles) lines.quoted('Role', role);
+      },
+    });
+  },
+};
+
+const userList: Command = {
+  name: 'user list',
+  usage: '',
+  summary: 'List all users',
+  flags: [],
+  async run(context) {
+    requireNoArguments(context, 'user list command requires no arguments');
+    const message: ResponseOf<'userList'> = await context.call('userList', {}, 'read');
+    context.output.show({
+      type: 'AuthUserListResponse',
+      message,
+      simple: () => message.users.map((user) => `${user}\n`),
+      fields: (lines) => {
+        lines.header(message.header);
+        for (const user of message.users) lines.quoted('User', user);
+      },
+    });
+  },
+};
+
+const userPasswd: Command = {
+  name: 'user passwd',
+  usage: '<name>',
+  summary: "Change a user's password",
+  flags: [interactive],
+  async run(context) {
+    const name = requireOneArgument(context, 'user passwd command requires user name as its argument');
+    const request = { name, password: await readNewPassword(context, name) };
+    const message = await context.call('userChangePassword', request, 'once');
+    context.output.show(confirmationView(message, 'Password updated'));
+  },
+};
+
+const userGrantRole: Command = {
+  name: 'user grant-role',
+  usage: '<name> <role>',
+  summary: 'Grant a role to a user',
+  flags: [],
+  async run(context) {
+    const [user, role, ...extraArgs] = context.args;
+    if (user === undefined || role === undefined || extraArgs.length > 0)
+      throw badArgs('user grant command requires user name and role name as its argument');
+    const message = await context.call('userGrantRole', { user, role }, 'once');
+    context.output.show(confirmationView(message, `Role ${role} is granted to user ${user}`));
+  },
+};
+
+const userRevokeRole: Command = {
+  name: 'user revoke-role',
+  usage: '<name> <role>',
+  summary: 'Revoke a role from a user',
+  flags: [],
+  async run(context) {
+    const [name, role, ...extraArgs] = context.args;
+    if (name === undefined || role === undefined || extraArgs.length > 0)
+      throw badArgs('user revoke-role requires user name and role name as its argument');
+    const message = await context.call('userRevokeRole', { name, role }, 'once');
+    context.output.show(confirmationView(message, `Role ${role} is revoked from user ${name}`));
+  },
+};
+
+export const authCommands: readonly Command[] = [
+  status,
+  enable,
+  disable,
+  userList,
+  userGet,
+  userAdd,
+  userDelete,
+  userPasswd,
+  userGrantRole,
+  userRevokeRole,
+];

@@ -1,0 +1,186 @@
+/**
+ * `leasectl check perf` tests write throughput, and `check datascale` measures the memory that keys use. The loads and pass criteria are
+ * the same as in etcdctl.
+ */
+import type { Client } from '../../client/client.ts';
+import { parseEndpoint } from '../../client/transport/endpoint.ts';
+import { type Load, type LoadReport, runLoad } from '../bench/load.ts';
+import type { Command, Context } from '../context.ts';
+import { Exit, exitCodes } from '../exit.ts';
+import { type Flag, switchFlag, valueFlag } from '../flags.ts';
+
+/** Load presets, by short name. */
+const loads = {
+  s: { perSecond: 150, callers: 50, keys: 10_000 },
+  m: { perSecond: 1_000, callers: 200, keys: 100_000 },
+  l: { perSecond: 8_000, callers: 500, keys: 1_000_000 },
+  xl: { perSecond: 15_000, callers: 1_000, keys: 3_000_000 },
+} as const;
+const longNames: Readonly<Record<string, keyof typeof loads>> = { small: 's', medium: 'm', large: 'l', xLarge: 'xl' };
+
+const loadFlag = (summary: string): Flag => ({
+  ...valueFlag('load', 's', summary),
+  choices: ['s', 'm', 'l', 'xl'],
+});
+const cleanupFlags: readonly Flag[] = [
+  switchFlag('auto-compact', 'Compact the history afterwards'),
+  switchFlag('auto-defrag', 'Defragment the endpoints afterwards'),
+];
+
+function parseLoad({ values }: Context): (typeof loads)[keyof typeof loads] {
+  const name = values.text('load');
+  const found = Object.entries(loads).find(([short]) => short === (longNames[name] ?? name));
+  if (found === undefined) throw new Exit(exitCodes.badFeature, `unknown load option ${name}`);
+  return found[1];
+}
+
+const perf: Command = {
+  name: 'check perf',
+  usage: '',
+  summary: 'Check that the cluster sustains a write load',
+  about:
+    'Passes if throughput reaches 90 % of the target, no put takes over 0.5 s, and latency varies little. Deletes its keys.',
+  examples: ['check perf --load=m --auto-compact'],
+  flags: [
+    loadFlag('s, m, l, xl: 150, 1,000, 8,000, 15,000 puts a second'),
+    valueFlag('prefix', '/etcdctl-check-perf/', 'Prefix of the test keys'),
+    valueFlag('duration', '60s', 'Duration of the test', 'duration'),
+    ...cleanupFlags,
+  ],
+  handlesInterrupt: true,
+  async run(context) {
+    const { perSecond, callers } = parseLoad(context);
+    const sizes = { keyBytes: 256, valueBytes: 1_024 };
+    const report = await measurePuts(context, { ...sizes, perSecond, callers, ms: context.values.ms('duration') });
+    const lines: string[] = [];
+    let passed = report.errors.size === 0;
+    const check = (isGood: boolean, good: string, bad: string): void => {
+      passed &&= isGood;
+      lines.push(isGood ? `PASS: ${good}\n` : `${bad}\n`);
+    };
+    const rate = `${Math.floor(report.perSecond) + 1} writes/s`;
+    const [slowestS, stddevS] = [report.latenciesS.at(-1) ?? 0, standardDeviation(report.latenciesS)];
+    const [slowest, stddev] = [slowestS.toFixed(6), stddevS.toFixed(6)];
+    check(report.perSecond / perSecond > 0.9, `Throughput is ${rate}`, `FAIL: Throughput too low: ${rate}`);
+    check(slowestS <= 0.5, `Slowest request took ${slowest}s`, `Slowest request took too long: ${slowest}s`);
+    check(stddevS <= 0.1, `Stddev is ${stddev}s`, `Stddev too high: ${stddev}s`);
+    context.sink.out([...errorLines(report), ...lines, passed ? 'PASS\n' : 'FAIL\n'].join(''));
+    if (!passed) throw new Exit(exitCodes.error, '');
+  },
+};
+
+const datascale: Command = {
+  name: 'check datascale',
+  usage: '',
+  summary: 'Write many keys and report their memory use',
+  about: 'Measures the first endpoint. Deletes its keys.',
+  flags: [
+    loadFlag('s, m, l, xl: 10,000, 100,000, 1,000,000, 3,000,000 keys of 1 KiB'),
+    valueFlag('prefix', '/etcdctl-check-datascale/', 'Prefix of the test keys'),
+    ...cleanupFlags,
+  ],
+  handlesInterrupt: true,
+  async run(context) {
+    const { keys, callers } = parseLoad(context);
+    const [endpoint = ''] = await context.endpoints();
+    const before = await fetchResidentBytes(endpoint);
+    context.sink.out(
+      `Start data scale check for work load [${keys} key-value pairs, 1024 bytes per key-value, ${callers} concurrent clients].\n`,
+    );
+    let after = before;
+    const report = await measurePuts(context, { keyBytes: 512, valueBytes: 512, callers, calls: keys }, async () => {
+      after = await fetchResidentBytes(endpoint);
+    });
+    context.sink.out(errorLines(report).join(''));
+    if (report.errors.size > 0) throw new Exit(exitCodes.error, '');
+    const megabytes = ((after - before) / 1024 ** 2).toFixed(2);
+    context.sink.out(`PASS: Approximate system memory used : ${megabytes} MB.\n`);
+  },
+};
+
+interface Sizes {
+  /** Length of a key after the prefix. */
+  readonly keyBytes: number;
+  readonly valueBytes: number;
+}
+
+/**
+ * Puts keys, then deletes them; compacts and defragments if requested. Throws an `Exit` if the prefix already has keys, or when
+ * interrupted.
+ */
+async function measurePuts(
+  context: Context,
+  { keyBytes, valueBytes, ...load }: Omit<Load, 'call' | 'signal'> & Sizes,
+  beforeDelete: () => Promise<void> = async () => {},
+): Promise<LoadReport> {
+  const { values, interrupted: signal, sink } = context;
+  const client = await context.client();
+  const prefix = values.text('prefix');
+  if ((await client.count({ prefix })) > 0)
+    throw new Exit(
+      exitCodes.badInput,
+      `prefix "${prefix}" has keys. Delete with 'leasectl del --prefix ${prefix}' first`,
+    );
+  // Imported lazily, because loading `node:crypto` takes longer than most commands.
+  const { randomBytes } = await import('node:crypto');
+  const value = Buffer.alloc(valueBytes);
+  const call = (): Promise<unknown> =>
+    client.put(Buffer.concat([Buffer.from(prefix), randomBytes(keyBytes)]), value, { signal });
+  let lastPercent = -1;
+  const report = await runLoad({ ...load, call, signal }, (fraction) => {
+    const percent = Math.floor(fraction * 100);
+    if (percent === lastPercent || !context.isTerminal) return;
+    lastPercent = percent;
+    sink.err(`\r${percent} %${percent === 100 ? '\n' : ''}`);
+  });
+  await beforeDelete();
+  const { revision } = await client.delete({ prefix }, { timeout: '30s' });
+  if (signal.aborted) throw new Exit(exitCodes.interrupted, '');
+  if (values.isOn('auto-compact')) await compact(context, client, revision);
+  if (values.isOn('auto-defrag')) await defragment(context);
+  return report;
+}
+
+async function compact({ sink }: Context, client: Client, revision: bigint): Promise<void> {
+  sink.out(`Compacting with revision ${revision}\n`);
+  await client.compact(revision, { physical: true, timeout: '30s' });
+  sink.out(`Compacted with revision ${revision}\n`);
+}
+
+async function defragment(context: Context): Promise<void> {
+  for (const endpoint of await context.endpoints()) {
+    context.sink.out(`Defragmenting "${endpoint}"\n`);
+    const { core } = await context.clientFor([endpoint]);
+    await core.calls.call('defragment', {}, { kind: 'once', withoutLeader: true }, { timeout: '30s' });
+    context.sink.out(`Defragmented "${endpoint}"\n`);
+  }
+}
+
+function standardDeviation(latenciesS: readonly number[]): number {
+  const mean = latenciesS.reduce((sum, each) => sum + each, 0) / Math.max(1, latenciesS.length);
+  const squares = latenciesS.reduce((sum, each) => sum + (each - mean) ** 2, 0);
+  return Math.sqrt(squares / Math.max(1, latenciesS.length));
+}
+
+function errorLines({ errors }: LoadReport): readonly string[] {
+  if (errors.size === 0) return [];
+  return ['FAIL: too many errors\n', ...[...errors].map(([text, count]) => `FAIL: ERROR(${text}) -> ${count}\n`)];
+}
+
+/** Reads the resident memory size from the member's metrics. */
+async function fetchResidentBytes(endpoint: string): Promise<number> {
+  const url = `http://${parseEndpoint(endpoint, false).target}/metrics`;
+  const failure = (reason: string): Exit =>
+    new Exit(exitCodes.error, `cannot read the memory use of ${endpoint}: ${url}: ${reason}`);
+  let text: string;
+  try {
+    text = await (await fetch(url, { signal: AbortSignal.timeout(5_000) })).text();
+  } catch (error) {
+    throw failure(String((error as Error).message));
+  }
+  const found = /^process_resident_memory_bytes ([\d.e+]+)/m.exec(text)?.[1];
+  if (found === undefined) throw failure('no process_resident_memory_bytes');
+  return Number(found);
+}
+
+export const checkCommands: readonly Command[] = [perf, datascale];

@@ -1,0 +1,104 @@
+/** `leasectl doctor` checks the health of every member and suggests a remedy for each problem. */
+import { getHeader, type Messages } from '../../client/wire/codec.ts';
+import type { Command, Context } from '../context.ts';
+import { diagnose, type Finding, type MemberStatus, type UnreachableMember } from '../doctor/checks.ts';
+import { fetchPage } from '../doctor/fetch-page.ts';
+import { healthFindings } from '../doctor/health.ts';
+import { ParsedMetrics } from '../doctor/metrics.ts';
+import { Exit, exitCodes } from '../exit.ts';
+import { listMemberEndpoints, type MemberEndpoint } from '../member-endpoints.ts';
+import { formatTable } from '../output/table.ts';
+import { loadTlsOptions } from '../tls.ts';
+
+const doctor: Command = {
+  name: 'doctor',
+  usage: '',
+  summary: 'Diagnose the cluster and suggest remedies',
+  about: `Queries every member at its advertised client URL. Percentiles are those of the worst member since it started.
+Also names slow or hung disks, broken peer links, pauses of a second or more in the last ten minutes, and the heaviest
+clients (with authentication, only to root). Exits with 1 if it finds a problem.`,
+  examples: ['doctor --endpoints 10.0.0.1:2379', 'doctor -w json'],
+  flags: [],
+  prints: 'rows',
+  noAbbreviation: true,
+  async run(context) {
+    const endpoints = await listMemberEndpoints(context);
+    const [results, reports] = await Promise.all([
+      Promise.all(endpoints.map((member) => examineMember(context, member, endpoints))),
+      Promise.all(
+        endpoints.map(async (member) => ({
+          id: member.id ?? 0n,
+          name: member.name,
+          report: await fetchReport(context, member),
+        })),
+      ),
+    ]);
+    const unreachable = results.filter((each) => 'error' in each);
+    const members = results.filter((each) => 'metrics' in each);
+    const findings = [...diagnose(members, unreachable, Date.now() / 1_000), ...healthFindings(reports)];
+    context.output.rows({
+      simple: () => findings.map((each) => formatFinding(context, each)),
+      table: () =>
+        formatTable(
+          ['CHECK', 'OK', 'RESULT', 'FIX'],
+          findings.map(({ check, ok, says, fix }) => [check, String(ok), says, fix]),
+        ),
+      json: () => findings.map((each) => ({ ...each })),
+      fields: (lines) => {
+        for (const { check, ok, says, fix } of findings)
+          lines.quoted('Check', check).plain('Ok', ok).quoted('Says', says).quoted('Fix', fix).gap();
+      },
+    });
+    if (findings.some(({ ok }) => !ok)) throw new Exit(exitCodes.error, '');
+  },
+};
+
+function formatFinding({ style }: Context, { check, ok, says, fix }: Finding): string {
+  const status = ok ? style.good('ok   ') : style.bad('FAIL ');
+  return `${status}  ${check.padEnd(12)}  ${says}\n${fix === '' ? '' : `       ${''.padEnd(12)}  fix: ${fix}\n`}`;
+}
+
+async function examineMember(
+  context: Context,
+  { name, endpoint }: MemberEndpoint,
+  endpoints: readonly MemberEndpoint[],
+): Promise<MemberStatus | UnreachableMember> {
+  if (endpoint === '') return { name, error: 'it has not started yet' };
+  try {
+    const client = await context.clientFor([endpoint]);
+    const status = await client.core.calls.call('status', {}, { kind: 'read', withoutLeader: true });
+    const { text, clockAheadMs } = await fetchPage(
+      endpoint,
+      '/metrics',
+      loadTlsOptions(context.values),
+      context.values.ms('command-timeout'),
+    );
+    const { version, leader, errors } = status;
+    const isLeader = leader === getHeader(status).memberId;
+    const alarms = errors.flatMap((error) => parseAlarm(error, endpoints) ?? []);
+    return { name, version, isLeader, alarms, metrics: new ParsedMetrics(text), clockAheadMs };
+  } catch (error) {
+    return { name, error: (error as Error).message };
+  }
+}
+
+/** Queries the member directly, because its peers may be unable to reach it. */
+async function fetchReport(context: Context, { endpoint }: MemberEndpoint): Promise<Messages['MemberLook']['report']> {
+  if (endpoint === '') return undefined;
+  try {
+    const client = await context.clientFor([endpoint]);
+    const response = await client.core.calls.call('look', {}, { kind: 'read', withoutLeader: true });
+    return response.members.find(({ id }) => id === getHeader(response).memberId)?.report;
+  } catch {
+    // etcd lacks this RPC, and `examineMember` already reports an unreachable member.
+    return undefined;
+  }
+}
+
+/** Parses etcd's status error for an alarm. Returns undefined for other errors, such as "no leader". */
+function parseAlarm(error: string, endpoints: readonly MemberEndpoint[]): string | undefined {
+  const [, id = '', kind = ''] = /^memberID:(\d+) alarm:(\w+)/.exec(error) ?? [];
+  return kind === '' ? undefined : `${kind} of ${endpoints.find((member) => String(member.id) === id)?.name ?? id}`;
+}
+
+export const doctorCommands: readonly Command[] = [doctor];

@@ -1,0 +1,240 @@
+/** `leasectl endpoint …`: the state of each endpoint. Queries all in parallel and shows them in order. */
+import { LeaseError } from '../../client/errors.ts';
+import type { CallPlan } from '../../client/transport/calls.ts';
+import { getHeader, type RequestOf, type ResponseOf } from '../../client/wire/codec.ts';
+import type { StatusResponse } from '../../client/wire/messages.ts';
+import type { CallName } from '../../client/wire/schema.ts';
+import type { Command, Context } from '../context.ts';
+import { formatError } from '../errors.ts';
+import { Exit, exitCodes } from '../exit.ts';
+import { switchFlag, valueFlag } from '../flags.ts';
+import { formatBytes, formatDuration } from '../output/go-format.ts';
+import { messageJson, omitEmpty } from '../output/message.ts';
+import { formatTable } from '../output/table.ts';
+
+const cluster = switchFlag('cluster', 'Use all members of the cluster instead of --endpoints');
+
+const statusColumns = [
+  'ENDPOINT',
+  'ID',
+  'VERSION',
+  'DB SIZE',
+  'IS LEADER',
+  'IS LEARNER',
+  'RAFT TERM',
+  'RAFT INDEX',
+  'RAFT APPLIED INDEX',
+  'ERRORS',
+];
+
+function statusRow(endpoint: string, status: StatusResponse): readonly string[] {
+  const id = getHeader(status).memberId;
+  return [
+    endpoint,
+    id.toString(16),
+    status.version,
+    formatBytes(status.dbSize),
+    String(status.leader === id),
+    String(status.isLearner),
+    String(status.raftTerm),
+    String(status.raftIndex),
+    String(status.raftAppliedIndex),
+    status.errors.join(', '),
+  ];
+}
+
+const status: Command = {
+  name: 'endpoint status',
+  usage: '',
+  summary: 'Show the role, size and log position of each endpoint',
+  about: `The simple format prints these columns: ${statusColumns.join(', ').toLowerCase()}.
+The json and fields formats add the quota, the space in use and the storage version.`,
+  examples: ['endpoint status --cluster -w table'],
+  flags: [cluster],
+  prints: 'rows',
+  async run(context) {
+    const { responses, failed } = await callEachEndpoint(
+      context,
+      'status',
+      'status',
+      {},
+      { kind: 'read', withoutLeader: true },
+    );
+    context.output.rows({
+      simple: () => responses.map(({ endpoint, response }) => `${statusRow(endpoint, response).join(', ')}\n`),
+      table: () =>
+        formatTable(
+          statusColumns,
+          responses.map(({ endpoint, response }) => statusRow(endpoint, response)),
+        ),
+      json: () =>
+        responses.map(({ endpoint, response }) => ({
+          Endpoint: endpoint,
+          Status: messageJson('StatusResponse', response),
+        })),
+      fields: (lines) => {
+        for (const { endpoint, response } of responses) {
+          lines
+            .header(response.header)
+            .quoted('Version', response.version)
+            .quoted('StorageVersion', response.storageVersion)
+            .plain('DBSize', response.dbSize)
+            .plain('DBSizeInUse', response.dbSizeInUse)
+            .plain('DBSizeQuota', response.dbSizeQuota)
+            .plain('Leader', response.leader)
+            .plain('IsLearner', response.isLearner)
+            .plain('RaftIndex', response.raftIndex)
+            .plain('RaftAppliedIndex', response.raftAppliedIndex)
+            .plain('Errors', `[${response.errors.join(' ')}]`)
+            .quoted('Endpoint', endpoint)
+            .quoted('DowngradeTargetVersion', response.downgradeInfo?.targetVersion ?? '')
+            .plain('DowngradeEnabled', response.downgradeInfo?.enabled ?? false)
+            .gap();
+        }
+      },
+    });
+    if (failed) throw new Exit(exitCodes.error, '');
+  },
+};
+
+const hashKv: Command = {
+  name: 'endpoint hashkv',
+  usage: '',
+  summary: 'Print a hash of the key history, to compare members',
+  flags: [cluster, valueFlag('rev', '0', 'Hash up to this revision; 0 for the latest', 'number')],
+  prints: 'rows',
+  async run(context) {
+    const request = { revision: context.values.number('rev') };
+    const { responses, failed } = await callEachEndpoint(context, 'hashKV', 'hash', request, {
+      kind: 'read',
+      withoutLeader: true,
+    });
+    const rows = responses.map(({ endpoint, response }) => [endpoint, String(response.hash)]);
+    context.output.rows({
+      simple: () => rows.map((row) => `${row.join(', ')}\n`),
+      table: () => formatTable(['ENDPOINT', 'HASH'], rows),
+      json: () =>
+        responses.map(({ endpoint, response }) => ({
+          Endpoint: endpoint,
+          HashKV: messageJson('HashKVResponse', response),
+        })),
+      fields: (lines) => {
+        for (const { endpoint, response } of responses)
+          lines
+            .header(response.header)
+            .quoted('Endpoint', endpoint)
+            .plain('Hash', response.hash)
+            .plain('HashRevision', response.hashRevision)
+            .gap();
+      },
+    });
+    if (failed) throw new Exit(exitCodes.error, '');
+  },
+};
+
+interface Health {
+  readonly endpoint: string;
+  readonly healthy: boolean;
+  /** Duration in Go's format. */
+  readonly took: string;
+  readonly error: string;
+}
+
+const health: Command = {
+  name: 'endpoint health',
+  usage: '',
+  summary: 'Check that each endpoint serves linearizable reads and has no alarm',
+  examples: ['endpoint health --cluster'],
+  flags: [cluster],
+  prints: 'rows',
+  async run(context) {
+    const { output, sink } = context;
+    const list: Health[] = [];
+    // Results are in order of arrival, as in etcdctl, so unreachable endpoints come last.
+    await Promise.all((await context.endpoints()).map(async (one) => list.push(await checkHealth(context, one))));
+    for (const { endpoint, error } of list)
+      if (output.isSimple && error !== '') sink.err(`${endpoint} is unhealthy: failed to commit proposal: ${error}\n`);
+    output.rows({
+      simple: () =>
+        list.flatMap(({ endpoint, healthy, took }) =>
+          healthy ? [`${endpoint} is healthy: successfully committed proposal: took = ${took}\n`] : [],
+        ),
+      table: () =>
+        formatTable(
+          ['ENDPOINT', 'HEALTH', 'TOOK', 'ERROR'],
+          list.map(({ endpoint, healthy, took, error }) => [endpoint, String(healthy), took, error]),
+        ),
+      json: () =>
+        list.map(({ endpoint, healthy, took, error }) => ({
+          endpoint,
+          health: healthy,
+          took,
+          error: omitEmpty(error),
+        })),
+      fields: (lines) => {
+        for (const { endpoint, healthy, took, error } of list)
+          lines.quoted('Endpoint', endpoint).plain('Health', healthy).plain('Took', took).plain('Error', error).gap();
+      },
+    });
+    if (list.some((one) => !one.healthy)) throw new Exit(exitCodes.error, 'unhealthy cluster');
+  },
+};
+
+/** As in etcdctl, an endpoint is healthy if it has no alarm, and reading the key "health" succeeds or is denied for lack of permission. */
+async function checkHealth(context: Context, endpoint: string): Promise<Health> {
+  const { core } = await context.clientFor([endpoint]);
+  let startMs = performance.now();
+  // Excludes the time to load the client and to connect, unless the endpoint cannot be reached.
+  const onAttempt = (inDoubt: boolean): void => {
+    if (!inDoubt) startMs = performance.now();
+  };
+  let error = '';
+  try {
+    await core.calls.call('range', { key: Buffer.from('health') }, { kind: 'read', onAttempt });
+  } catch (failure) {
+    if (!(failure instanceof LeaseError)) throw failure;
+    if (failure.code !== 'permission_denied') error = formatError(failure);
+  }
+  const took = formatDuration(performance.now() - startMs);
+  if (error === '') {
+    const alarmList = await core.calls.call('alarm', {}, { kind: 'read' }).catch(() => undefined);
+    const names = alarmList?.alarms.map(({ alarm }) => ['UNKNOWN', 'NOSPACE', 'CORRUPT'][alarm] ?? 'UNKNOWN');
+    if (names === undefined) error = 'Unable to fetch the alarm list';
+    else if (names.length > 0) error = `Active Alarm(s): ${names.map((name) => `${name} `).join('')}`;
+  }
+  return { endpoint, healthy: error === '', took, error };
+}
+
+interface EndpointResponse<N extends CallName> {
+  readonly endpoint: string;
+  readonly response: ResponseOf<N>;
+}
+
+/** Sends the request to every endpoint. Failures are printed on stderr and omitted from the result. */
+async function callEachEndpoint<N extends CallName>(
+  context: Context,
+  name: N,
+  subject: string,
+  request: RequestOf<N>,
+  plan: CallPlan,
+): Promise<{ readonly responses: readonly EndpointResponse<N>[]; readonly failed: boolean }> {
+  void context.output;
+  const results = await Promise.all(
+    (await context.endpoints()).map(async (endpoint) => {
+      try {
+        const client = await context.clientFor([endpoint]);
+        return { endpoint, response: await client.core.calls.call(name, request, plan) };
+      } catch (error) {
+        if (!(error instanceof LeaseError)) throw error;
+        return { endpoint, error };
+      }
+    }),
+  );
+  for (const one of results)
+    if ('error' in one)
+      context.sink.err(`Failed to get the ${subject} of endpoint ${one.endpoint} (${formatError(one.error)})\n`);
+  const responses = results.filter((one) => 'response' in one) as readonly EndpointResponse<N>[];
+  return { responses, failed: responses.length < results.length };
+}
+
+export const endpointCommands: readonly Command[] = [status, health, hashKv];

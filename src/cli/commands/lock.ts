@@ -1,0 +1,179 @@
+/**
+ * `leasectl lock` and `leasectl elect`, with the arguments, output and exit codes of etcdctl. The client library does the queueing and
+ * keeps the session alive. Closing the session releases the lock or leadership.
+ */
+import { onAbort } from '../../client/abort.ts';
+import type { Client, Held, Session } from '../../client/client.ts';
+import { LeaseError } from '../../client/errors.ts';
+import type { RangeResponse } from '../../client/wire/messages.ts';
+import type { Command, Context } from '../context.ts';
+import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';
+import { acquire, type LockRequest, parseLockRequest } from '../lock/acquire.ts';
+import { runJob } from '../lock/job.ts';
+import { type Holder, lossReason } from '../lock/loss.ts';
+import { rangeView } from '../output/kv.ts';
+
+/** Time allowed for connecting, however short `--wait` is. */
+const connectMsMin = 2_000;
+/** Timeout for revoking a lease that is about to expire anyway. */
+const releaseMsMin = 500;
+
+const lock: Command = {
+  name: 'lock',
+  usage: '<name> [--] [command args...]',
+  summary: 'Take a lock, and hold it for a command or until interrupted',
+  about: `If the lock is lost or leasectl is told to stop, the command and all its descendants get SIGTERM, and SIGKILL after
+--grace. The lock is released after they have exited. The command's environment contains ETCD_LOCK_KEY,
+ETCD_LOCK_REV and the fencing token LEASEHOLD_LOCK_TOKEN. The exit code is the command's, never 0 if the lock was
+lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop/lock-command.md.`,
+  examples: [
+    'lock backup -- ./backup.sh  # one at a time, on any host',
+    'lock --no-wait report -- ./report.sh  # skip it if it is running',
+    'lock --limit=3 encode -- ./encode.sh  # at most three at a time',
+    'lock deploy  # until Ctrl-C',
+  ],
+  flags: [
+    valueFlag('ttl', '10', 'How long the lock outlives a failed holder: seconds, or a duration', 'seconds'),
+    switchFlag('no-wait', `Exit with ${exitCodes.lockBusy} if the lock is busy`),
+    valueFlag('wait', '0', `Exit with ${exitCodes.lockBusy} if the lock is not acquired within this time`, 'duration'),
+    switchFlag('shared', 'Take a read lock, which other readers can hold at the same time'),
+    valueFlag('limit', '0', 'Take a semaphore with at most N holders', 'number'),
+    valueFlag('grace', '5s', 'Time between SIGTERM and SIGKILL', 'duration'),
+    switchFlag('leave-background', 'Release when the command exits, even if its background processes still run'),
+  ],
+  handlesInterrupt: true,
+  async run(context) {
+    const [name, ...program] = context.args;
+    if (name === undefined) throw badArgs('lock takes a lock name argument and an optional command to execute');
+    await withLock(context, parseLockRequest(name, context.values), async (holder) => {
+      const { held } = holder;
+      const ownKey = await readKey(context, held.key);
+      if (ownKey.kvs[0]?.createRevision !== held.token) throw new Exit(exitCodes.error, 'lock lost on init');
+      if (program.length > 0) return await runJob(context, holder, program);
+      context.output.show(rangeView(ownKey));
+      if ((await hold(context, held)) === 'interrupted') return;
+      context.sink.err(`lock lost: ${await lossReason(holder)}\n`);
+      throw new Exit(exitCodes.error, 'session expired');
+    });
+  },
+};
+
+/** Runs `step` once under the lock. While `--wait` has time left, a waiter whose lease runs out queues again with a new one. */
+async function withLock(
+  context: Context,
+  request: LockRequest,
+  step: (holder: Holder) => Promise<void>,
+): Promise<void> {
+  const endMs = performance.now() + (request.waitMs ?? 0);
+  const remainingMs = (): number => Math.max(0, Math.ceil(endMs - performance.now()));
+  let held: Held | undefined;
+  while (held === undefined)
+    await withSession(context, remainingMs(), async (client, session) => {
+      try {
+        held = await awaitAcquisition(
+          session,
+          acquire(client, request, { session, signal: context.interrupted }, remainingMs()),
+        );
+      } catch (error) {
+        const { lost } = session.lease;
+        if ((lost === 'unreachable' || lost === 'expired') && remainingMs() > 0) return;
+        throw error;
+      }
+      await step({ client, session, held });
+    });
+}
+
+const elect: Command = {
+  name: 'elect',
+  usage: '<name> [proposal]',
+  summary: 'Campaign in an election and lead until interrupted, or observe it',
+  examples: ['elect scheduler host-7  # prints its key once elected', 'elect -l scheduler'],
+  flags: [
+    switchFlag('listen', 'Observe the election and print each leader', 'l'),
+    valueFlag('ttl', '60', 'How long leadership outlives a failed leader: seconds, or a duration', 'seconds'),
+  ],
+  handlesInterrupt: true,
+  async run(context) {
+    const [name = '', proposal] = context.args;
+    if (context.args.length < 1 || context.args.length > 2)
+      throw badArgs('elect takes one election name argument and an optional proposal argument');
+    const listens = context.values.isOn('listen');
+    if (proposal === undefined && !listens) throw badArgs('no proposal argument but -l not set');
+    if (proposal !== undefined && listens) throw badArgs('proposal given but -l is set');
+    if (proposal === undefined) await observe(context, name);
+    else await campaign(context, name, proposal);
+  },
+};
+
+async function campaign(context: Context, name: string, proposal: string): Promise<void> {
+  await withSession(context, 0, async (client, session) => {
+    const terms = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
+    const { value: term } = await awaitAcquisition(session, terms.next());
+    if (term === undefined) throw new Exit(exitCodes.error, 'context canceled');
+    context.output.show(rangeView(await readKey(context, term.key)));
+    if ((await hold(context, term)) === 'lost') throw new Exit(exitCodes.error, 'elect: session expired');
+  });
+}
+
+/** Prints every value of every leader. */
+async function observe(context: Context, name: string): Promise<void> {
+  const client = await context.client();
+  for await (const leader of client.election(name).observe({ signal: context.interrupted })) {
+    if (leader === undefined) continue;
+    const { key, value, token: createRevision } = leader;
+    const { header, kvs } = await readKey(context, key);
+    // Shows the leader even if its key is gone or has another value by now.
+    const current = kvs.find((kv) => kv.createRevision === createRevision);
+    const kv = { ...(current ?? { modRevision: 0n, version: 0n, lease: 0n }), key, value, createRevision };
+    context.output.show(rangeView({ header, kvs: [kv], more: false, count: 0n }));
+  }
+}
+
+function readKey(context: Context, key: Uint8Array): Promise<RangeResponse> {
+  return context.call('range', { key }, 'read');
+}
+
+/** Runs `step` with a session, and closes it afterwards. A positive `waitMs` replaces the command timeout for creating the session. */
+async function withSession(
+  context: Context,
+  waitMs: number,
+  step: (client: Client, session: Session) => Promise<void>,
+): Promise<void> {
+  const { values, interrupted } = context;
+  const client = await context.client();
+  context.trapStopSignals();
+  const seconds = parseSeconds(values.text('ttl'));
+  const timeout = waitMs > 0 ? Math.max(connectMsMin, waitMs) : undefined;
+  const session = await client.session({ ttl: `${seconds > 0n ? seconds : 60n}s`, signal: interrupted, timeout });
+  // Scripts read the lease from the key's name.
+  session.nameAsEtcd();
+  try {
+    await step(client, session);
+  } finally {
+    const usefulMs = Math.min(values.ms('command-timeout'), session.lease.remaining);
+    await session.close({ timeout: Math.max(releaseMsMin, Math.ceil(usefulMs)) });
+  }
+}
+
+/** Waits for a lock or for leadership, and translates failures into etcdctl's messages. */
+async function awaitAcquisition<T>(session: Session, acquisition: Promise<T>): Promise<T> {
+  try {
+    return await acquisition;
+  } catch (error) {
+    if (!(error instanceof LeaseError)) throw error;
+    if (error.code === 'cancelled') throw new Exit(exitCodes.error, 'context canceled');
+    if (!session.held()) throw new Exit(exitCodes.error, 'session expired');
+    throw error;
+  }
+}
+
+/** Waits until the user interrupts, or the lock or leadership is lost. */
+function hold({ interrupted }: Context, held: Held): Promise<'interrupted' | 'lost'> {
+  return new Promise((resolve) => {
+    onAbort(interrupted, () => resolve('interrupted'));
+    onAbort(held.signal, () => resolve(interrupted.aborted ? 'interrupted' : 'lost'));
+  });
+}
+
+export const lockCommands: readonly Command[] = [lock, elect];

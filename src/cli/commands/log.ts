@@ -1,0 +1,71 @@
+/** `leasectl log`: prints a stopped member's log. Contacts no cluster and changes nothing in the directory. */
+import type { Command, Context } from '../context.ts';
+import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { valueFlag } from '../flags.ts';
+import { formatJson } from '../output/go-format.ts';
+
+/** Output is written in pieces of at least this many characters. */
+const chunkLength = 64 * 1024;
+
+const log: Command = {
+  name: 'log',
+  usage: '<data-dir>',
+  summary: "Print the commands in a stopped member's write-ahead log",
+  about: `Reads the data directory without changing it, and prints one entry per line. With -w json, entries include their values.
+Old entries are missing, because the log is truncated once the backend has stored their effects.`,
+  examples: ['log /var/lib/leasehold --last=20', 'log /var/lib/leasehold --from=1200 --to=1300 -w json'],
+  flags: [
+    valueFlag('from', '0', 'Index of the first entry', 'number'),
+    valueFlag('to', '0', 'Index of the last entry', 'number'),
+    valueFlag('last', '0', 'Print only the last N entries', 'number'),
+  ],
+  noAbbreviation: true,
+  async run(context) {
+    const [root] = context.args;
+    if (root === undefined || context.args.length !== 1) throw badArgs("log expects a member's data directory");
+    const format = context.values.text('write-out');
+    if (format !== 'simple' && format !== 'json')
+      throw new Exit(exitCodes.badFeature, `${format} not supported as output format`);
+    const [from, to, last] = [parseBound(context, 'from'), parseBound(context, 'to'), parseBound(context, 'last')];
+    if (last > 0 && from + to > 0) throw badArgs('--last cannot be combined with --from or --to');
+    const { openOfflineWal } = await import('../../storage/wal/offline-reader.ts');
+    const { formatEntry } = await import('../log/format.ts');
+    const wal = await openOfflineWal(root).catch(rethrowAsExit);
+    const first = Math.max(wal.first, last > 0 ? wal.last - last + 1 : from);
+    const end = to === 0 ? wal.last : Math.min(to, wal.last);
+    if (first > end && from + to > 0) throw new Exit(exitCodes.error, `${root}: ${describeRange(wal)}`);
+    const hex = context.values.isOn('hex');
+    let lines = '';
+    let unreadable = 0;
+    await wal.read(first, end, (entry) => {
+      const formatted = formatEntry(entry, hex);
+      if (formatted.unreadable !== undefined) unreadable += 1;
+      lines += `${format === 'json' ? formatJson(formatted.json) : formatted.text}\n`;
+      if (lines.length < chunkLength) return;
+      context.sink.out(lines);
+      lines = '';
+    });
+    if (lines !== '') context.sink.out(lines);
+    if (wal.damage !== undefined) throw new Exit(exitCodes.error, wal.damage.message);
+    if (unreadable > 0) throw new Exit(exitCodes.error, `${unreadable} of these entries cannot be read`);
+  },
+};
+
+/** Parses a non-negative flag, where 0 means no bound. */
+function parseBound({ values }: Context, name: string): number {
+  const value = Number(values.number(name));
+  if (value < 0) throw badArgs(`--${name} is ${value}; entries are counted from 1`);
+  return value;
+}
+
+function describeRange({ first, last }: { readonly first: number; readonly last: number }): string {
+  return first > last ? 'the log holds no entry' : `the log holds entries ${first} to ${last}`;
+}
+
+/** Converts a data directory error into a one-line message. */
+function rethrowAsExit(error: unknown): never {
+  if (error instanceof Error && error.name === 'DataDirError') throw new Exit(exitCodes.error, error.message);
+  throw error;
+}
+
+export const logCommands: readonly Command[] = [log];

@@ -1,0 +1,149 @@
+/** `leasectl alarm …`, `defrag`, `move-leader` and `downgrade …`, with the output and exit codes of etcdctl. */
+import { LeaseError } from '../../client/errors.ts';
+import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
+import { type Command, type Context, requireOneArgument } from '../context.ts';
+import { formatError } from '../errors.ts';
+import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { switchFlag, valueFlag } from '../flags.ts';
+import { formatDuration, parseUint64 } from '../output/go-format.ts';
+
+/** Values of etcd's AlarmAction enum. */
+const [get, deactivate] = [0, 2];
+/** Names of etcd's alarm types, by number. */
+const alarmNames: readonly string[] = ['NONE', 'NOSPACE', 'CORRUPT'];
+
+function showAlarms({ output }: Context, message: ResponseOf<'alarm'>): void {
+  const alarmName = (alarm: number): string => alarmNames[alarm] ?? String(alarm);
+  output.show({
+    type: 'AlarmResponse',
+    message,
+    simple: () =>
+      message.alarms.map(({ memberID, alarm }) => {
+        const member = memberID === 0n ? '' : `memberID:${memberID} `;
+        return `${member}${alarm === 0 ? '' : `alarm:${alarmName(alarm)} `}\n`;
+      }),
+    fields: (lines) => {
+      lines.header(message.header);
+      for (const { memberID, alarm } of message.alarms)
+        lines.id('MemberID', memberID).plain('AlarmType', alarmName(alarm)).gap();
+    },
+  });
+}
+
+const alarmList: Command = {
+  name: 'alarm list',
+  usage: '',
+  summary: 'List alarms: NOSPACE, CORRUPT',
+  flags: [],
+  async run(context) {
+    if (context.args.length > 0) throw badArgs('alarm list command accepts no arguments');
+    showAlarms(context, await context.call('alarm', { action: get }, 'read'));
+  },
+};
+
+const alarmDisarm: Command = {
+  name: 'alarm disarm',
+  usage: '',
+  summary: 'Clear all alarms and print them',
+  flags: [],
+  async run(context) {
+    if (context.args.length > 0) throw badArgs('alarm disarm command accepts no arguments');
+    const { alarms } = await context.call('alarm', { action: get }, 'read');
+    const disarmed: ResponseOf<'alarm'>['alarms'][number][] = [];
+    for (const { memberID, alarm } of alarms) {
+      const response = await context.call('alarm', { action: deactivate, memberID, alarm }, 'repeatable');
+      disarmed.push(...response.alarms);
+    }
+    showAlarms(context, { header: null, alarms: disarmed });
+  },
+};
+
+const defrag: Command = {
+  name: 'defrag',
+  usage: '',
+  summary: 'Release the disk space of compacted history, one member at a time',
+  examples: ['defrag --cluster --command-timeout=1m'],
+  flags: [
+    switchFlag('cluster', 'Use all members of the cluster instead of --endpoints'),
+    valueFlag('data-dir', '', "Not supported; use `etcdutl defrag` for etcd's files"),
+  ],
+  prints: 'anything',
+  async run(context) {
+    if (context.values.text('data-dir') !== '')
+      throw badArgs(
+        "--data-dir is not supported: leasehold needs no offline defragmentation; use `etcdutl defrag` for etcd's files",
+      );
+    let failed = false;
+    for (const endpoint of await context.endpoints()) {
+      const { core } = await context.clientFor([endpoint]);
+      const startMs = performance.now();
+      const took = (): string => formatDuration(performance.now() - startMs);
+      try {
+        await core.calls.call('defragment', {}, { kind: 'once', withoutLeader: true });
+        context.sink.out(`Finished defragmenting etcd member[${endpoint}]. took ${took()}\n`);
+      } catch (error) {
+        if (!(error instanceof LeaseError)) throw error;
+        failed = true;
+        const text = formatError(error);
+        context.sink.err(`Failed to defragment etcd member[${endpoint}]. took ${took()}. (${text})\n`);
+      }
+    }
+    if (failed) throw new Exit(exitCodes.error, '');
+  },
+};
+
+const moveLeader: Command = {
+  name: 'move-leader',
+  usage: '<memberID>',
+  summary: 'Transfer leadership to the member with this hexadecimal ID',
+  about: '--endpoints must include the current leader.',
+  flags: [],
+  async run(context) {
+    const target = parseUint64(requireOneArgument(context, 'move-leader command needs 1 argument'), 16);
+    if (!target.ok) throw badArgs(target.error);
+    const endpoints = await context.endpoints();
+    for (const endpoint of endpoints) {
+      const { calls } = (await context.clientFor([endpoint])).core;
+      const status = await calls.call('status', {}, { kind: 'read', withoutLeader: true });
+      if (getHeader(status).memberId !== status.leader) continue;
+      const message = await calls.call('moveLeader', { targetID: target.value }, { kind: 'once' });
+      const [from, to] = [status.leader.toString(16), target.value.toString(16)];
+      const simple = (): readonly string[] => [`Leadership transferred from ${from} to ${to}\n`];
+      context.output.show({ type: 'MoveLeaderResponse', message, simple });
+      return;
+    }
+    throw badArgs(`no leader endpoint given at [${endpoints.join(' ')}]`);
+  },
+};
+
+/** etcd's DowngradeAction by verb. */
+const downgrades = [
+  { verb: 'validate', action: 0, summary: 'Check whether the cluster can be downgraded to a version' },
+  { verb: 'enable', action: 1, summary: 'Start a downgrade of etcd; leasehold needs no preparation' },
+  { verb: 'cancel', action: 2, summary: 'Cancel a downgrade' },
+] as const;
+
+const downgradeCommands = downgrades.map(
+  ({ verb, action, summary }): Command => ({
+    name: `downgrade ${verb}`,
+    usage: verb === 'cancel' ? '' : '<version>',
+    summary,
+    flags: [],
+    async run(context) {
+      const [version = '', ...extraArgs] = context.args;
+      if (verb !== 'cancel' && version === '') throw badArgs('TARGET_VERSION not provided');
+      if (extraArgs.length > 0) throw badArgs('too many arguments');
+      const message = await context.call('downgrade', { action, version }, 'once');
+      const simple = (): readonly string[] => [`Downgrade ${verb} success, cluster version ${message.version}\n`];
+      context.output.show({ type: 'DowngradeResponse', message, simple });
+    },
+  }),
+);
+
+export const maintenanceCommands: readonly Command[] = [
+  alarmList,
+  alarmDisarm,
+  defrag,
+  moveLeader,
+  ...downgradeCommands,
+];

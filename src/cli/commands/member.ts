@@ -1,0 +1,187 @@
+/** `leasectl member …`: lists and changes the members of the cluster. */
+import { LeaseError } from '../../client/errors.ts';
+import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
+import type { Member, MemberListResponse } from '../../client/wire/messages.ts';
+import type { MessageName } from '../../client/wire/schema.ts';
+import { type Command, type Context, requireOneArgument } from '../context.ts';
+import { formatError } from '../errors.ts';
+import { badArgs } from '../exit.ts';
+import { switchFlag, valueFlag } from '../flags.ts';
+import { isSerializable } from '../kv-requests.ts';
+import { type JsonValue, parseUint64 } from '../output/go-format.ts';
+import { messageJson } from '../output/message.ts';
+import { formatTable } from '../output/table.ts';
+
+const columns = ['ID', 'STATUS', 'NAME', 'PEER ADDRS', 'CLIENT ADDRS', 'IS LEARNER'];
+
+/** A member without a name has not started yet. */
+function memberRow({ ID, name, peerURLs, clientURLs, isLearner }: Member): readonly string[] {
+  const state = name === '' ? 'unstarted' : 'started';
+  return [ID.toString(16), state, name, peerURLs.join(','), clientURLs.join(','), String(isLearner)];
+}
+
+const list: Command = {
+  name: 'member list',
+  usage: '',
+  summary: 'List the members of the cluster',
+  about: `The simple format prints these columns: ${columns.join(', ').toLowerCase()}.`,
+  examples: ['member list -w table'],
+  flags: [
+    {
+      ...valueFlag('consistency', 'l', 'l for linearizable, or s for serializable (local, possibly stale)'),
+      choices: ['l', 's'],
+    },
+  ],
+  prints: 'anything',
+  async run(context) {
+    const message = await fetchMembers(context, isSerializable(context.values));
+    const rows = message.members.map(memberRow);
+    context.output.show({
+      type: 'MemberListResponse',
+      message,
+      simple: () => rows.map((row) => `${row.join(', ')}\n`),
+      table: () => formatTable(columns, rows),
+      json: jsonFormatter('MemberListResponse', message),
+      fields: (lines) => {
+        lines.header(message.header);
+        for (const { ID, name, peerURLs, clientURLs, isLearner } of message.members) {
+          lines.id('ID', ID).quoted('Name', name);
+          for (const url of peerURLs) lines.quoted('PeerURL', url);
+          for (const url of clientURLs) lines.quoted('ClientURL', url);
+          lines.plain('IsLearner', isLearner).gap();
+        }
+      },
+    });
+  },
+};
+
+/** Without a leader, falls back to one member's local list, because operators need the list most during an outage. */
+async function fetchMembers(context: Context, serializable: boolean): Promise<MemberListResponse> {
+  const fetchLocal = (): Promise<MemberListResponse> =>
+    context.call('memberList', {}, { kind: 'read', withoutLeader: true });
+  if (serializable) return await fetchLocal();
+  try {
+    const timeout = context.values.ms('command-timeout') / 2;
+    return await context.call('memberList', { linearizable: true }, 'read', { timeout });
+  } catch (error) {
+    if (!(error instanceof LeaseError) || !error.retryable) throw error;
+    const response = await fetchLocal();
+    context.sink.err(`No leader responded (${formatError(error)}); showing one member's local list.\n`);
+    return response;
+  }
+}
+
+function jsonFormatter<N extends MessageName>(type: N, message: Parameters<typeof messageJson<N>>[1]) {
+  return (hex: boolean): JsonValue => messageJson(type, message, hex);
+}
+
+const add: Command = {
+  name: 'member add',
+  usage: '<name> --peer-urls=<urls>',
+  summary: 'Add a member',
+  about: 'Prints the environment variables for starting the new member.',
+  examples: ['member add n4 --peer-urls=http://10.0.0.4:2380 --learner'],
+  flags: [
+    valueFlag('peer-urls', '', 'Comma-separated peer URLs of the member'),
+    switchFlag('learner', 'Add a learner, which does not vote until it is promoted'),
+  ],
+  async run(context) {
+    const [name, ...extraArgs] = context.args;
+    if (name === undefined) throw badArgs('member name not provided');
+    const urls = extraArgs.filter((word) => /^http/i.test(word)).map((url) => `, did you mean --peer-urls=${url}`);
+    if (extraArgs.length > 0) throw badArgs(`too many arguments${urls.join('')}`);
+    const peerURLs = parsePeerUrls(context);
+    const isLearner = context.values.isOn('learner');
+    const message = await context.call('memberAdd', { peerURLs, isLearner }, 'once');
+    const added = message.member;
+    const initialCluster = message.members.flatMap((member) =>
+      member.peerURLs.map((url) => `${member.ID === added?.ID ? name : member.name}=${url}`),
+    );
+    const as = added?.isLearner === true ? ' as learner ' : ' ';
+    context.output.show({
+      type: 'MemberAddResponse',
+      message,
+      json: jsonFormatter('MemberAddResponse', message),
+      simple: () => [
+        `Member ${padId(added?.ID ?? 0n)} added${as}to cluster ${padId(getHeader(message).clusterId)}\n\n`,
+        `ETCD_NAME=${JSON.stringify(name)}\nETCD_INITIAL_CLUSTER=${JSON.stringify(initialCluster.join(','))}\n`,
+        `ETCD_INITIAL_ADVERTISE_PEER_URLS=${JSON.stringify(peerURLs.join(','))}\nETCD_INITIAL_CLUSTER_STATE="existing"\n`,
+      ],
+    });
+  },
+};
+
+function parsePeerUrls({ values }: Context): readonly string[] {
+  const text = values.text('peer-urls');
+  if (text === '') throw badArgs('member peer urls not provided');
+  return text.split(',');
+}
+
+/** Like Go's `%16x`. */
+function padId(id: bigint): string {
+  return id.toString(16).padStart(16);
+}
+
+function parseMemberId(context: Context): bigint {
+  const id = parseUint64(requireOneArgument(context, 'member ID is not provided'), 16);
+  if (!id.ok) throw badArgs(`bad member ID arg (${id.error}), expecting ID in Hex`);
+  return id.value;
+}
+
+type Change = 'memberRemove' | 'memberUpdate' | 'memberPromote';
+
+function printChange<N extends Change>(
+  context: Context,
+  type: MessageName,
+  message: ResponseOf<N>,
+  text: string,
+): void {
+  context.output.show({
+    type,
+    message: message as never,
+    json: jsonFormatter(type, message as never),
+    simple: () => [`Member ${text} cluster ${padId(getHeader(message).clusterId)}\n`],
+  });
+}
+
+const remove: Command = {
+  name: 'member remove',
+  usage: '<memberID>',
+  summary: 'Remove a member',
+  flags: [],
+  async run(context) {
+    const ID = parseMemberId(context);
+    printChange(
+      context,
+      'MemberRemoveResponse',
+      await context.call('memberRemove', { ID }, 'once'),
+      `${padId(ID)} removed from`,
+    );
+  },
+};
+
+const update: Command = {
+  name: 'member update',
+  usage: '<memberID> --peer-urls=<urls>',
+  summary: 'Change the peer URLs of a member',
+  flags: [valueFlag('peer-urls', '', 'Comma-separated peer URLs of the member')],
+  async run(context) {
+    const request = { ID: parseMemberId(context), peerURLs: parsePeerUrls(context) };
+    const message = await context.call('memberUpdate', request, 'once');
+    printChange(context, 'MemberUpdateResponse', message, `${padId(request.ID)} updated in`);
+  },
+};
+
+const promote: Command = {
+  name: 'member promote',
+  usage: '<memberID>',
+  summary: 'Promote a learner to a voting member',
+  flags: [],
+  async run(context) {
+    const ID = parseMemberId(context);
+    const message = await context.call('memberPromote', { ID }, 'once');
+    printChange(context, 'MemberPromoteResponse', message, `${padId(ID)} promoted in`);
+  },
+};
+
+export const memberCommands: readonly Command[] = [list, add, remove, update, promote];

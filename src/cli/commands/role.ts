@@ -1,0 +1,149 @@
+/** `leasectl role …`: roles, and the keys they may read and write. */
+import type { ResponseOf } from '../../client/wire/codec.ts';
+import { type Command, type Context, requireOneArgument } from '../context.ts';
+import { badArgs } from '../exit.ts';
+import { type Flag, switchFlag } from '../flags.ts';
+import { openRange, prefixEnd } from '../kv-requests.ts';
+import { confirmationView, type ResponseView } from '../output/output.ts';
+import { concatPieces, type Piece } from '../output/text.ts';
+
+/** Indexed by etcd's enum values. */
+const permissionTypes: readonly string[] = ['READ', 'WRITE', 'READWRITE'];
+
+type Permission = ResponseOf<'roleGet'>['perm'][number];
+
+/** One key or a range; `<open ended>` if it has no end. */
+function rangeLine({ key, rangeEnd }: Permission): Piece {
+  if (rangeEnd.length === 0) return concatPieces(['\t', key, '\n']);
+  const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
+  const isPrefix = key.length > 0 && Buffer.from(prefixEnd(key)).equals(rangeEnd);
+  const prefix = isPrefix ? [' (prefix ', key, ')'] : [];
+  return concatPieces(['\t[', key, ', ', ...(isOpen ? ['<open ended>'] : [rangeEnd, ')']), ...prefix, '\n']);
+}
+
+/** The permissions of a role. The role root has no list, as it may do everything. */
+export function roleView(role: string, message: ResponseOf<'roleGet'>): ResponseView<'AuthRoleGetResponse'> {
+  const { perm } = message;
+  const isRoot = role === 'root' && perm.length === 0;
+  const lines = (kind: number): readonly Piece[] =>
+    isRoot
+      ? ['\t[, <open ended>\n']
+      : perm.filter(({ permType }) => permType === kind || permType === 2).map((permission) => rangeLine(permission));
+  return {
+    type: 'AuthRoleGetResponse',
+    message,
+    simple: () => [`Role ${role}\nKV Read:\n`, ...lines(0), 'KV Write:\n', ...lines(1)],
+    fields: (out) => {
+      out.header(message.header);
+      for (const { permType, key, rangeEnd } of perm)
+        out
+          // Go's Println adds a second space there.
+          .plain('PermType', ` ${permissionTypes[permType] ?? permType}`)
+          .quoted('Key', key)
+          .quoted('RangeEnd', rangeEnd);
+    },
+  };
+}
+
+const add: Command = {
+  name: 'role add',
+  usage: '<role>',
+  summary: 'Add a role',
+  flags: [],
+  async run(context) {
+    const name = requireOneArgument(context, 'role add command requires role name as its argument');
+    context.output.show(confirmationView(await context.call('roleAdd', { name }, 'once'), `Role ${name} created`));
+  },
+};
+
+const remove: Command = {
+  name: 'role delete',
+  usage: '<role>',
+  summary: 'Delete a role',
+  flags: [],
+  async run(context) {
+    const role = requireOneArgument(context, 'role delete command requires role name as its argument');
+    context.output.show(confirmationView(await context.call('roleDelete', { role }, 'once'), `Role ${role} deleted`));
+  },
+};
+
+const get: Command = {
+  name: 'role get',
+  usage: '<role>',
+  summary: 'Show the permissions of a role',
+  flags: [],
+  async run(context) {
+    const role = requireOneArgument(context, 'role get command requires role name as its argument');
+    context.output.show(roleView(role, await context.call('roleGet', { role }, 'read')));
+  },
+};
+
+const list: Command = {
+  name: 'role list',
+  usage: '',
+  summary: 'List all roles',
+  flags: [],
+  async run(context) {
+    if (context.args.length > 0) throw badArgs('role list command requires no arguments');
+    const message = await context.call('roleList', {}, 'read');
+    context.output.show({
+      type: 'AuthRoleListResponse',
+      message,
+      simple: () => message.roles.map((role) => `${role}\n`),
+      fields: (lines) => lines.header(message.header).list('Roles', message.roles),
+    });
+  },
+};
+
+const rangeFlags: readonly Flag[] = [
+  switchFlag('prefix', 'All keys that begin with <key>'),
+  switchFlag('from-key', 'All keys greater than or equal to <key>, in byte order'),
+];
+
+/** The key range of a permission; an empty key means the first possible one. */
+function permissionRange({ values }: Context, key: string, end: string | undefined): Omit<Permission, 'permType'> {
+  const [prefix, fromKey] = [values.isOn('prefix'), values.isOn('from-key')];
+  if (prefix && fromKey) throw badArgs('--from-key and --prefix flags are mutually exclusive');
+  if (end !== undefined && (prefix || fromKey))
+    throw badArgs(`unexpected endkey argument with --${prefix ? 'prefix' : 'from-key'} flag`);
+  if (prefix || fromKey) return openRange(key, prefix);
+  return { key: key === '' ? Buffer.of(0) : Buffer.from(key), rangeEnd: Buffer.from(end ?? '') };
+}
+
+const grant: Command = {
+  name: 'role grant-permission',
+  usage: '<role> <read|write|readwrite> <key> [endkey]',
+  summary: 'Grant a role access to a key or range',
+  examples: ['role grant-permission ops readwrite config/ --prefix'],
+  flags: rangeFlags,
+  async run(context) {
+    const [name, kind, key, end] = context.args;
+    if (name === undefined || kind === undefined || key === undefined)
+      throw badArgs('role grant command requires role name, permission type, and key [endkey] as its argument');
+    const permType = permissionTypes.indexOf(kind.toUpperCase());
+    if (permType < 0) throw badArgs(`invalid permission type: ${kind}; use read, write or readwrite`);
+    const perm = { permType, ...permissionRange(context, key, end) };
+    const message = await context.call('roleGrantPermission', { name, perm }, 'once');
+    context.output.show(confirmationView(message, `Role ${name} updated`));
+  },
+};
+
+const revoke: Command = {
+  name: 'role revoke-permission',
+  usage: '<role> <key> [endkey]',
+  summary: "Revoke a role's access to a key or range",
+  flags: rangeFlags,
+  async run(context) {
+    const [role, keyArgument, end] = context.args;
+    if (role === undefined || keyArgument === undefined)
+      throw badArgs('role revoke-permission command requires role name and key [endkey] as its argument');
+    const { key, rangeEnd } = permissionRange(context, keyArgument, end);
+    const message = await context.call('roleRevokePermission', { role, key, rangeEnd }, 'once');
+    const last = Buffer.from(rangeEnd).toString();
+    const range = last === '\0' ? `[${keyArgument}, <open ended>` : `[${keyArgument}, ${last})`;
+    const subject = last === '' ? `Permission of key ${keyArgument}` : `Permission of range ${range}`;
+    context.output.show(confirmationView(message, `${subject} is revoked from role ${role}`));
+  },
+};
+
+export const roleCommands: readonly Command[] = [list, get, add, remove, grant, revoke];

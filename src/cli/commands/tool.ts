@@ -1,0 +1,60 @@
+/** Commands about the tool itself: `version`, `options`, `completion`, and the one that completion scripts call. */
+import { release } from '../../base/data-format.ts';
+import { completionScripts, findCompletions } from '../completion.ts';
+import type { Command } from '../context.ts';
+import { badUsage } from '../exit.ts';
+import { optionsHelp } from '../help.ts';
+
+/** The version of leasectl, equal to that in package.json (a test compares them). */
+export const toolVersion = release;
+/** The supported version of etcd's API. */
+const apiVersion = '3.7';
+
+const version: Command = {
+  name: 'version',
+  usage: '',
+  summary: 'Print the versions of leasectl and its API',
+  flags: [],
+  async run({ sink }) {
+    sink.out(`leasectl version: ${toolVersion}\nAPI version: ${apiVersion}\n`);
+  },
+};
+
+const options: Command = {
+  name: 'options',
+  usage: '',
+  summary: 'Print the global flags',
+  flags: [],
+  async run({ sink, style }) {
+    sink.out(optionsHelp(style));
+  },
+};
+
+const completion: Command = {
+  name: 'completion',
+  usage: `<${Object.keys(completionScripts).join('|')}>`,
+  summary: 'Print a shell completion script',
+  examples: [
+    'completion bash > /etc/bash_completion.d/leasectl',
+    'completion zsh > ~/.zfunc/_leasectl',
+    'completion fish > ~/.config/fish/completions/leasectl.fish',
+    'completion powershell >> $PROFILE',
+  ],
+  flags: [],
+  async run({ args, sink }) {
+    const [shell = ''] = args;
+    const script = completionScripts[shell];
+    if (script === undefined || args.length !== 1)
+      throw badUsage(`name one shell: ${Object.keys(completionScripts).join(', ')}`);
+    sink.out(script);
+  },
+};
+
+export const toolCommands: readonly Command[] = [completion, options, version];
+
+/** Output of `leasectl __complete`: one word per line, with a tab and its description. */
+export function formatCompletions(typed: readonly string[], commands: readonly Command[]): string {
+  return findCompletions(typed, commands)
+    .map(([word, description]) => `${description === '' ? word : `${word}\t${description}`}\n`)
+    .join('');
+}

@@ -1,0 +1,146 @@
+/** `leasectl watch` and its interactive mode, with the arguments, output and exit codes of etcdctl. */
+
+import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
+import { getHeader } from '../../client/wire/codec.ts';
+import type { Event, WatchResponse } from '../../client/wire/messages.ts';
+import { runChild } from '../child.ts';
+import type { Command, Context } from '../context.ts';
+import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { type Flag, parseCommandLine, switchFlag, valueFlag } from '../flags.ts';
+import { FlagValues } from '../global-flags.ts';
+import { openRange } from '../kv-requests.ts';
+import { quoteGo } from '../output/go-format.ts';
+import { watchView } from '../output/kv.ts';
+import { isProgress, RawWatcher } from '../raw-watcher.ts';
+import { splitWords } from '../txn-parser.ts';
+
+const watchFlags: readonly Flag[] = [
+  switchFlag('prefix', 'All keys that begin with <key>'),
+  valueFlag('rev', '0', 'Start at this revision; 0 for the next change', 'number'),
+  switchFlag('prev-kv', 'Print the previous key and value with each event'),
+  switchFlag('cause', 'Print why keys were deleted: deleted, expired, revoked or unknown'),
+  switchFlag('progress-notify', 'Print periodic progress notifications'),
+  switchFlag('interactive', 'Read `watch …` and `progress` from standard input', 'i'),
+];
+
+const watch: Command = {
+  name: 'watch',
+  usage: '[key] [range_end] [--] [command args...]',
+  summary: 'Print changes of keys as they happen',
+  about: `A command after -- runs for each event, with ETCD_WATCH_KEY, ETCD_WATCH_VALUE, ETCD_WATCH_EVENT_TYPE and ETCD_WATCH_REVISION
+in its environment. Without arguments, ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END select the keys.`,
+  examples: [
+    'watch config/ --prefix',
+    'watch config/db --rev=42  # replay the changes from revision 42',
+    'watch workers/ --prefix --cause  # distinguish crashes from clean exits',
+    `watch config/ --prefix -- sh -c 'echo "$ETCD_WATCH_KEY changed"'`,
+  ],
+  flags: watchFlags,
+  async run(context) {
+    const { args, program, values } = context;
+    const keys = args.slice(0, args.length - program.length);
+    if (values.isOn('interactive')) return await runInteractive(context);
+    const request = buildWatchRequest(context, keys, values);
+    const lanes = new WatchStreamPool((await context.client()).core);
+    await follow(context, new RawWatcher(lanes, request), program, values.isOn('cause'));
+  },
+};
+
+function buildWatchRequest(
+  { env }: Context,
+  args: readonly string[],
+  values: FlagValues,
+): ConstructorParameters<typeof RawWatcher>[1] {
+  const [envKey = '', envEnd = ''] = [env['ETCDCTL_WATCH_KEY'], env['ETCDCTL_WATCH_RANGE_END']];
+  if (envKey === '' && envEnd !== '')
+    throw badArgs(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${JSON.stringify(envEnd)}`);
+  if (envKey !== '' && args.length > 0) throw badArgs('bad number of arguments (found conflicting environment key)');
+  const keys = envKey === '' ? args : [envKey, ...(envEnd === '' ? [] : [envEnd])];
+  const [key, rangeEnd] = keys;
+  if (key === undefined || keys.length > 2) throw badArgs('bad number of arguments');
+  const prefix = values.isOn('prefix');
+  if (prefix && rangeEnd !== undefined) throw badArgs('`range_end` and `--prefix` are mutually exclusive');
+  const range = prefix ? openRange(key, true) : { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd ?? '') };
+  return {
+    ...range,
+    startRevision: values.number('rev'),
+    prevKv: values.isOn('prev-kv'),
+    progressNotify: values.isOn('progress-notify'),
+  };
+}
+
+/** Prints responses and runs the program for each event, until an error occurs or the user interrupts. */
+async function follow(
+  context: Context,
+  watcher: RawWatcher,
+  program: readonly string[],
+  withCause = false,
+): Promise<void> {
+  const { output, sink } = context;
+  for await (const response of watcher.responses()) {
+    if (response.canceled) sink.err(`watch was canceled (${describeCancellation(response)})\n`);
+    if (isProgress(response)) sink.out(`progress notify: ${getHeader(response).revision}\n`);
+    output.show(watchView(response, withCause));
+    for (const event of response.events) if (program.length > 0) await runForEvent(context, program, response, event);
+  }
+  throw new Exit(exitCodes.interrupted, 'watch is canceled by the server');
+}
+
+function describeCancellation({ compactRevision, cancelReason }: WatchResponse): string {
+  if (compactRevision !== 0n) return 'etcdserver: mvcc: required revision has been compacted';
+  return cancelReason === '' ? 'etcdserver: mvcc: required revision is a future revision' : cancelReason;
+}
+
+async function runForEvent(
+  context: Context,
+  program: readonly string[],
+  response: WatchResponse,
+  { type, kv }: Event,
+): Promise<void> {
+  const env = {
+    ETCD_WATCH_REVISION: String(getHeader(response).revision),
+    ETCD_WATCH_EVENT_TYPE: JSON.stringify(type === 0 ? 'PUT' : 'DELETE'),
+    ETCD_WATCH_KEY: quoteGo(kv?.key ?? new Uint8Array()),
+    ETCD_WATCH_VALUE: quoteGo(kv?.value ?? new Uint8Array()),
+  };
+  const failure = await runChild(program, { ...context.env, ...env }, context.interrupted);
+  if (failure === undefined || context.interrupted.aborted) return;
+  const words = program.map((word) => JSON.stringify(word)).join(' ');
+  context.sink.err(`command [${words}] error (${failure.text})\n`);
+  throw new Exit(exitCodes.error, '');
+}
+
+/** Runs one watch per `watch …` line, in parallel, until the input ends or a watch fails. */
+async function runInteractive(context: Context): Promise<void> {
+  const { sink } = context;
+  const lanes = new WatchStreamPool((await context.client()).core);
+  let fail = (_error: unknown): void => {};
+  const failed = new Promise<never>((_, reject) => {
+    fail = reject;
+  });
+  const start = (words: readonly string[]): void => {
+    const { args, flags, argsAfterDashes } = parseCommandLine(words, watchFlags);
+    const keys = args.slice(0, args.length - argsAfterDashes);
+    const values = new FlagValues(watchFlags, flags, {});
+    const watcher = new RawWatcher(lanes, buildWatchRequest(context, keys, values));
+    follow(context, watcher, args.slice(keys.length), values.isOn('cause')).catch(fail);
+  };
+  const read = async (): Promise<never> => {
+    const lines = context.lines();
+    for (let line = await lines.next(); line.done !== true; line = await lines.next()) {
+      try {
+        const [verb, ...words] = splitWords(line.value);
+        if (verb === 'progress') lanes.requestProgress();
+        else if (verb === 'watch') start(words);
+        else throw badArgs('watch and progress are supported');
+      } catch (error) {
+        if (!(error instanceof Exit)) throw error;
+        sink.err(`Invalid command ${line.value} (${error.message})\n`);
+      }
+    }
+    throw new Exit(exitCodes.badInput, 'error reading watch request line: EOF');
+  };
+  await Promise.race([read(), failed]);
+}
+
+export const watchCommands: readonly Command[] = [watch];

@@ -1,0 +1,140 @@
+/** `leasectl why` queries all members to explain why a lease or lock was lost, or to show its holder. */
+import { LeaseError } from '../../client/errors.ts';
+import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
+import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
+import { type Command, type Context, requireOneArgument } from '../context.ts';
+import { formatError } from '../errors.ts';
+import { Exit, exitCodes } from '../exit.ts';
+import { listMemberEndpoints, type MemberEndpoint } from '../member-endpoints.ts';
+import { hex16, type JsonValue } from '../output/go-format.ts';
+import { messageJson } from '../output/message.ts';
+import { formatTable } from '../output/table.ts';
+import { isProgress, RawWatcher } from '../raw-watcher.ts';
+import { explain, type LeaseExplanation } from '../why/explain.ts';
+import { type HolderHistory, HolderTracker } from '../why/holders.ts';
+import type { Row } from '../why/rows.ts';
+import type { MemberReport } from '../why/timeline.ts';
+
+const progressIntervalMs = 50;
+
+export async function readHolderHistory(context: Context, name: string, pastMax: number): Promise<HolderHistory> {
+  // The range covers the key itself and its lock queue, because `0` is the character after `/`.
+  const range = { key: Buffer.from(name), rangeEnd: Buffer.from(`${name}0`) };
+  const currentRevision = getHeader(await context.call('range', { ...range, countOnly: true }, 'read')).revision;
+  const lanes = new WatchStreamPool((await context.client()).core);
+  const reader = new HolderTracker(name, pastMax);
+  // A member responds to a progress request only after it has sent all pending events.
+  const progressTimer = setInterval(() => lanes.requestProgress(), progressIntervalMs);
+  try {
+    for (let startRevision = 1n; ; ) {
+      const watcher = new RawWatcher(lanes, { ...range, startRevision });
+      let compacted = 0n;
+      try {
+        for await (const response of watcher.responses()) {
+          for (const event of response.events) reader.apply(event);
+          if (isProgress(response) && getHeader(response).revision >= currentRevision) return reader.history;
+          if (!response.canceled) continue;
+          compacted = response.compactRevision;
+          if (compacted === 0n) throw new Exit(exitCodes.error, response.cancelReason);
+        }
+      } finally {
+        watcher.close();
+      }
+      // Earlier events were compacted, so start from the keys that existed at the compaction revision.
+      const { kvs } = await context.call(
+        'range',
+        { ...range, revision: compacted, sortTarget: 2, sortOrder: 1 },
+        'read',
+      );
+      for (const kv of kvs) reader.apply({ type: 0, kv }, 0n);
+      startRevision = compacted + 1n;
+    }
+  } finally {
+    clearInterval(progressTimer);
+  }
+}
+
+/** Keeps the complete response, for JSON output. */
+interface WireReport extends MemberReport {
+  readonly response?: ResponseOf<'explain'>;
+}
+
+const why: Command = {
+  name: 'why',
+  usage: '<leaseID or key>',
+  summary: 'Explain why a lease or lock was lost, or show its holder',
+  about: `Combines what each member has recorded since its start: ended leases, last renewals, leader changes and freezes.
+For a key or lock, lists the most recent holders since the last compaction.`,
+  examples: ['why lock/invoice', 'why 694d81417acd4c0a  # as lease list prints it'],
+  flags: [],
+  prints: 'rows',
+  noAbbreviation: true,
+  async run(context) {
+    const name = requireOneArgument(context, 'why needs a lease ID or a key as argument');
+    const members = await listMemberEndpoints(context);
+    const result = await explain(name, {
+      fetchReports: (lease) => Promise.all(members.map((member) => fetchReport(context, member, lease))),
+      readHolderHistory: (key, pastMax) => readHolderHistory(context, key, pastMax),
+    });
+    if (result.type === 'lease') return show(context, result.rows, toJson(result.explanation));
+    if (result.type === 'nothing') {
+      show(context, result.rows, { key: name });
+      throw new Exit(exitCodes.error, '');
+    }
+    const { rows, holders, waiting } = result;
+    show(context, rows, {
+      key: name,
+      holders: holders.map(({ holder: { key, from, to }, explanation }) => ({
+        key,
+        from,
+        to: to ?? 0n,
+        ...(explanation && toJson(explanation)),
+      })),
+      waiting,
+    });
+  },
+};
+
+function show({ output }: Context, rows: readonly Row[], json: JsonValue): void {
+  const width = Math.max(...rows.map(([label]) => label.length));
+  output.rows({
+    simple: () => rows.map(([label, text]) => `${label.padEnd(width)}  ${text}\n`),
+    table: () => formatTable(['SUBJECT', 'DETAILS'], rows),
+    json: () => json,
+    fields: (lines) => {
+      for (const [label, text] of rows) lines.quoted(label.trim(), text);
+    },
+  });
+}
+
+function toJson({ lease, reports, timeline, conclusion }: LeaseExplanation<WireReport>) {
+  return {
+    lease: hex16(lease),
+    lives: timeline.life !== undefined,
+    so: conclusion,
+    members: reports.map(({ name, response, failure }) => ({
+      name,
+      ...(response === undefined ? { error: failure ?? '' } : { told: messageJson('ExplainResponse', response) }),
+    })),
+  };
+}
+
+async function fetchReport(
+  context: Context,
+  { id, name, endpoint }: MemberEndpoint,
+  lease: bigint,
+): Promise<WireReport> {
+  const member = { name, ...(id === undefined ? {} : { id }) };
+  if (endpoint === '') return { ...member, failure: 'has not started yet' };
+  try {
+    const client = await context.clientFor([endpoint]);
+    const response = await client.core.calls.call('explain', { id: lease }, { kind: 'read', withoutLeader: true });
+    return { ...member, response, receivedAtMs: Date.now() };
+  } catch (error) {
+    if (!(error instanceof LeaseError)) throw error;
+    if (error.code === 'permission_denied') throw new Exit(exitCodes.error, formatError(error));
+    return { ...member, failure: error.code === 'unimplemented' ? 'does not support this query' : 'is not responding' };
+  }
+}
+
+export const whyCommands: readonly Command[] = [why];

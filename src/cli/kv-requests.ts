@@ -1,0 +1,154 @@
+/** Builds `put`, `get` and `del` requests from arguments and flags, for these commands and for transactions. */
+import type { RequestOf } from '../client/wire/codec.ts';
+import { parseLeaseId } from './context.ts';
+import { badArgs, Exit, exitCodes } from './exit.ts';
+import { type Flag, switchFlag, valueFlag } from './flags.ts';
+import type { FlagValues } from './global-flags.ts';
+
+export const putFlags: readonly Flag[] = [
+  valueFlag('lease', '0', 'Lease ID (in hexadecimal) to attach to the key'),
+  switchFlag('prev-kv', 'Print the previous key and value'),
+  switchFlag('ignore-value', 'Keep the current value'),
+  switchFlag('ignore-lease', 'Keep the current lease'),
+];
+
+const needsValue = 'put command needs 1 argument and input from stdin or 2 arguments';
+
+/** `input` supplies the value if it is not an argument. */
+export async function putRequest(
+  [key, value]: readonly string[],
+  values: FlagValues,
+  input: () => Promise<Uint8Array>,
+): Promise<RequestOf<'put'>> {
+  if (key === undefined) throw badArgs(needsValue);
+  const ignoreValue = values.isOn('ignore-value');
+  if (ignoreValue && value !== undefined) throw badArgs("put command needs only 1 argument when 'ignore-value' is set");
+  let bytes: Uint8Array = Buffer.from(value ?? '');
+  if (!ignoreValue && value === undefined) {
+    bytes = await input();
+    if (bytes.length === 0) throw badArgs(needsValue);
+  }
+  return {
+    key: Buffer.from(key),
+    value: bytes,
+    lease: parseLeaseId(values.text('lease'), 'bad lease ID'),
+    prevKv: values.isOn('prev-kv'),
+    ignoreValue,
+    ignoreLease: values.isOn('ignore-lease'),
+  };
+}
+
+const sortOrders: readonly string[] = ['', 'ASCEND', 'DESCEND'];
+/** Indexed by etcd's enum values. */
+const sortTargets: readonly string[] = ['KEY', 'VERSION', 'CREATE', 'MODIFY', 'VALUE'];
+
+export const getFlags: readonly Flag[] = [
+  switchFlag('prefix', 'All keys that begin with <key>'),
+  switchFlag('from-key', 'All keys greater than or equal to <key>, in byte order'),
+  valueFlag('limit', '0', 'Maximum number of keys; 0 for no limit', 'number'),
+  { ...valueFlag('order', '', 'Sort order: ASCEND or DESCEND'), choices: sortOrders.slice(1) },
+  { ...valueFlag('sort-by', '', 'Sort field: CREATE, KEY, MODIFY, VALUE or VERSION'), choices: sortTargets },
+  switchFlag('keys-only', 'Print only the keys'),
+  switchFlag('count-only', 'Print only the number of keys (json and fields formats)'),
+  switchFlag('print-value-only', 'Print only the values (simple format)'),
+  valueFlag('rev', '0', 'Read at this revision; 0 for the latest', 'number'),
+  {
+    ...valueFlag('consistency', 'l', 'l for linearizable, or s for serializable (local, possibly stale)'),
+    choices: ['l', 's'],
+  },
+  valueFlag('min-create-rev', '0', 'Minimum create revision', 'number'),
+  valueFlag('max-create-rev', '0', 'Maximum create revision', 'number'),
+  valueFlag('min-mod-rev', '0', 'Minimum modification revision', 'number'),
+  valueFlag('max-mod-rev', '0', 'Maximum modification revision', 'number'),
+];
+
+export function getRequest(args: readonly string[], values: FlagValues): RequestOf<'range'> {
+  const [key, rangeEnd] = args;
+  if (key === undefined) throw badArgs('get command needs one argument as key and an optional argument as range_end');
+  const [order, target] = [values.text('order').toUpperCase(), values.text('sort-by').toUpperCase()];
+  const range = parseRange(key, rangeEnd, values);
+  const sortTarget = target === '' ? 0 : sortTargets.indexOf(target);
+  if (!sortOrders.includes(order)) throw badFeature(`bad sort order ${values.text('order')}`);
+  if (sortTarget < 0) throw badFeature(`bad sort target ${values.text('sort-by')}`);
+  const serializable = isSerializable(values);
+  if (values.isOn('keys-only') && values.isOn('count-only'))
+    throw badArgs('`--keys-only` and `--count-only` cannot be set at the same time, choose one');
+  for (const kind of ['create', 'mod']) {
+    const [min, max] = [values.number(`min-${kind}-rev`), values.number(`max-${kind}-rev`)];
+    if (max > 0n && min > max) throw badFeature(`--min-${kind}-rev ${min} is greater than --max-${kind}-rev ${max}`);
+  }
+  return {
+    ...range,
+    limit: values.number('limit'),
+    revision: values.number('rev'),
+    // Ascending key order is the default; etcd's client leaves it out as well.
+    sortOrder: order === 'ASCEND' && sortTarget === 0 ? 0 : sortOrders.indexOf(order),
+    sortTarget,
+    serializable,
+    keysOnly: values.isOn('keys-only'),
+    countOnly: values.isOn('count-only'),
+    minCreateRevision: values.number('min-create-rev'),
+    maxCreateRevision: values.number('max-create-rev'),
+    minModRevision: values.number('min-mod-rev'),
+    maxModRevision: values.number('max-mod-rev'),
+  };
+}
+
+/** Parses `--consistency`. */
+export function isSerializable(values: FlagValues): boolean {
+  const consistency = values.text('consistency');
+  if (consistency === 's' || consistency === 'l') return consistency === 's';
+  throw badFeature(`unknown consistency flag ${JSON.stringify(consistency)}`);
+}
+
+export const deleteFlags: readonly Flag[] = [
+  switchFlag('prefix', 'All keys that begin with <key>'),
+  switchFlag('from-key', 'All keys greater than or equal to <key>, in byte order'),
+  switchFlag('prev-kv', 'Print the deleted keys and values'),
+  switchFlag('range', 'Accepted for compatibility with etcdctl; ranges are always deleted without delay'),
+];
+
+export function deleteRequest(args: readonly string[], values: FlagValues): RequestOf<'deleteRange'> {
+  const [key, rangeEnd] = args;
+  if (key === undefined || args.length > 2)
+    throw badArgs('del command needs one argument as key and an optional argument as range_end');
+  return { ...parseRange(key, rangeEnd, values), prevKv: values.isOn('prev-kv') };
+}
+
+interface KeyRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+function parseRange(key: string, rangeEnd: string | undefined, values: FlagValues): KeyRange {
+  const [prefix, fromKey] = [values.isOn('prefix'), values.isOn('from-key')];
+  if (prefix && fromKey) throw badArgs('`--prefix` and `--from-key` cannot be set at the same time, choose one');
+  if (rangeEnd !== undefined && (prefix || fromKey))
+    throw badArgs('too many arguments, only accept one argument when `--prefix` or `--from-key` is set');
+  return prefix || fromKey ? openRange(key, prefix) : { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd ?? '') };
+}
+
+/** Returns the range of all keys with the prefix `key`, or of all keys from `key` onwards. */
+export function openRange(key: string, prefix: boolean): KeyRange {
+  const bytes = Buffer.from(key);
+  const zero = Buffer.of(0);
+  if (bytes.length === 0) return { key: zero, rangeEnd: zero };
+  return { key: bytes, rangeEnd: prefix ? prefixEnd(bytes) : zero };
+}
+
+/** The first key after those with `prefix`; a single zero byte, which means "no end", if there is none. */
+export function prefixEnd(prefix: Uint8Array): Uint8Array {
+  const end = Buffer.from(prefix);
+  for (let i = end.length - 1; i >= 0; i--) {
+    const byte = end[i] ?? 0;
+    if (byte < 0xff) {
+      end[i] = byte + 1;
+      return end.subarray(0, i + 1);
+    }
+  }
+  return Buffer.of(0);
+}
+
+function badFeature(message: string): Exit {
+  return new Exit(exitCodes.badFeature, message);
+}

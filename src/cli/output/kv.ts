@@ -1,0 +1,152 @@
+/** Formats the responses of the KV and Watch services. */
+
+import type { EventWithCause } from '../../client/watch/causes.ts';
+import type {
+  DeleteRangeResponse,
+  Event,
+  KeyValue,
+  PutResponse,
+  RangeResponse,
+  ResponseOp,
+  TxnResponse,
+  WatchResponse,
+} from '../../client/wire/messages.ts';
+import { messageBytes, messageJson } from './message.ts';
+import type { KeyStyle, ResponseView } from './output.ts';
+import { type FieldLines, formatId, type Piece } from './text.ts';
+
+const noKey: KeyValue = {
+  key: new Uint8Array(),
+  createRevision: 0n,
+  modRevision: 0n,
+  version: 0n,
+  value: new Uint8Array(),
+  lease: 0n,
+};
+
+function keyLines({ key, value }: KeyValue, { hex, valueOnly }: KeyStyle): readonly Piece[] {
+  const format = (bytes: Uint8Array): Piece =>
+    hex ? [...bytes].map((byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('') : bytes;
+  return valueOnly ? [format(value), '\n'] : [format(key), '\n', format(value), '\n'];
+}
+
+export function rangeView(message: RangeResponse): ResponseView<'RangeResponse'> {
+  return {
+    type: 'RangeResponse',
+    message,
+    simple: (style) => message.kvs.flatMap((kv) => keyLines(kv, style)),
+    fields: (lines) => {
+      lines.header(message.header);
+      for (const kv of message.kvs) lines.keyValue('', kv);
+      lines.plain('More', message.more).plain('Count', message.count);
+    },
+  };
+}
+
+export function putView(message: PutResponse): ResponseView<'PutResponse'> {
+  const { prevKv } = message;
+  return {
+    type: 'PutResponse',
+    message,
+    simple: (style) => ['OK\n', ...(prevKv ? keyLines(prevKv, style) : [])],
+    fields: (lines) => {
+      lines.header(message.header);
+      if (prevKv) lines.keyValue('Prev', prevKv);
+    },
+  };
+}
+
+export function deleteView(message: DeleteRangeResponse): ResponseView<'DeleteRangeResponse'> {
+  return {
+    type: 'DeleteRangeResponse',
+    message,
+    simple: (style) => [`${message.deleted}\n`, ...message.prevKvs.flatMap((kv) => keyLines(kv, style))],
+    fields: (lines) => {
+      lines.header(message.header).plain('Deleted', message.deleted);
+      for (const kv of message.prevKvs) lines.keyValue('Prev', kv);
+    },
+  };
+}
+
+export function txnView(message: TxnResponse): ResponseView<'TxnResponse'> {
+  const parts = message.responses.map(operationView);
+  return {
+    type: 'TxnResponse',
+    message,
+    simple: (style) => [
+      message.succeeded ? 'SUCCESS\n' : 'FAILURE\n',
+      ...parts.flatMap((part) => ['\n', ...part.simple(style)]),
+    ],
+    fields: (lines) => {
+      lines.header(message.header).plain('Succeeded', message.succeeded);
+      for (const part of parts) part.fields?.(lines);
+    },
+  };
+}
+
+type Part = Pick<ResponseView<'TxnResponse'>, 'simple' | 'fields'>;
+
+function operationView({ responseRange, responsePut, responseDeleteRange, responseTxn }: ResponseOp): Part {
+  if (responseRange) return rangeView(responseRange);
+  if (responsePut) return putView(responsePut);
+  if (responseDeleteRange) return deleteView(responseDeleteRange);
+  return responseTxn ? txnView(responseTxn) : { simple: () => [] };
+}
+
+/** `withCause` adds the cause of each deletion. */
+export function watchView(message: WatchResponse, withCause = false): ResponseView<'WatchResponse'> {
+  const { header, events, compactRevision, canceled, created } = message;
+  const shown = { header, events, compactRevision, canceled, created };
+  return {
+    type: 'WatchResponse',
+    message,
+    simple: (style) => events.flatMap((event) => eventLines(event, style, withCause)),
+    fields: (lines) => {
+      lines.header(header);
+      for (const event of events) eventFields(lines, event, withCause);
+    },
+    json: () => ({
+      Header: header ? messageJson('ResponseHeader', header) : null,
+      Events: events.map((event) => ({ ...messageJson('Event', event), ...(withCause ? deletionFields(event) : {}) })),
+      CompactRevision: compactRevision,
+      Canceled: canceled,
+      Created: created,
+      CancelReason: message.cancelReason,
+    }),
+    protobuf: () => messageBytes('WatchResponse', shown),
+  };
+}
+
+function typeName({ type }: Event): string {
+  return type === 0 ? 'PUT' : 'DELETE';
+}
+
+/** Returns an empty object for a put. */
+function deletionFields({ type, cause = undefined, endedLease }: EventWithCause): {
+  readonly cause?: string;
+  readonly ended_lease?: bigint;
+} {
+  if (type === 0) return {};
+  return { cause: cause ?? 'unknown', ...(endedLease === undefined ? {} : { ended_lease: endedLease }) };
+}
+
+function eventLines(event: Event, style: KeyStyle, withCause: boolean): readonly Piece[] {
+  const { kv, prevKv } = event;
+  const { cause, ended_lease: lease } = withCause ? deletionFields(event) : {};
+  const causeText =
+    cause === undefined ? '' : ` ${cause}${lease === undefined ? '' : ` with lease ${formatId(lease)}`}`;
+  return [
+    `${typeName(event)}${causeText}\n`,
+    ...(prevKv ? keyLines(prevKv, style) : []),
+    ...keyLines(kv ?? noKey, style),
+  ];
+}
+
+function eventFields(lines: FieldLines, event: Event, withCause: boolean): void {
+  lines.plain('Type', typeName(event));
+  const { cause, ended_lease: lease } = withCause ? deletionFields(event) : {};
+  if (cause !== undefined) lines.plain('Cause', cause);
+  if (lease !== undefined) lines.plain('EndedLease', formatId(lease));
+  if (event.prevKv) lines.keyValue('Prev', event.prevKv);
+  lines.keyValue('', event.kv ?? noKey);
+}

@@ -1,0 +1,126 @@
+/**
+ * A watcher that yields raw responses with their headers. Each event is delivered once and in order, even if members fail. Unlike the
+ * client library's watch, it stops when its revision has been compacted, as etcdctl does.
+ */
+import type { LeaseError } from '../client/errors.ts';
+import { Position } from '../client/watch/position.ts';
+import type { Subscriber } from '../client/watch/stream.ts';
+import { retryBackoffMs, type WatchStreamPool } from '../client/watch/stream-pool.ts';
+import { getHeader, type RequestOf } from '../client/wire/codec.ts';
+import type { WatchResponse } from '../client/wire/messages.ts';
+
+type CreateRequest = NonNullable<RequestOf<'watch'>['createRequest']>;
+
+/** With this many unread responses, the watcher leaves the stream. It resumes from its position once they have been read. */
+const queuedMax = 100;
+
+export class RawWatcher implements Subscriber {
+  readonly #lanes: WatchStreamPool;
+  readonly #createRequest: CreateRequest;
+  readonly #position: Position;
+  #queue: WatchResponse[] = [];
+  #isPaused = false;
+  #hasRequested = false;
+  #end: { readonly error: LeaseError | undefined } | undefined;
+  #failures = 0;
+  #wake = (): void => {};
+
+  /**
+   * `progressNotify` controls only whether progress notifications are yielded. They are always requested, because they let an idle watcher
+   * resume after a compaction.
+   */
+  constructor(lanes: WatchStreamPool, createRequest: CreateRequest) {
+    this.#lanes = lanes;
+    this.#createRequest = createRequest;
+    this.#position = new Position(createRequest.startRevision ?? 0n);
+    lanes.join(this);
+  }
+
+  /** Yields responses with events, requested progress notifications, and finally the response that cancels the watch. */
+  async *responses(): AsyncGenerator<WatchResponse, void, undefined> {
+    for (;;) {
+      const next = this.#queue.shift();
+      if (next !== undefined) yield next;
+      else if (this.#end?.error !== undefined) throw this.#end.error;
+      else if (this.#end !== undefined) return;
+      else {
+        if (this.#isPaused) this.#lanes.join(this);
+        this.#isPaused = false;
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve;
+        });
+      }
+    }
+  }
+
+  close(): void {
+    this.#finish(undefined);
+  }
+
+  request(): CreateRequest {
+    this.#position.discardFragments();
+    // The first request has exactly the user's revision; later ones continue from the position.
+    const startRevision = this.#hasRequested ? this.#position.start : (this.#createRequest.startRevision ?? 0n);
+    this.#hasRequested = true;
+    return { ...this.#createRequest, startRevision, progressNotify: true };
+  }
+
+  created(revision: bigint): void {
+    this.#failures = 0;
+    this.#position.onCreated(revision);
+  }
+
+  answered(response: WatchResponse): void {
+    const events = this.#position.take(response);
+    const isWantedProgress = response.events.length === 0 && this.#createRequest.progressNotify === true;
+    if (events.length === 0 && !isWantedProgress) return;
+    this.#enqueue({ ...response, events });
+    if (this.#queue.length < queuedMax || this.#isPaused) return;
+    this.#isPaused = true;
+    this.#lanes.leave(this);
+  }
+
+  /** Progress requested by `WatchStreamPool.requestProgress`. */
+  onStreamProgress(response: WatchResponse): void {
+    this.#enqueue(response);
+  }
+
+  compacted(response: WatchResponse): void {
+    this.#finishWith(response);
+  }
+
+  cancelled(error: LeaseError, atOnce: boolean, response?: WatchResponse): void {
+    if (response === undefined) this.#finish(error);
+    else if (atOnce || !error.retryable) this.#finishWith(response);
+    else void this.#retry();
+  }
+
+  #finishWith(response: WatchResponse): void {
+    this.#enqueue(response);
+    this.#finish(undefined);
+  }
+
+  async #retry(): Promise<void> {
+    const { core } = this.#lanes;
+    this.#lanes.leave(this);
+    await new Promise<void>((resolve) => void core.clock.after(retryBackoffMs(core, this.#failures++), resolve));
+    if (this.#end === undefined) this.#lanes.join(this);
+  }
+
+  #enqueue(response: WatchResponse): void {
+    this.#queue.push(response);
+    this.#wake();
+  }
+
+  #finish(error: LeaseError | undefined): void {
+    if (this.#end !== undefined) return;
+    this.#end = { error };
+    this.#lanes.leave(this);
+    this.#wake();
+  }
+}
+
+/** Whether the response is a progress notification. */
+export function isProgress(response: WatchResponse): boolean {
+  return response.events.length === 0 && !response.canceled && !response.created && getHeader(response).revision !== 0n;
+}

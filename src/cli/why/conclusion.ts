@@ -1,0 +1,117 @@
+/** Infers from a lease's timeline why it ended, and states the conclusion in words. */
+import { type Interval, type LeaseEnd, type LeaseTimeline, type Renewal, rewindLeaseClock } from './timeline.ts';
+
+/** Formats the time `agoMs` milliseconds ago. */
+export type TimeFormatter = (agoMs: number) => string;
+
+/** A renewal is due after a third of the TTL. If there is no leader for this fraction of the TTL, no client can reliably keep its lease. */
+const leaderlessTtlFraction = 0.6;
+/** Without a leader change, a lease expires within this many TTLs of its last renewal. */
+const expiryTtlsMax = 1.2;
+/** A lease with a shorter TTL may not survive a leader change. */
+const safeTtlMsMin = 2_000;
+const proxyCaveat = 'A paused proxy would look the same';
+
+export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): string {
+  const { end } = timeline;
+  if (end === undefined) return 'no member has a record of this lease';
+  if (end.cause === 'revoked') return describeRevocation(end, timeline);
+  if (end.cause === 'emptied') return 'it ended with its last key, which was deleted or attached to another lease';
+  if (end.cause === 'unknown') return 'the members did not report a cause';
+  const { renewal, leaderless, isolation } = timeline;
+  // An incident is not the cause if the client still renewed one TTL later.
+  const couldBeCause = (agoMs: number): boolean => renewal === undefined || renewal.agoMs > agoMs - end.grantedMs;
+  const isLong = ({ fromAgoMs, toAgoMs }: Interval): boolean =>
+    fromAgoMs - toAgoMs >= leaderlessTtlFraction * end.grantedMs && couldBeCause(toAgoMs);
+  const failedLeader = findFailedLeader(timeline);
+  const leaderFailure =
+    failedLeader &&
+    `the leader failed: ${failedLeader.name} was the leader until ${formatTime(failedLeader.agoMs)} and ${failedLeader.reason}`;
+  const formatInterval = ({ fromAgoMs, toAgoMs }: Interval): string =>
+    `from ${formatTime(fromAgoMs)} to ${formatTime(toAgoMs)}`;
+  if (leaderless !== undefined && isLong(leaderless))
+    return `${leaderFailure === undefined ? 'no' : `${leaderFailure}. No`} leader was available ${formatInterval(leaderless)}, so it could not be renewed`;
+  const isShort = end.grantedMs < safeTtlMsMin;
+  const tooShort = 'gave up a lease whose TTL is too short for a leader change';
+  if (renewal === undefined || isSuperseded(renewal, end, timeline)) {
+    if (failedLeader === undefined) return describeMissingRenewal(timeline);
+    const client = `${isShort ? `${tooShort}, ` : ''}knew only ${failedLeader.name}, or stopped with it`;
+    return `${leaderFailure}. No renewal reached another member after that: the client ${client}`;
+  }
+  if (isolation !== undefined && isLong(isolation))
+    return `${renewal.member}, which the client used, was cut off from the others ${formatInterval(isolation)}; another member would have renewed it`;
+  if (
+    failedLeader !== undefined &&
+    isShort &&
+    couldBeCause(failedLeader.agoMs) &&
+    !renewal.isGrant &&
+    renewal.client === 'responsive'
+  )
+    return `${leaderFailure}. The client was reachable, but ${tooShort}`;
+  return describeClient(renewal, timeline.backAgoMs, formatTime);
+}
+
+function describeRevocation({ revokedBy }: LeaseEnd, { missing, renewal }: LeaseTimeline): string {
+  const holder = renewal === undefined || renewal.address === '' ? undefined : renewal.address;
+  if (holder !== undefined && revokedBy.startsWith(holder)) return 'the client that renewed it revoked it';
+  if (revokedBy !== '') return `${revokedBy} revoked it`;
+  const [first] = missing;
+  const detail =
+    first === undefined
+      ? 'its identity is no longer recorded, or is visible only to root'
+      : `perhaps through ${first.name}, which ${first.reason}`;
+  return `a client revoked it; ${detail}`;
+}
+
+/** Describes the client's state, as probed by the member that received the last renewal. */
+function describeClient({ client, member, isGrant }: Renewal, backAgoMs: number, formatTime: TimeFormatter): string {
+  const reappearance = backAgoMs > 0 ? `; it reappeared at ${formatTime(backAgoMs)}` : '; it has not reappeared';
+  switch (client) {
+    case 'closed':
+      return `the client closed its connection to ${member}, or its process ended, without revoking the lease`;
+    case 'responsive':
+      if (isGrant) return `it was never renewed, although the client that created it was reachable from ${member}`;
+      return `the client was reachable from ${member}, but stopped renewing: it abandoned the lease or renewed too late`;
+    case 'stopped':
+      return `the client was paused: its host acknowledged a ping from ${member}, but the process did not respond${reappearance}. ${proxyCaveat}`;
+    case 'cut':
+      return `the client was cut off: packets from ${member} did not reach its host, or the host was down${reappearance}`;
+    case 'silent':
+      return `the client did not respond to ${member}: it was paused or cut off, and ${member} cannot tell which${reappearance}`;
+    default:
+      return isGrant
+        ? 'it was never renewed'
+        : `renewals through ${member} stopped; the state of the client is unknown`;
+  }
+}
+
+/** Finds the last member that lost leadership and is now unreachable or has restarted. */
+function findFailedLeader({
+  leaderChanges,
+  missing,
+}: LeaseTimeline): (LeaseTimeline['missing'][number] & { agoMs: number }) | undefined {
+  const failed = leaderChanges.flatMap(({ leader }, index) => {
+    const lost = missing.find(({ name }) => name === leader);
+    const next = leaderChanges[index + 1];
+    return lost === undefined || next === undefined ? [] : [{ ...lost, agoMs: next.agoMs }];
+  });
+  return failed.at(-1);
+}
+
+/** Covers the case in which no responding member received the last renewal, and no leader failed. */
+function describeMissingRenewal({ missing: [first], end }: LeaseTimeline): string {
+  if (first === undefined)
+    return `it was never renewed${end?.predatesRecords === true ? ', according to the remaining records' : ''}`;
+  const { name, reason } = first;
+  const advice = `If ${name} was running at that time, its log shows the state of the client; if not, the client found no other member`;
+  return `${name} ${reason}, and no other member received a renewal. ${advice}`;
+}
+
+/** Whether later renewals must have gone through a member whose records are missing. */
+function isSuperseded({ agoMs }: Renewal, end: LeaseEnd, { leaderChanges, missing, freezes }: LeaseTimeline): boolean {
+  return (
+    missing.length > 0 &&
+    leaderChanges.length < 2 &&
+    agoMs > rewindLeaseClock(end.agoMs, expiryTtlsMax * end.grantedMs + 1_000, freezes)
+  );
+}

@@ -1,0 +1,92 @@
+/** Explains a lease, key or lock, for `leasectl why` and the console. The caller supplies the functions that query the members. */
+
+import { inferCause, type TimeFormatter } from './conclusion.ts';
+import { type Holder, type HolderHistory, parseLockMode } from './holders.ts';
+import { formatTimestamp, holderRows, type Row, timelineRows } from './rows.ts';
+import { buildTimeline, type LeaseTimeline, type MemberReport } from './timeline.ts';
+
+/** Former holders that are shown. */
+const pastMax = 3;
+/** Current holders whose leases are explained. Each takes a request to every member. */
+const explainedMax = 10;
+/** Waiters that are listed by key. */
+const waitersMax = 10;
+/** A lease ID has up to 16 hexadecimal digits. The client library prints it with `0x`. */
+const leaseIdPattern = /^(?:0x)?([0-9a-f]{1,16})$/i;
+
+export interface Sources<W extends MemberReport> {
+  /** Returns one report per member. */
+  fetchReports(lease: bigint): Promise<readonly W[]>;
+  readHolderHistory(name: string, pastMax: number): Promise<HolderHistory>;
+}
+
+export interface LeaseExplanation<W extends MemberReport> {
+  readonly lease: bigint;
+  readonly reports: readonly W[];
+  readonly timeline: LeaseTimeline;
+  readonly conclusion: string;
+  readonly rows: readonly Row[];
+}
+
+type ExplainResult<W extends MemberReport> = { readonly rows: readonly Row[] } & (
+  | { readonly type: 'lease'; readonly explanation: LeaseExplanation<W> }
+  | {
+      readonly type: 'key';
+      readonly holders: readonly { readonly holder: Holder; readonly explanation: LeaseExplanation<W> | undefined }[];
+      readonly waiting: readonly string[];
+    }
+  | { readonly type: 'nothing' }
+);
+
+export async function explain<W extends MemberReport>(name: string, sources: Sources<W>): Promise<ExplainResult<W>> {
+  const digits = leaseIdPattern.exec(name)?.[1];
+  const lease = digits === undefined ? undefined : await explainLease(sources, BigInt(`0x${digits}`));
+  if (lease !== undefined && (lease.timeline.life ?? lease.timeline.end) !== undefined)
+    return { type: 'lease', explanation: lease, rows: lease.rows };
+  const { past, pastCount, present, waiting } = await sources.readHolderHistory(name, pastMax);
+  const holders = await Promise.all(
+    [...past, ...present].map(async (holder, index) => ({
+      holder,
+      explanation:
+        holder.lease === 0n || index >= past.length + explainedMax
+          ? undefined
+          : await explainLease(sources, holder.lease),
+    })),
+  );
+  if (holders.length === 0) {
+    // A member whose records are missing may know the lease.
+    const partialRows = lease !== undefined && lease.timeline.missing.length > 0 ? lease.rows : [];
+    const notFound = `no ${partialRows.length > 0 ? '' : 'such lease, and no '}key of that name since the last compaction`;
+    return { type: 'nothing', rows: [...partialRows, [name, notFound]] };
+  }
+  const rows = holders.flatMap(({ holder, explanation }) =>
+    holderRows(holder, explanation?.timeline, explanation?.rows),
+  );
+  if (pastCount > past.length) rows.unshift([name, `${pastCount - past.length} earlier holders are not shown`]);
+  return { type: 'key', holders, waiting, rows: [...rows, ...modeRows(name, present), ...waiterRows(waiting)] };
+}
+
+/** Summarizes a read lock or a semaphore. */
+function modeRows(name: string, present: readonly Holder[]): readonly Row[] {
+  const holders = present.filter(({ key }) => key !== name);
+  const { kind, capacity } = parseLockMode(name, holders[0]?.key ?? name);
+  if (kind === 'semaphore') return [[name, `semaphore, ${holders.length} of ${capacity} permits held`]];
+  return kind === 'shared'
+    ? [[name, `read lock, ${holders.length} ${holders.length === 1 ? 'reader' : 'readers'}`]]
+    : [];
+}
+
+function waiterRows(waiting: readonly string[]): readonly Row[] {
+  return waiting
+    .slice(0, waitersMax)
+    .map((key, index) => (index === 0 ? ['  waiting', `${waiting.length}, next ${key}`] : ['  then', key]));
+}
+
+async function explainLease<W extends MemberReport>(sources: Sources<W>, lease: bigint): Promise<LeaseExplanation<W>> {
+  const reports = await sources.fetchReports(lease);
+  const nowMs = Date.now();
+  const formatTime: TimeFormatter = (agoMs) => formatTimestamp(nowMs - agoMs, nowMs);
+  const timeline = buildTimeline(reports, nowMs);
+  const conclusion = timeline.life === undefined ? inferCause(timeline, formatTime) : '';
+  return { lease, reports, timeline, conclusion, rows: timelineRows(lease, timeline, conclusion, formatTime) };
+}

@@ -1,0 +1,142 @@
+/** Describes members' problems and heaviest clients, in the same words for `leasectl doctor`, `leasectl top` and the console. */
+
+/** The parts of a member's report that concern its health. */
+export interface HealthReport<Id> {
+  readonly problems: readonly { readonly member: Id; readonly kind: string }[];
+  readonly longestPauseMs: bigint;
+}
+
+export interface ReportingMember<Id> {
+  readonly id: Id;
+  readonly name: string;
+  readonly report: HealthReport<Id> | null | undefined;
+}
+
+export interface DescribedProblem<Id> {
+  /** The member that `text` names first. */
+  readonly member: Id;
+  readonly topic: 'disks' | 'peer links' | 'pauses';
+  readonly text: string;
+}
+
+const diskKinds = ['slow_disk', 'hung_disk'];
+/** The default election timeout. */
+const longPauseMs = 1_000n;
+
+/** Lists each problem once, however many members observe it. */
+export function describeProblems<Id>(members: readonly ReportingMember<Id>[]): DescribedProblem<Id>[] {
+  const observed = members.flatMap((observer) =>
+    (observer.report?.problems ?? []).flatMap(({ member, kind }) => {
+      const subject = members.find(({ id }) => id === member);
+      if (subject === undefined) return [];
+      // The other end of a one-way link, which the subject describes more precisely.
+      if (kind === 'unreachable' && observes(subject, observer.id, 'one_way_link')) return [];
+      return [describe(kind, subject, observer)];
+    }),
+  );
+  const distinct = new Map([...observed, ...members.flatMap(longPause)].map((problem) => [problem.text, problem]));
+  return [...distinct.values()].sort((a, b) => a.text.localeCompare(b.text, 'en'));
+}
+
+function observes<Id>({ report }: ReportingMember<Id>, subject: Id, ...kinds: readonly string[]): boolean {
+  return report?.problems.some(({ member, kind }) => member === subject && kinds.includes(kind)) ?? false;
+}
+
+function describe<Id>(kind: string, subject: ReportingMember<Id>, observer: ReportingMember<Id>): DescribedProblem<Id> {
+  const isDisk = kind === 'cut_off' ? observes(subject, subject.id, ...diskKinds) : diskKinds.includes(kind);
+  const topic = isDisk ? 'disks' : 'peer links';
+  const about = ({ id, name }: ReportingMember<Id>, text: string): DescribedProblem<Id> => ({
+    member: id,
+    topic,
+    text: `${name} ${text}`,
+  });
+  switch (kind) {
+    case 'slow_disk':
+      return about(subject, 'has a slow disk');
+    case 'hung_disk':
+      return about(subject, 'has a hung disk: a write has not finished');
+    case 'one_way_link':
+      return about(observer, `has a one-way link: its messages do not reach ${subject.name}`);
+    case 'unreachable':
+      return about(subject, `is unreachable: ${observer.name} receives nothing from it`);
+    case 'slow_link':
+      return about(subject, `has slow round trips to ${observer.name}`);
+    case 'cut_off':
+      return about(subject, 'is cut off and sends clients to other members');
+    default:
+      // A later release may report other kinds.
+      return about(subject, `has the problem ${kind}`);
+  }
+}
+
+function longPause<Id>({ id, name, report }: ReportingMember<Id>): DescribedProblem<Id>[] {
+  if (!report || report.longestPauseMs < longPauseMs) return [];
+  const seconds = (Number(report.longestPauseMs) / 1_000).toFixed(1);
+  return [{ member: id, topic: 'pauses', text: `${name} was paused for ${seconds} s in the last ten minutes` }];
+}
+
+/** `ClientLoad` of `proto/leasehold/v1/cluster.proto`. */
+export interface ClientLoad extends Readonly<Record<(typeof measures)[number][0], bigint>> {
+  readonly user: string;
+  readonly address: string;
+}
+
+export interface DescribedClient {
+  readonly client: string;
+  /** The name of the member that it is connected to. */
+  readonly member: string;
+  readonly load: string;
+  /** Whether the member rejects the client's requests or delays them significantly. */
+  readonly isThrottled: boolean;
+}
+
+/** Field, unit, divisor, and the smallest value that is shown. */
+const measures = [
+  ['refused', 'refused', 1n, 1n],
+  ['queued', 'queued', 1n, 1n],
+  ['delayMs', 'ms delay', 1n, 100n],
+  ['requestsPerSecond', 'requests/s', 1n, 2n],
+  ['bytesPerSecond', 'kB/s', 1_000n, 1n],
+  ['watchers', 'watchers', 1n, 2n],
+  ['lockWaiters', 'lock waiters', 1n, 2n],
+  ['streams', 'streams', 1n, 2n],
+  ['connections', 'connections', 1n, 2n],
+] as const;
+const throttledDelayMs = 1_000n;
+
+/** Throttled clients first, then by their rank at their member, then by request rate. Nearly idle clients are omitted. */
+export function describeClients(
+  members: readonly {
+    readonly name: string;
+    readonly report: { readonly heaviestClients: readonly ClientLoad[] } | null | undefined;
+  }[],
+): DescribedClient[] {
+  return members
+    .flatMap(({ name, report }) =>
+      (report?.heaviestClients ?? []).map((load, rank) => ({ member: name, rank, ...load })),
+    )
+    .sort(
+      (a, b) =>
+        Number(isThrottled(b)) - Number(isThrottled(a)) ||
+        a.rank - b.rank ||
+        Number(b.requestsPerSecond - a.requestsPerSecond),
+    )
+    .map((load) => ({
+      client: load.user === '' ? load.address : `${load.user} (${load.address})`,
+      member: load.member,
+      load: loadText(load),
+      isThrottled: isThrottled(load),
+    }))
+    .filter(({ load }) => load !== '');
+}
+
+function isThrottled({ refused, delayMs }: ClientLoad): boolean {
+  return refused > 0n || delayMs >= throttledDelayMs;
+}
+
+function loadText(load: ClientLoad): string {
+  return measures
+    .filter(([field, , divisor, min]) => load[field] / divisor >= min)
+    .map(([field, unit, divisor]) => `${(load[field] / divisor).toLocaleString('en')} ${unit}`)
+    .join(', ');
+}

@@ -1,0 +1,256 @@
+/**
+ * Merges the members' observations of a lease into one timeline. Times are milliseconds before now, because the members' clocks differ. The
+ * result may be incomplete: a member loses its records when it restarts, and an unreachable member contributes none.
+ */
+import { ageResponse, type ExplainResponse } from './explain-response.ts';
+
+/** A member's response, or the reason why there is none. */
+export interface MemberReport {
+  readonly id?: bigint;
+  readonly name: string;
+  readonly response?: ExplainResponse;
+  /** When the response arrived, according to `Date.now`. */
+  readonly receivedAtMs?: number;
+  readonly failure?: string;
+}
+
+/** Indexed by the enum values in `lease.proto`. */
+const clientStates = ['unknown', 'responsive', 'closed', 'stopped', 'cut', 'silent'] as const;
+export type ClientState = (typeof clientStates)[number];
+
+/** Enum values from `lease.proto`. */
+const incidentKinds = { leader: 0, stalled: 1, frozen: 3, thawed: 4 } as const;
+
+type SuccessfulReport = MemberReport & { readonly response: ExplainResponse };
+
+/** The last renewal that any member received. */
+export interface Renewal {
+  readonly member: string;
+  readonly agoMs: number;
+  readonly address: string;
+  readonly user: string;
+  readonly client: ClientState;
+  /** True if no member saw a renewal, so that this describes the grant. */
+  readonly isGrant: boolean;
+}
+
+export interface Interval {
+  readonly fromAgoMs: number;
+  readonly toAgoMs: number;
+}
+
+export interface LeaderChange {
+  /** Undefined if the reporting member knew of no leader. */
+  readonly leader: string | undefined;
+  readonly agoMs: number;
+}
+
+export interface LeaseEnd {
+  readonly cause: 'unknown' | 'expired' | 'revoked' | 'emptied';
+  readonly agoMs: number;
+  /** True if the lease ended before the reporting members started, so that `agoMs` is only a lower bound. */
+  readonly predatesRecords: boolean;
+  readonly grantedMs: number;
+  readonly lateMs: number;
+  readonly revision: bigint;
+  readonly keyCount: number;
+  readonly key: Uint8Array;
+  readonly revokedBy: string;
+}
+
+export interface LeaseTimeline {
+  readonly life:
+    | { readonly grantedMs: number; readonly leftMs: number; readonly keyCount: number; readonly key: Uint8Array }
+    | undefined;
+  readonly end: LeaseEnd | undefined;
+  readonly renewal: Renewal | undefined;
+  /** When the client reappeared after the lease ended, or 0 if it has not. */
+  readonly backAgoMs: number;
+  /** Oldest first. */
+  readonly leaderChanges: readonly LeaderChange[];
+  /** The longest period without a leader before the lease ended. */
+  readonly leaderless: Interval | undefined;
+  /** Like `leaderless`, but as seen by the member that received the last renewal. */
+  readonly isolation: Interval | undefined;
+  /** Freezes that postponed expiry, oldest first. An active freeze ends at 0. */
+  readonly freezes: readonly Interval[];
+  /** Members whose records are missing, because they did not respond or restarted after a renewal could have reached them. */
+  readonly missing: readonly { readonly name: string; readonly reason: string }[];
+  /** How far back the records of the longest-running member reach. */
+  readonly remembersMs: number;
+}
+
+/** With leader changes, a lease can outlive its last renewal by this many TTLs, plus `failoverMs`. */
+const survivalTtlsMax = 2.5;
+const failoverMs = 1_000;
+/** A member that stalled for this long may have missed a period without a leader. */
+const stallMsMin = 1_000n;
+
+/** Times in the result are relative to `nowMs`. */
+export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): LeaseTimeline {
+  const told = reports.flatMap(({ response, receivedAtMs = nowMs, ...member }) =>
+    response === undefined ? [] : [{ ...member, response: ageResponse(response, nowMs - receivedAtMs) }],
+  );
+  const liveStates = told.flatMap(({ response: { life } }) => life ?? []);
+  const withTtl = liveStates.find(({ leftMs }) => leftMs > 0n);
+  const end = withTtl === undefined ? mergeEnds(told.map(({ response }) => response)) : undefined;
+  // Without a leader, the remaining TTL is unknown.
+  const life = withTtl ?? (end === undefined ? liveStates[0] : undefined);
+  const memberName = (id: bigint): string => reports.find((each) => each.id === id)?.name ?? id.toString(16);
+  const { agoMs: toAgoMs = 0, grantedMs = 0 } = end ?? {};
+  const freezes = findFreezes(told);
+  const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalTtlsMax * grantedMs + failoverMs, freezes);
+  const renewal = findLastRenewal(told, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
+  const lastTtlAgoMs = rewindLeaseClock(toAgoMs, end?.grantedMs ?? Number(life?.grantedMs ?? 0n), freezes);
+  // Events during a long freeze, well before the last renewal, cannot have caused the expiry.
+  const fromAgoMs = Math.min(
+    earliestAgoMs,
+    (renewal?.agoMs ?? earliestAgoMs) + survivalTtlsMax * grantedMs + failoverMs,
+  );
+  const views = (end === undefined ? [] : told).map((each) => {
+    const leaderChanges = findLeaderChanges(each, memberName, fromAgoMs, toAgoMs);
+    return {
+      name: each.name,
+      leaderChanges,
+      gap: longest(findLeaderlessPeriods(leaderChanges, toAgoMs)),
+      mayHaveMissedEvents: mayHaveMissedEvents(each.response, { fromAgoMs, toAgoMs }, lastTtlAgoMs),
+    };
+  });
+  // Prefer the shortest outage, because an isolated member sees no leader even when there is one.
+  const outageMs = ({ gap }: (typeof views)[number]): number => (gap === undefined ? 0 : gap.fromAgoMs - gap.toAgoMs);
+  const [best] = [...views].sort(
+    (a, b) =>
+      Number(a.mayHaveMissedEvents) - Number(b.mayHaveMissedEvents) ||
+      outageMs(a) - outageMs(b) ||
+      b.leaderChanges.length - a.leaderChanges.length,
+  );
+  const unreachable = reports.flatMap(({ name, failure }) =>
+    failure === undefined ? [] : [{ name, reason: failure }],
+  );
+  const leaderChanges = best?.leaderChanges ?? [];
+  // A former leader that restarted has lost the records of its term, even if the lease survived for a while.
+  const neededMs = (name: string): number =>
+    Math.max(
+      lastTtlAgoMs,
+      ...leaderChanges.flatMap(({ agoMs }, index) => (leaderChanges[index - 1]?.leader === name ? [agoMs] : [])),
+    );
+  const restarted = told.flatMap(({ name, response: { remembersMs } }) =>
+    end !== undefined && Number(remembersMs) < neededMs(name) ? [{ name, reason: 'has restarted since' }] : [],
+  );
+  return {
+    life: life && {
+      grantedMs: Number(life.grantedMs),
+      leftMs: Number(life.leftMs),
+      keyCount: Number(life.keyCount),
+      key: life.key,
+    },
+    end,
+    renewal,
+    backAgoMs: Math.max(0, ...told.map(({ response: { renewals } }) => Number(renewals?.backAgoMs ?? 0n))),
+    leaderChanges,
+    leaderless: best?.gap,
+    isolation: views.find(({ name }) => name === renewal?.member)?.gap,
+    freezes:
+      (life ?? end) === undefined
+        ? []
+        : freezes.filter((each) => each.fromAgoMs > toAgoMs && each.toAgoMs <= (renewal?.agoMs ?? lastTtlAgoMs)),
+    missing: [...unreachable, ...restarted],
+    remembersMs: Math.max(0, ...told.map(({ response: { remembersMs } }) => Number(remembersMs))),
+  };
+}
+
+/** Merges the members' records of the lease's end. A slow member applies it later, and some details are known to only one member. */
+function mergeEnds(responses: readonly ExplainResponse[]): LeaseEnd | undefined {
+  const ends = responses.flatMap(({ end, remembersMs }) =>
+    end ? [{ ...end, predatesRecords: end.agoMs >= remembersMs }] : [],
+  );
+  const [first] = ends.sort(
+    (a, b) => Number(a.predatesRecords) - Number(b.predatesRecords) || Number(b.agoMs - a.agoMs),
+  );
+  if (first === undefined) return undefined;
+  return {
+    cause: (['unknown', 'expired', 'revoked', 'emptied'] as const)[first.cause] ?? 'unknown',
+    agoMs: Number(first.agoMs),
+    predatesRecords: first.predatesRecords,
+    grantedMs: Number(first.grantedMs),
+    lateMs: Math.max(...ends.map(({ lateMs }) => Number(lateMs))),
+    revision: first.revision,
+    keyCount: Number(first.keyCount),
+    key: ends.find(({ key }) => key.length > 0)?.key ?? new Uint8Array(),
+    revokedBy: ends.find(({ revokedBy }) => revokedBy !== '')?.revokedBy ?? '',
+  };
+}
+
+/** Uses the records of the longest-running member, because a member replays old freezes when it starts. */
+function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] {
+  const [longestRunning] = [...reports].sort((a, b) => Number(b.response.remembersMs - a.response.remembersMs));
+  const changes =
+    longestRunning?.response.incidents.filter(
+      ({ kind }) => kind === incidentKinds.frozen || kind === incidentKinds.thawed,
+    ) ?? [];
+  return changes.flatMap(({ kind, agoMs, lastedMs }, index) => {
+    if (kind === incidentKinds.thawed)
+      return [{ fromAgoMs: Number(agoMs + lastedMs), toAgoMs: Math.max(1, Number(agoMs)) }];
+    return index === changes.length - 1 ? [{ fromAgoMs: Number(agoMs), toAgoMs: 0 }] : [];
+  });
+}
+
+/** Returns the time that is `leaseMs` before `agoMs` on the lease clock, which stops during a freeze. */
+export function rewindLeaseClock(agoMs: number, leaseMs: number, freezes: readonly Interval[]): number {
+  return freezes.reduceRight(
+    (ms, { fromAgoMs, toAgoMs }) => (toAgoMs <= ms ? ms + Math.max(0, fromAgoMs - Math.max(toAgoMs, agoMs)) : ms),
+    agoMs + leaseMs,
+  );
+}
+
+/** A renewal before `earliestAgoMs` belongs to an earlier lease with the same ID, and is ignored. */
+function findLastRenewal(told: readonly SuccessfulReport[], earliestAgoMs: number): Renewal | undefined {
+  const renewals = told.flatMap(({ name, response: { renewals: each } }): readonly Renewal[] => {
+    if (!each || each.lastAgoMs === 0n) return [];
+    const { address, user, onlyGranted: isGrant } = each;
+    const client = clientStates[each.client] ?? 'unknown';
+    return [{ member: name, agoMs: Number(each.lastAgoMs), address, user, client, isGrant }];
+  });
+  // A client that switched members has left an older record on the previous one.
+  const [last] = renewals.sort((a, b) => a.agoMs - b.agoMs);
+  return (last?.agoMs ?? 0) <= earliestAgoMs ? last : undefined;
+}
+
+/** Returns the periods without a leader, up to `toAgoMs`. */
+function findLeaderlessPeriods(leaderChanges: readonly LeaderChange[], toAgoMs: number): readonly Interval[] {
+  return leaderChanges.flatMap(({ leader, agoMs }, index) =>
+    leader === undefined ? [{ fromAgoMs: agoMs, toAgoMs: leaderChanges[index + 1]?.agoMs ?? toAgoMs }] : [],
+  );
+}
+
+export function longest(gaps: readonly Interval[]): Interval | undefined {
+  return [...gaps].sort((a, b) => b.fromAgoMs - b.toAgoMs - (a.fromAgoMs - a.toAgoMs))[0];
+}
+
+/** Whether the member stalled during the interval, or started too late to see the lease's last TTL and a failover before it. */
+function mayHaveMissedEvents(
+  { remembersMs, incidents }: ExplainResponse,
+  { fromAgoMs, toAgoMs }: Interval,
+  lastTtlAgoMs: number,
+): boolean {
+  const stalled = incidents.some(({ kind, agoMs, lastedMs }) => {
+    const wokeAgoMs = Number(agoMs);
+    return kind === incidentKinds.stalled && lastedMs >= stallMsMin && wokeAgoMs <= fromAgoMs && wokeAgoMs >= toAgoMs;
+  });
+  return stalled || Number(remembersMs) < lastTtlAgoMs + failoverMs;
+}
+
+/** Returns the leader changes that one member saw in the interval, preceded by the last change before it. */
+function findLeaderChanges(
+  { response }: SuccessfulReport,
+  memberName: (id: bigint) => string,
+  fromAgoMs: number,
+  toAgoMs: number,
+): readonly LeaderChange[] {
+  const leaderChanges = response.incidents
+    .filter(({ kind }) => kind === incidentKinds.leader)
+    .map(({ member, agoMs }) => ({ leader: member === 0n ? undefined : memberName(member), agoMs: Number(agoMs) }));
+  const initial = leaderChanges.findLast(({ agoMs }) => agoMs > fromAgoMs);
+  const since = leaderChanges.filter(({ agoMs }) => agoMs <= fromAgoMs && agoMs >= toAgoMs);
+  return initial === undefined ? since : [initial, ...since];
+}

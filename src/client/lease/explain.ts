@@ -1,0 +1,47 @@
+/** Builds the result of `lease.explain()`: when the lease was last renewed, and whether this process was paused. */
+import type { LeaseError } from '../errors.ts';
+import type { LeaseLoss, LostReason } from './tracked-lease.ts';
+
+/** The result of `lease.explain()`. Times are in milliseconds, measured up to now or up to the loss of the lease. */
+export interface LeaseStory {
+  /** Why the lease was lost; undefined while it is held. */
+  readonly lost: LostReason | undefined;
+  /** The time since the last successful renewal was sent. */
+  readonly renewedAgo: number;
+  /** How long this process was paused since then, or was too busy to renew; 0 if it was not. */
+  readonly stoodStill: number;
+  /** Why renewals failed, if they did. */
+  readonly cause: LeaseError | undefined;
+  /** A one-sentence summary. */
+  readonly text: string;
+}
+
+export interface RenewalTiming {
+  readonly ttl: number;
+  readonly renewedAgo: number;
+  readonly stoodStill: number;
+}
+
+/** A pause of at least this fraction of the TTL is reported as the cause of the loss. */
+const pauseFractionMin = 0.5;
+
+export function explainLease(
+  name: string,
+  loss: LeaseLoss | undefined,
+  { ttl, renewedAgo, stoodStill }: RenewalTiming,
+): LeaseStory {
+  const cause = loss?.cause;
+  return { lost: loss?.reason, renewedAgo, stoodStill, cause, text: `${name} ${describe()}` };
+
+  function describe(): string {
+    if (loss === undefined) return `is held; it was renewed ${formatSeconds(renewedAgo)} ago`;
+    if (loss.reason === 'closed') return 'was released by this process';
+    const pauseText = `this process was paused for ${formatSeconds(stoodStill)}; the TTL is ${formatSeconds(ttl)}`;
+    if (stoodStill >= pauseFractionMin * ttl) return `was lost: ${pauseText}`;
+    if (loss.reason === 'revoked') return 'was revoked, by this process or another';
+    const outageText = `no member responded to a renewal for ${formatSeconds(renewedAgo)}`;
+    return `was lost: ${outageText}, though this process was running${cause === undefined ? '' : `: ${cause.message}`}`;
+  }
+}
+
+const formatSeconds = (ms: number): string => `${Number((ms / 1_000).toFixed(1))} s`;

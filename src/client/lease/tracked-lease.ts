@@ -1,0 +1,118 @@
+/**
+ * The client-side state of a lease that is kept alive: its listeners, its TTL and its safe deadline, before which it cannot expire. The
+ * deadline only moves forward and is checked against both clocks, without a timer. `Renewer` does the scheduling.
+ */
+import { type Clock, elapsedMs, type Instant } from '../clock.ts';
+import { LeaseError } from '../errors.ts';
+import { marginMs } from './timing.ts';
+
+/** Renewals that are sent together. Batches are numbered so that a late response to an earlier one can be recognized. */
+export interface RenewalBatch {
+  readonly number: number;
+  /** Read just before sending. */
+  readonly sent: Instant;
+}
+
+/** A successful renewal. */
+export interface Renewed {
+  readonly id: bigint;
+  /** The minimum remaining TTL in ms, measured from when the renewal was sent. etcd reports whole seconds. */
+  readonly ttlMs: number;
+}
+
+/**
+ * Why a lease is no longer held. `expired`: a member reported it missing after its deadline. `revoked`: it was revoked, or reported missing
+ * before its deadline. `unreachable`: no member responded before the deadline, so it may have expired. `closed`: this client released it.
+ */
+export type LostReason = 'expired' | 'revoked' | 'unreachable' | 'closed';
+
+/** Why a lease was lost. `cause` is the stream's last error if the reason is `unreachable`. */
+export interface LeaseLoss {
+  readonly reason: LostReason;
+  readonly cause?: LeaseError | undefined;
+}
+
+/** Receives the events of a tracked lease. Its methods must not throw. */
+export interface LeaseListener {
+  onRenewed(response: Renewed, batch: RenewalBatch): void;
+  /** Called when the lease is lost. No further calls follow. */
+  onLost(loss: LeaseLoss): void;
+}
+
+export class TrackedLease {
+  readonly id: bigint;
+  readonly listeners: LeaseListener[] = [];
+  /** Responses to earlier batches belong to a previous lease with the same id. */
+  readonly firstBatch: number;
+  /** When this client started tracking the lease. */
+  readonly since: Instant;
+  /** How long to wait for the first response while the TTL is unknown. */
+  firstResponseTimeoutMs: number;
+  #sent: Instant | undefined;
+  /** 0 while unknown. */
+  ttlMs = 0;
+  /** The TTL minus the safety margin, measured from `#sent`. */
+  #safeMs = 0;
+  /** When the next renewal is due, in monotonic ms. Later renewals follow at whole periods from it. */
+  dueMs = 0;
+  /** Its slots in the schedule; undefined if it has none. */
+  renewalSlot: number | undefined;
+  deadlineSlot: number | undefined;
+  /** The first batch whose response a caller is waiting for; 0 if no caller waits. */
+  awaitedBatch = 0;
+  removed = false;
+
+  constructor(id: bigint, since: Instant, firstResponseTimeoutMs: number, firstBatch: number) {
+    this.id = id;
+    this.since = since;
+    this.firstResponseTimeoutMs = firstResponseTimeoutMs;
+    this.firstBatch = firstBatch;
+  }
+
+  /** True once a member has confirmed that the lease exists. */
+  get confirmed(): boolean {
+    return this.#sent !== undefined;
+  }
+
+  /** When the last successful renewal, or the grant, was sent; undefined before that. */
+  get sent(): Instant | undefined {
+    return this.#sent;
+  }
+
+  /** The latest successful response. */
+  get response(): Renewed | undefined {
+    return this.confirmed ? { id: this.id, ttlMs: this.ttlMs } : undefined;
+  }
+
+  /** Extends the safe deadline after a successful grant or renewal that was sent at `sent`. */
+  extend(sent: Instant, ttlMs: number): void {
+    const safeMs = Math.max(0, ttlMs - marginMs(ttlMs));
+    const deadlineMs = this.#sent === undefined ? Number.NEGATIVE_INFINITY : this.#sent.monotonicMs + this.#safeMs;
+    this.ttlMs = ttlMs;
+    if (sent.monotonicMs + safeMs < deadlineMs) return;
+    this.#sent = sent;
+    this.#safeMs = safeMs;
+  }
+
+  /** Returns the milliseconds until the safe deadline, or until the wait for the first response times out; 0 or less afterwards. */
+  remainingMs(clock: Clock): number {
+    if (this.#sent === undefined) return this.firstResponseTimeoutMs - elapsedMs(clock, this.since);
+    return this.#safeMs - elapsedMs(clock, this.#sent);
+  }
+}
+
+/** Creates the `lease_lost` error. `name` comes from `formatLeaseName`. */
+export function leaseLostError(name: string, { reason, cause }: LeaseLoss): LeaseError {
+  const description = {
+    expired: 'it expired',
+    revoked: 'it was revoked',
+    unreachable: 'no member renewed it in time, so it may have expired',
+    closed: 'it was released',
+  }[reason];
+  const text = cause === undefined ? '' : `: ${cause.message}`;
+  return new LeaseError('lease_lost', `${name} is lost: ${description}${text}`, cause === undefined ? {} : { cause });
+}
+
+export function formatLeaseName(id: bigint, label?: string): string {
+  return `lease ${label === undefined ? '' : `${label} `}0x${BigInt.asUintN(64, id).toString(16)}`;
+}

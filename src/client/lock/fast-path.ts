@@ -1,0 +1,136 @@
+/**
+ * Implements `tryLock` in a single request: the transaction that enters the empty queue also creates the lease. That lease is removed with
+ * its key, so it is never shared with another lock. Members reject the request if the result would differ from a grant followed by a
+ * transaction, for example while the cluster can still be downgraded.
+ */
+import { type Clock, type Instant, readClocks } from '../clock.ts';
+import { LeaseError } from '../errors.ts';
+import { Lease, type LeaseContext } from '../lease/lease.ts';
+import { type Duration, ttlSeconds, type WireRange } from '../values.ts';
+import type { Cleanup } from './cleanup.ts';
+import { exclusive } from './mode.ts';
+import type { AcquiredKey } from './queue.ts';
+import { candidateKey, enterTxn, parseEntry, type QueueKey } from './queue-txns.ts';
+import { Session, type SessionHandle } from './session.ts';
+import type { Wait } from './wait.ts';
+
+/** How long a rejection is cached. It expires because the cluster may be upgraded. */
+const rejectionCacheMs = 60_000;
+
+/** `taken`: the lock is not free. `undecided`: fall back to acquiring it under a session. */
+type TryResult = AcquiredKey | 'taken' | 'undecided';
+
+export class TryLockFastPath {
+  readonly #context: LeaseContext;
+  readonly #cleanup: Cleanup;
+  /** The last rejection. Longer TTLs may still be accepted. */
+  #lastRejection = { seconds: 0n, untilMs: 0 };
+
+  constructor(context: LeaseContext, cleanup: Cleanup) {
+    this.#context = context;
+    this.#cleanup = cleanup;
+  }
+
+  async try(queue: WireRange, ttl: Duration, wait: Wait): Promise<TryResult> {
+    const { clock } = this.#context.core;
+    const seconds = ttlSeconds(ttl);
+    if (seconds <= this.#lastRejection.seconds && clock.monotonicMs() < this.#lastRejection.untilMs) return 'undecided';
+    const id = this.#context.calls.newId();
+    const key = candidateKey(queue, exclusive, id, 1n);
+    const attempts = new Attempts(clock);
+    try {
+      const result = await this.#enter({ queue, mode: exclusive, key }, { id, seconds }, attempts, wait);
+      if (result !== 'undecided') return result;
+    } catch (error) {
+      if (!(error instanceof LeaseError) || error.code !== 'unimplemented') {
+        if (attempts.inDoubt) void this.#cleanup.removeStray(key);
+        throw error;
+      }
+      this.#lastRejection = { seconds, untilMs: clock.monotonicMs() + rejectionCacheMs };
+      if (!attempts.inDoubt) return 'undecided';
+    }
+    await this.#clear(key, wait);
+    return 'undecided';
+  }
+
+  async #enter(candidate: QueueKey, { id, seconds }: NewLease, attempts: Attempts, wait: Wait): Promise<TryResult> {
+    const { key } = candidate;
+    const txn = enterTxn(candidate, id, new Uint8Array(), true);
+    const request = { txn, leases: [{ id, ttlMs: seconds * 1_000n }], shortcut: true };
+    const onAttempt = (inDoubt: boolean): void => {
+      attempts.recordSend(inDoubt);
+      this.#cleanup.track(key);
+    };
+    const plan = { kind: 'repeatable', onAttempt } as const;
+    const response = await wait
+      .retry(() =>
+        this.#context.core.calls
+          .call('leasedTxn', request, plan, { signal: wait.signal })
+          .catch((error) => attempts.recordFailure(error)),
+      )
+      .finally(() => this.#cleanup.untrack(key));
+    const entry = parseEntry(candidate, response);
+    if (entry === undefined) {
+      if (attempts.inDoubt) void this.#cleanup.removeStray(key);
+      return 'taken';
+    }
+    // A key that already exists is from an earlier attempt, and so is its lease.
+    const sent = response.succeeded ? attempts.last : attempts.first;
+    const lease = new Lease(this.#context, { id, ttl: seconds, ttlMs: Number(seconds) * 1_000, sent });
+    if (lease.held() && !wait.signal.aborted)
+      return { ...entry, key, createInDoubt: false, handle: this.#createHandle(lease, key, attempts.inDoubt) };
+    await lease.detach();
+    return 'undecided';
+  }
+
+  /** Deletes a key that the next attempt would mistake for another client's. */
+  async #clear(key: Uint8Array, wait: Wait): Promise<void> {
+    try {
+      await wait.retry(() => this.#cleanup.delete({ key, token: undefined }, { signal: wait.signal }));
+    } finally {
+      void this.#cleanup.removeStray(key);
+    }
+  }
+
+  /** The handle is released after the key is deleted. That has already removed the lease, so there is nothing to revoke. */
+  #createHandle(lease: Lease, key: Uint8Array, inDoubt: boolean): SessionHandle {
+    const release = (): Promise<void> => {
+      if (inDoubt) void this.#cleanup.removeStray(key);
+      return lease.detach();
+    };
+    return { session: new Session(lease), implicit: true, release, discard: () => {} };
+  }
+}
+
+interface NewLease {
+  readonly id: bigint;
+  readonly seconds: bigint;
+}
+
+/** When the attempts of one request were sent. */
+class Attempts {
+  /** The earliest attempt that may have been applied. */
+  first: Instant;
+  last: Instant;
+  /** An attempt got no response, and may have been applied. */
+  inDoubt = false;
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.first = readClocks(clock);
+    this.last = this.first;
+  }
+
+  recordSend(inDoubt: boolean): void {
+    this.inDoubt ||= inDoubt;
+    this.last = readClocks(this.#clock);
+    if (!this.inDoubt) this.first = this.last;
+  }
+
+  /** Records the error and rethrows it. */
+  recordFailure(error: unknown): never {
+    this.inDoubt ||= error instanceof LeaseError && error.mayHaveApplied;
+    throw error;
+  }
+}

@@ -1,0 +1,118 @@
+/** Reads or observes the leader of an election. An observer tracks all candidates through a watch, so that it misses no leader. */
+import { withAnySignal } from '../abort.ts';
+import { sleep } from '../clock.ts';
+import type { Core } from '../core.ts';
+import { LeaseError } from '../errors.ts';
+import { listAll, type Page } from '../kv/pages.ts';
+import { KeyValue, rawCodec } from '../kv/results.ts';
+import type { CallSettings } from '../transport/calls.ts';
+import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
+import type { WatchEvent } from '../watch/events.ts';
+import { retryBackoffMs } from '../watch/stream-pool.ts';
+import { Watch } from '../watch/watch.ts';
+import type { QueueContext } from './queue.ts';
+import { oldestRange } from './queue-txns.ts';
+
+/** A leader, as other clients see it. */
+export interface Leader {
+  /** The value that the leader proclaims. */
+  readonly value: Uint8Array;
+  /** The value as UTF-8. */
+  readonly text: string;
+  /** Fencing token, greater than that of every earlier leader. */
+  readonly token: bigint;
+  /** The leader's key, without the client's namespace. */
+  readonly key: Uint8Array;
+}
+
+/** Reads the current leader: the oldest key in the queue. */
+export async function readLeader(core: Core, queue: WireRange, settings: CallSettings): Promise<Leader | undefined> {
+  const { kvs } = await core.calls.call('range', oldestRange(queue), { kind: 'read' }, settings);
+  return kvs[0] === undefined
+    ? undefined
+    : toLeader(new KeyValue(kvs[0], { namespace: core.namespace, codec: rawCodec }));
+}
+
+function toLeader({ bytes, text, createRevision, key }: KeyValue): Leader {
+  return { value: bytes, text, token: createRevision, key };
+}
+
+/** Yields the current leader, then each change. Ends when `stop` aborts. Throws on a permanent error. */
+export async function* observeLeaders(
+  { core, lanes }: QueueContext,
+  queue: WireRange,
+  stop: AbortSignal,
+): AsyncGenerator<Leader | undefined, void, undefined> {
+  const candidates = new Candidates();
+  const range = { prefix: withoutNamespace(queue.key, core.namespace) };
+  try {
+    const { items, revision } = await listCandidates(core, range, stop);
+    candidates.reset(items);
+    yield* candidates.unread();
+    await using watch = new Watch(lanes, range, { from: revision + 1n, signal: stop });
+    for (let events = await watch.batch(); events !== undefined; events = await watch.batch()) {
+      candidates.apply(events);
+      yield* candidates.unread();
+    }
+  } catch (error) {
+    if (!stop.aborted || core.closed.aborted) throw error;
+  }
+}
+
+/** Lists all candidates; retries until it succeeds. */
+async function listCandidates(core: Core, range: KeyRange, stop: AbortSignal): Promise<Page<Uint8Array>> {
+  for (let failures = 0; ; failures++) {
+    try {
+      return await listAll(core, range, { codec: rawCodec, signal: stop });
+    } catch (error) {
+      if (stop.aborted || !(error instanceof LeaseError) || !error.retryable) throw error;
+      await withAnySignal([stop, core.closed], (signal) => sleep(core.clock, retryBackoffMs(core, failures), signal));
+    }
+  }
+}
+
+/** The candidates in the queue, and the leaders not yet reported. */
+class Candidates {
+  readonly #kvs = new Map<string, KeyValue>();
+  #lastReported: KeyValue | undefined | 'nothing' = 'nothing';
+  readonly #unread: (Leader | undefined)[] = [];
+
+  reset(items: readonly KeyValue[]): void {
+    this.#kvs.clear();
+    for (const kv of items) this.#kvs.set(keyId(kv.key), kv);
+    this.#checkLeader();
+  }
+
+  /** Checks for a new leader after each revision, since every revision may change it. */
+  apply(events: readonly WatchEvent[]): void {
+    let revision = events[0]?.revision;
+    for (const event of events) {
+      if (event.revision !== revision) this.#checkLeader();
+      revision = event.revision;
+      if (event.type === 'put') this.#kvs.set(keyId(event.key), event.kv);
+      else if (event.type === 'delete') this.#kvs.delete(keyId(event.key));
+      else if (event.type === 'resync') this.reset(event.items);
+    }
+    this.#checkLeader();
+  }
+
+  /** Leaders not yet reported. */
+  *unread(): Generator<Leader | undefined, void, undefined> {
+    while (this.#unread.length > 0) yield this.#unread.shift();
+  }
+
+  #checkLeader(): void {
+    let first: KeyValue | undefined;
+    for (const kv of this.#kvs.values())
+      if (first === undefined || kv.createRevision < first.createRevision) first = kv;
+    const lastReported = this.#lastReported;
+    if (
+      lastReported !== 'nothing' &&
+      lastReported?.createRevision === first?.createRevision &&
+      lastReported?.modRevision === first?.modRevision
+    )
+      return;
+    this.#lastReported = first;
+    this.#unread.push(first === undefined ? undefined : toLeader(first));
+  }
+}

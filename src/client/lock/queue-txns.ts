@@ -1,0 +1,202 @@
+/**
+ * Locks and elections on the wire, as in etcd's clientv3/concurrency: the keys under `<name>/` form a queue ordered by create revision,
+ * which is also a holder's token. This file builds the transactions that enter, check and leave a queue, and reads their responses.
+ */
+import { LeaseError } from '../errors.ts';
+import type { Guard } from '../kv/guard.ts';
+import { concatBytes, decodeUtf8, type KeyLike, toBytes, type WireRange, wireRange } from '../values.ts';
+import { getHeader, type RequestOf, type ResponseOf } from '../wire/codec.ts';
+import type { KeyValue } from '../wire/messages.ts';
+import { exclusive, lookahead, type Mode, type Predecessors, semaphoreTag } from './mode.ts';
+
+type Range = RequestOf<'range'>;
+type Txn = RequestOf<'txn'>;
+type TxnResponse = ResponseOf<'txn'>;
+
+/** etcd's numbers for compare targets, compare results and sort orders. */
+const target = { create: 1, mod: 2, lease: 4 } as const;
+const equal = 0;
+const sort = { ascend: 1, descend: 2, byCreate: 2 } as const;
+
+/** A queue's range and the mode and full key of one candidate. */
+export interface QueueKey {
+  readonly queue: WireRange;
+  readonly mode: Mode;
+  readonly key: Uint8Array;
+}
+
+/** The queue's range. Throws `invalid_argument` for an empty name. */
+export function queueRange(name: KeyLike, namespace: Uint8Array): WireRange {
+  const bytes = toBytes(name);
+  if (bytes.length === 0) throw new LeaseError('invalid_argument', 'the name of a lock or election must not be empty');
+  return wireRange({ prefix: concatBytes(bytes, toBytes('/')) }, namespace);
+}
+
+/**
+ * A candidate's key: `<name>/<mode tag><lease in hexadecimal>-<serial>`. Without tag and serial (0 omits it) it is the key of etcd's own
+ * clients, which wait for any older key. As no two candidates share a key, entering can be retried, and a leftover key can be deleted
+ * without reading it.
+ */
+export function candidateKey(queue: WireRange, { tag }: Mode, lease: bigint, serial: bigint): Uint8Array {
+  return concatBytes(
+    queue.key,
+    toBytes(`${tag}${lease.toString(16)}${serial === 0n ? '' : `-${serial.toString(16)}`}`),
+  );
+}
+
+/** The keys of a queue that start with the tag. */
+function tagRange(queue: WireRange, tag: string): WireRange {
+  return wireRange({ prefix: tag }, queue.key);
+}
+
+/** The parts of `outer` before and after `inner`. */
+function subtractRange(inner: WireRange, outer: WireRange): readonly WireRange[] {
+  return [
+    { key: outer.key, rangeEnd: inner.key },
+    { key: inner.rangeEnd, rangeEnd: outer.rangeEnd },
+  ];
+}
+
+function otherModes({ queue, mode }: QueueKey): readonly WireRange[] {
+  return mode === exclusive ? [] : subtractRange(tagRange(queue, mode.tag), queue);
+}
+
+function otherLimits({ queue, mode }: QueueKey): readonly WireRange[] {
+  return mode.tag.startsWith(semaphoreTag)
+    ? subtractRange(tagRange(queue, mode.tag), tagRange(queue, semaphoreTag))
+    : [];
+}
+
+/** A candidate's key as of one response. */
+export interface Revisions {
+  /** Create revision of the key. */
+  readonly token: bigint;
+  readonly modRevision: bigint;
+  /** Revision of the response. */
+  readonly revision: bigint;
+}
+
+export interface Entry extends Revisions {
+  /** If false, the candidate may still be admitted; `positionTxn` determines that. */
+  readonly admitted: boolean;
+}
+
+/**
+ * Builds the idempotent transaction that enters the queue. A semaphore does not enter if one with a different limit is queued. With
+ * `onlyIfFree`, a candidate does not enter if any key excludes it. A full semaphore is still entered, because a transaction cannot compare
+ * counts.
+ */
+export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, onlyIfFree: boolean): Txn {
+  const { queue, mode, key } = candidate;
+  const excluding = mode === exclusive ? [queue] : otherModes(candidate);
+  const absent = [{ key }, ...(onlyIfFree ? excluding : otherLimits(candidate))];
+  const counts = (): readonly Range[] =>
+    [queue, tagRange(queue, mode.tag)].map((range) => ({ ...range, countOnly: true }));
+  const state = mode === exclusive ? [oldestRange(queue)] : counts();
+  const conflicts = otherLimits(candidate).map((range) => ({ ...range, keysOnly: true, limit: 1n }));
+  return {
+    // A compare on a range holds if it does for every key in it.
+    compare: absent.map((range) => ({ ...range, target: target.create, result: equal, createRevision: 0n })),
+    success: [{ requestPut: { key, value, lease } }, ...state.map(toRangeOp)],
+    failure: [{ key }, ...state, ...conflicts].map(toRangeOp),
+  };
+}
+
+function toRangeOp(requestRange: Range): { readonly requestRange: Range } {
+  return { requestRange };
+}
+
+/** Reads the oldest key of the queue. */
+export function oldestRange(queue: WireRange): Range {
+  return { ...queue, limit: 1n, sortOrder: sort.ascend, sortTarget: sort.byCreate };
+}
+
+/** Reads the response to `enterTxn`; undefined if the queue was not entered. Throws `invalid_argument` if another limit is in use. */
+export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry | undefined {
+  const { revision } = getHeader(response);
+  const own = firstKv(response, 0);
+  if (!response.succeeded && own === undefined) {
+    const conflict = firstKv(response, 3) ?? firstKv(response, 4);
+    if (conflict !== undefined) throw limitConflict(candidate, conflict.key);
+    return undefined;
+  }
+  const token = own?.createRevision ?? revision;
+  const admitted =
+    candidate.mode === exclusive ? firstKv(response, 1)?.createRevision === token : allFit(candidate.mode, response);
+  return { token, modRevision: own?.modRevision ?? revision, revision, admitted };
+}
+
+/** Whether all keys in the queue have this mode and can hold it together. */
+function allFit({ capacity }: Mode, { responses }: TxnResponse): boolean {
+  const count = (index: number): number => Number(responses[index]?.responseRange?.count);
+  return count(1) === count(2) && count(2) <= capacity;
+}
+
+function limitConflict({ queue, mode }: QueueKey, other: Uint8Array): LeaseError {
+  const name = JSON.stringify(decodeUtf8(queue.key.subarray(0, -1)));
+  const [limit] = decodeUtf8(other.subarray(queue.key.length + semaphoreTag.length)).split(':');
+  const remedy = 'use the same limit, or change it when the semaphore has no holders or waiters';
+  return new LeaseError(
+    'invalid_argument',
+    `semaphore ${name} is in use with limit ${limit}, not ${mode.capacity}; ${remedy}`,
+  );
+}
+
+/** Reads the candidate's own key and the nearest older ones, at one revision. */
+export function positionTxn(candidate: QueueKey, token: bigint): Txn {
+  const older = { keysOnly: true, maxCreateRevision: token - 1n, sortOrder: sort.descend, sortTarget: sort.byCreate };
+  const limit = BigInt(lookahead(candidate.mode));
+  const others = otherModes(candidate).map((range) => ({ ...range, ...older, limit: 1n }));
+  const same = limit === 0n ? [] : [{ ...tagRange(candidate.queue, candidate.mode.tag), ...older, limit }];
+  return { success: [{ key: candidate.key }, ...others, ...same].map(toRangeOp) };
+}
+
+/** A candidate's position in the queue. */
+export interface Position extends Revisions, Predecessors {}
+
+/** Reads the response to `positionTxn`; undefined if the candidate's key was deleted. */
+export function parsePosition(candidate: QueueKey, response: TxnResponse, token: bigint): Position | undefined {
+  const own = firstKv(response, 0);
+  if (own?.createRevision !== token) return undefined;
+  const ranges = response.responses.slice(1).map(({ responseRange }) => responseRange?.kvs ?? []);
+  const others = ranges.splice(0, otherModes(candidate).length).flat();
+  return {
+    token,
+    modRevision: own.modRevision,
+    revision: getHeader(response).revision,
+    sameMode: ranges.flat().map(({ key }) => key),
+    otherMode: others.sort((a, b) => Number(b.createRevision - a.createRevision))[0]?.key,
+  };
+}
+
+/** Holds while the key has this token and this lease. */
+export function heldCompares(key: Uint8Array, token: bigint, lease: bigint): Guard['compare'] {
+  return [
+    { target: target.create, result: equal, key, createRevision: token },
+    { target: target.lease, result: equal, key, lease },
+  ];
+}
+
+/** Deletes the key if it has this token, or unconditionally if no token is given. */
+export function leaveTxn(key: Uint8Array, token: bigint | undefined): Txn {
+  const compare = { target: target.create, result: equal, key, createRevision: token };
+  return { compare: token === undefined ? [] : [compare], success: [{ requestDeleteRange: { key } }] };
+}
+
+/** Changes the value of a held key if it was last written at `modRevision`; else reads the key. */
+export function proclaimTxn(
+  held: Guard['compare'],
+  put: { readonly key: Uint8Array; readonly value: Uint8Array; readonly lease: bigint },
+  modRevision: bigint,
+): Txn {
+  return {
+    compare: [...held, { target: target.mod, result: equal, key: put.key, modRevision }],
+    success: [{ requestPut: put }],
+    failure: [{ requestRange: { key: put.key } }],
+  };
+}
+
+/** Returns the first key of the range response at `index`. */
+export function firstKv({ responses }: TxnResponse, index: number): KeyValue | undefined {
+  return responses[index]?.responseRange?.kvs[0];
+}

@@ -1,0 +1,69 @@
+/**
+ * Writes a key that other clients may also write, using compare-and-swap on its mod revision. A delayed attempt therefore cannot overwrite
+ * a later write. An attempt whose response was lost is recognized by its value.
+ */
+import type { Core } from '../core.ts';
+import { LeaseError } from '../errors.ts';
+import type { Lease } from '../lease/lease.ts';
+import type { CallSettings } from '../transport/calls.ts';
+import { type KeyLike, wireKey } from '../values.ts';
+import { getHeader } from '../wire/codec.ts';
+import type { KeyValue } from '../wire/messages.ts';
+
+export interface ConditionalPut {
+  readonly key: KeyLike;
+  readonly value: Uint8Array;
+  /** Nothing is sent once this lease is lost. */
+  readonly lease: Lease;
+  /** Decides whether to write. `current` is undefined if the key does not exist. */
+  readonly canWrite: (current: KeyValue | undefined) => boolean;
+}
+
+export interface ConditionalPutResult {
+  readonly owned: boolean;
+  /** Whether the key exists, regardless of its owner. */
+  readonly exists: boolean;
+  /** The revision of this state. */
+  readonly revision: bigint;
+}
+
+/** The maximum number of consecutive attempts that may conflict with another client's write. */
+const attemptsMax = 5;
+/** Compare.EQUAL and Compare.MOD on the wire. */
+const compareEqual = 0;
+const compareMod = 2;
+
+/** Rejects with a `LeaseError`: `lease_lost` if the lease is lost, `lease_not_found` if the cluster does not know it. */
+export async function putConditionally(
+  { calls, namespace }: Core,
+  { key, value, lease, canWrite }: ConditionalPut,
+  settings: () => CallSettings,
+): Promise<ConditionalPutResult> {
+  const fullKey = wireKey(key, namespace);
+  const initial = await calls.call('range', { key: fullKey }, { kind: 'read' }, settings());
+  let current = initial.kvs[0];
+  let { revision } = getHeader(initial);
+  const assertHeld = (): void => {
+    if (!lease.held()) throw lease.signal.reason;
+  };
+  for (let tries = 0; tries < attemptsMax; tries++) {
+    if (!canWrite(current)) return { owned: false, exists: current !== undefined, revision };
+    const request = {
+      compare: [{ key: fullKey, result: compareEqual, target: compareMod, modRevision: current?.modRevision ?? 0n }],
+      success: [{ requestPut: { key: fullKey, value, lease: lease.id } }],
+      failure: [{ requestRange: { key: fullKey } }],
+    };
+    const response = await calls.call('txn', request, { kind: 'repeatable', onAttempt: assertHeld }, settings());
+    ({ revision } = getHeader(response));
+    if (response.succeeded) return { owned: true, exists: true, revision };
+    current = response.responses[0]?.responseRange?.kvs[0];
+    // An earlier attempt succeeded, but its response was lost.
+    if (current?.lease === lease.id && sameBytes(current.value, value))
+      return { owned: true, exists: true, revision: current.modRevision };
+  }
+  throw new LeaseError('unavailable', 'other clients keep modifying the key', { retryable: true });
+}
+
+function sameBytes(one: Uint8Array, other: Uint8Array): boolean {
+  return one.length === other.length && one.every((byte, i) => byte === other[i]);
+}

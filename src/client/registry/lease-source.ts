@@ -1,0 +1,148 @@
+/**
+ * Supplies the lease of a registration: either a session's lease, or dedicated leases that are replaced when lost. Lost dedicated leases
+ * are remembered until they are revoked, because the key may still be attached to one of them.
+ */
+import { type Clock, sleep } from '../clock.ts';
+import { createLease, type Lease, type LeaseContext } from '../lease/lease.ts';
+import type { Session } from '../lock/session.ts';
+import type { CallSettings } from '../transport/calls.ts';
+import type { Duration, KeyLike } from '../values.ts';
+
+export interface LeaseSource {
+  /** Returns a held lease. Rejects if none is available. */
+  lease(settings: CallSettings): Promise<Lease>;
+  /** Reports that the last lease was not found. Returns true if another should be tried immediately. */
+  onLeaseNotFound(): boolean;
+  /** Reports that the last lease is not needed for now. */
+  detach(): void;
+  /** Whether a key under that lease belongs to this registration. */
+  owns(lease: bigint): boolean;
+  /** Reports that the key is put, so that earlier leases can be revoked. */
+  onRegistered(): void;
+  /** True if no further lease will follow. */
+  readonly exhausted: boolean;
+  /** Deletes the key if possible. Never rejects. */
+  release(key: KeyLike | undefined): Promise<void>;
+}
+
+/** Maximum number of lost leases to remember. */
+const formerMax = 8;
+const backoffMsMin = 100;
+const backoffMsMax = 5_000;
+
+class DedicatedLeaseSource implements LeaseSource {
+  readonly exhausted = false;
+  readonly #context: LeaseContext;
+  readonly #ttl: Duration;
+  /** Newest last. */
+  #former: bigint[] = [];
+  #lease: Lease | undefined;
+  #fresh = false;
+
+  constructor(context: LeaseContext, ttl: Duration) {
+    this.#context = context;
+    this.#ttl = ttl;
+  }
+
+  async lease(settings: CallSettings): Promise<Lease> {
+    if (this.#lease?.held() !== true) this.detach();
+    this.#fresh = this.#lease === undefined;
+    this.#lease ??= await createLease(this.#context, { ...settings, ttl: this.#ttl });
+    return this.#lease;
+  }
+
+  /** A reused lease may have expired along with the key, so retry. A newly granted one should still exist. */
+  onLeaseNotFound(): boolean {
+    this.detach();
+    return !this.#fresh;
+  }
+
+  detach(): void {
+    if (this.#lease === undefined) return;
+    this.#former = [...this.#former, this.#lease.id].slice(-formerMax);
+    void this.#lease.detach();
+    this.#lease = undefined;
+  }
+
+  owns(lease: bigint): boolean {
+    return lease === this.#lease?.id || this.#former.includes(lease);
+  }
+
+  onRegistered(): void {
+    void this.#revokeFormer();
+  }
+
+  async release(): Promise<void> {
+    this.detach();
+    await this.#revokeFormer();
+  }
+
+  async #revokeFormer(): Promise<void> {
+    await Promise.all(this.#former.splice(0).map((id) => this.#context.calls.revoke(id).catch(() => {})));
+  }
+}
+
+class SessionLeaseSource implements LeaseSource {
+  readonly #clock: Clock;
+  readonly #lease: Lease;
+
+  constructor({ core }: LeaseContext, { lease }: Session) {
+    this.#clock = core.clock;
+    this.#lease = lease;
+  }
+
+  get exhausted(): boolean {
+    return !this.#lease.held();
+  }
+
+  async lease(): Promise<Lease> {
+    if (this.exhausted) throw this.#lease.signal.reason;
+    return this.#lease;
+  }
+
+  /** The session's next renewal will detect the loss. */
+  onLeaseNotFound(): boolean {
+    return false;
+  }
+
+  detach(): void {}
+
+  owns(lease: bigint): boolean {
+    return lease === this.#lease.id;
+  }
+
+  onRegistered(): void {}
+
+  /** Deletes only this key of the session; if no member can be reached, retries in the background. */
+  async release(key: KeyLike | undefined): Promise<void> {
+    if (key !== undefined && !(await this.#tryDelete(key))) void this.#deleteLater(key);
+  }
+
+  /** If the key is registered again meanwhile, that registration loses it once and puts it again. */
+  async #deleteLater(key: KeyLike): Promise<void> {
+    for (let failures = 0; !this.exhausted; failures++) {
+      const backoffMs =
+        Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(failures, 16)) * (0.5 + this.#clock.random());
+      await sleep(this.#clock, backoffMs, this.#lease.signal);
+      if (await this.#tryDelete(key)) return;
+    }
+  }
+
+  /** Also returns true if the lease is lost, since the key is deleted with it. */
+  async #tryDelete(key: KeyLike): Promise<boolean> {
+    if (this.exhausted) return true;
+    try {
+      await this.#lease.delete(key);
+      return true;
+    } catch {
+      return this.exhausted;
+    }
+  }
+}
+
+/** Creates a source that uses the given session, or dedicated leases with the given TTL. */
+export function createLeaseSource(context: LeaseContext, sessionOrTtl: Session | Duration): LeaseSource {
+  return typeof sessionOrTtl === 'object'
+    ? new SessionLeaseSource(context, sessionOrTtl)
+    : new DedicatedLeaseSource(context, sessionOrTtl);
+}

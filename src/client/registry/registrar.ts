@@ -1,0 +1,252 @@
+/**
+ * Keeps a key registered: puts it under a lease, detects its loss, and puts it again until stopped. The first put overwrites any holder;
+ * later puts wait until the key is free. If several clients register the same key, the last to start therefore keeps it, and they do not
+ * keep overwriting each other. Nothing is put under a lost lease.
+ */
+import { onAbort } from '../abort.ts';
+import { createBudget } from '../budget.ts';
+import { sleep } from '../clock.ts';
+import { closedError, LeaseError } from '../errors.ts';
+import type { Lease, LeaseContext } from '../lease/lease.ts';
+import type { CallSettings } from '../transport/calls.ts';
+import type { KeyLike } from '../values.ts';
+import type { WatchStreamPool } from '../watch/stream-pool.ts';
+import { Watch } from '../watch/watch.ts';
+import { type ConditionalPut, putConditionally } from './conditional-put.ts';
+import type { DesiredValue } from './desired-value.ts';
+import type { RegistrationLostReason } from './events.ts';
+import type { LeaseSource } from './lease-source.ts';
+
+/** The parts of a client that registrations need. */
+export interface RegistrationContext extends LeaseContext {
+  readonly lanes: WatchStreamPool;
+}
+
+export interface RegistrarOptions {
+  /** The key may contain the lease's id, and then changes with each new lease. */
+  readonly keyOf: (lease: bigint) => KeyLike;
+  readonly leaseSource: LeaseSource;
+  readonly desired: DesiredValue;
+  /** These two callbacks must not throw. */
+  readonly onRegistered: (revision: bigint) => void;
+  readonly onLost: (reason: RegistrationLostReason) => void;
+}
+
+const backoffMsMin = 100;
+const backoffMsMax = 5_000;
+
+/** The key as last put. */
+interface RegisteredKey {
+  readonly lease: Lease;
+  readonly key: KeyLike;
+  readonly revision: bigint;
+}
+
+/** Another client has the key. */
+interface Conflict {
+  readonly key: KeyLike;
+  /** The revision at which it had the key. */
+  readonly revision: bigint;
+}
+
+/** Why the key is lost. */
+interface Loss {
+  readonly reason: RegistrationLostReason;
+  readonly conflict?: Conflict;
+}
+
+export class Registrar {
+  readonly #context: RegistrationContext;
+  readonly #options: RegistrarOptions;
+  readonly #stop = new AbortController();
+  #current: RegisteredKey | undefined;
+  /** The key of the last attempt. */
+  #key: KeyLike | undefined;
+  #failure: LeaseError | undefined;
+  #loop: Promise<void> = Promise.resolve();
+
+  constructor(context: RegistrationContext, options: RegistrarOptions) {
+    this.#context = context;
+    this.#options = options;
+  }
+
+  /** Resolves after the first put. If that fails, rejects and leaves no key behind. */
+  async start(settings: CallSettings): Promise<void> {
+    try {
+      const put = await this.#put(() => true, createBudget(this.#context.core, settings));
+      if ('lease' in put) this.#loop = this.#run(put);
+    } catch (error) {
+      void this.#options.leaseSource.release(this.#key);
+      throw error;
+    }
+  }
+
+  /** The registered key; undefined while it is lost. */
+  get current(): RegisteredKey | undefined {
+    return this.#current?.lease.held() === true ? this.#current : undefined;
+  }
+
+  /** Error of the last attempt to register again. */
+  get failure(): LeaseError | undefined {
+    return this.#failure;
+  }
+
+  get stopped(): boolean {
+    return this.#stop.signal.aborted;
+  }
+
+  /** Stops and deletes the key. Never rejects. */
+  async stop(): Promise<void> {
+    this.#stop.abort();
+    await this.#loop;
+  }
+
+  async #run(first: RegisteredKey): Promise<void> {
+    const { closed, clock } = this.#context.core;
+    const { leaseSource, desired, onLost, onRegistered } = this.#options;
+    const unsubscribe = onAbort(closed, () => this.#stop.abort());
+    for (let current: RegisteredKey | undefined = first, failures = 0; current !== undefined; ) {
+      const startMs = clock.monotonicMs();
+      const loss = await this.#untilLost(current);
+      this.#current = undefined;
+      if (this.stopped) break;
+      onLost(loss.reason);
+      failures = clock.monotonicMs() - startMs > backoffMsMax ? 0 : failures + 1;
+      current = await this.#restore(loss, failures);
+      if (current !== undefined) onRegistered(current.revision);
+    }
+    unsubscribe();
+    this.#stop.abort();
+    if (!closed.aborted) await leaseSource.release(this.#key);
+    desired.end(closedError('the registration', true));
+    onLost('closed');
+  }
+
+  /** Resolves when the key is lost or the registration is closed. Writes new values meanwhile. */
+  async #untilLost(current: RegisteredKey): Promise<Loss> {
+    const { lease } = current;
+    const stop = new AbortController();
+    const unsubscribes = [
+      onAbort(lease.signal, () => stop.abort({ reason: lease.lost ?? 'closed' } satisfies Loss)),
+      onAbort(this.#stop.signal, () => stop.abort({ reason: 'closed' } satisfies Loss)),
+    ];
+    await Promise.all([
+      this.#watchKey(current, stop.signal).then((loss) => stop.abort(loss)),
+      this.#writeUpdates(current, stop.signal).then((loss) => stop.abort(loss)),
+    ]);
+    for (const unsubscribe of unsubscribes) unsubscribe();
+    return stop.signal.reason as Loss;
+  }
+
+  /** Resolves when the key is deleted or taken by another client. If the signal aborts, the result is meaningless. */
+  async #watchKey({ key, lease, revision }: RegisteredKey, signal: AbortSignal): Promise<Loss> {
+    try {
+      for await (const event of new Watch(this.#context.lanes, key, { from: revision + 1n, signal })) {
+        if (event.type === 'delete') return { reason: 'deleted' };
+        if (event.type === 'progress') continue;
+        const kv = event.type === 'put' ? event.kv : event.items[0];
+        if (kv === undefined) return { reason: 'deleted' };
+        if (kv.lease !== lease.id) return { reason: 'replaced', conflict: { key, revision: event.revision } };
+      }
+    } catch (error) {
+      // The key cannot be watched, perhaps for lack of permission. The loss of its lease is still detected.
+      this.#failure = wrapError(error);
+    }
+    await new Promise<void>((resolve) => onAbort(signal, resolve));
+    return { reason: 'closed' };
+  }
+
+  /** Writes each new value. Resolves when a write shows that the key is lost. If the signal aborts, the result is meaningless. */
+  async #writeUpdates({ lease, key }: RegisteredKey, signal: AbortSignal): Promise<Loss> {
+    const canWrite: ConditionalPut['canWrite'] = (existing) => existing?.lease === lease.id;
+    for (let failures = 0; ; ) {
+      const write = await this.#options.desired.next(signal);
+      if (write === undefined) return { reason: 'closed' };
+      try {
+        const result = await putConditionally(this.#context.core, { key, value: write.value, lease, canWrite }, () => ({
+          signal,
+        }));
+        if (!result.exists) return { reason: 'deleted' };
+        if (!result.owned) return { reason: 'replaced', conflict: { key, revision: result.revision } };
+        write.onWritten();
+        failures = 0;
+      } catch (error) {
+        const { code } = wrapError(error);
+        if (code === 'lease_not_found') return { reason: 'deleted' };
+        if (isPermanent(wrapError(error))) write.onRejected(wrapError(error));
+        else await this.#backOff(failures++, signal);
+      }
+    }
+  }
+
+  /** Puts the key again. Returns undefined if the registration is closed. */
+  async #restore({ conflict }: Loss, failuresBefore: number): Promise<RegisteredKey | undefined> {
+    const { signal } = this.#stop;
+    const { leaseSource } = this.#options;
+    for (let failures = failuresBefore, blocker = conflict; ; failures++) {
+      if (blocker !== undefined) await this.#untilFree(blocker, signal);
+      if (!leaseSource.exhausted) await this.#backOff(failures, signal);
+      if (signal.aborted || leaseSource.exhausted) return undefined;
+      try {
+        const put = await this.#put(
+          (existing) => existing === undefined || leaseSource.owns(existing.lease),
+          () => ({ signal }),
+        );
+        if ('lease' in put) return put;
+        blocker = put;
+      } catch (error) {
+        this.#failure = wrapError(error);
+      }
+    }
+  }
+
+  /** Puts the key under a held lease, if `canWrite` allows it. */
+  async #put(canWrite: ConditionalPut['canWrite'], settings: () => CallSettings): Promise<RegisteredKey | Conflict> {
+    const { leaseSource, keyOf, desired } = this.#options;
+    const lease = await leaseSource.lease(settings());
+    const key = keyOf(lease.id);
+    this.#key = key;
+    const write = desired.take();
+    try {
+      const result = await putConditionally(this.#context.core, { key, value: write.value, lease, canWrite }, settings);
+      if (!result.owned) {
+        leaseSource.detach();
+        return { key, revision: result.revision };
+      }
+      this.#current = { lease, key, revision: result.revision };
+      this.#failure = undefined;
+      write.onWritten();
+      leaseSource.onRegistered();
+      return this.#current;
+    } catch (error) {
+      if (isPermanent(wrapError(error))) write.onRejected(wrapError(error));
+      if (wrapError(error).code !== 'lease_not_found' || !leaseSource.onLeaseNotFound()) throw error;
+      return await this.#put(canWrite, settings);
+    }
+  }
+
+  /** Resolves when the key seems to be free. */
+  async #untilFree({ key, revision }: Conflict, signal: AbortSignal): Promise<void> {
+    try {
+      for await (const event of new Watch(this.#context.lanes, key, { from: revision + 1n, signal }))
+        if (event.type === 'delete' || (event.type === 'resync' && event.items.length === 0)) return;
+    } catch (error) {
+      this.#failure = wrapError(error);
+    }
+  }
+
+  async #backOff(failures: number, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#context.core;
+    const backoffMs = Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(failures, 16)) * (0.5 + clock.random());
+    await sleep(clock, backoffMs, signal);
+  }
+}
+
+function wrapError(error: unknown): LeaseError {
+  return error instanceof LeaseError ? error : new LeaseError('internal', String(error), { cause: error });
+}
+
+/** Whether the cluster has rejected a value, and would do so again. */
+function isPermanent({ code, mayHaveApplied }: LeaseError): boolean {
+  return code === 'request_too_large' || (code === 'permission_denied' && !mayHaveApplied);
+}

@@ -1,0 +1,208 @@
+/**
+ * Selects a member and uses it until it fails. The next is chosen at random among those that have not failed recently, so the clients of a
+ * dead member spread over the others. If a connection attempt is slow, other members are tried in parallel.
+ */
+import { onAbort } from '../abort.ts';
+import { type Clock, sleep } from '../clock.ts';
+import { closedError, type LeaseError } from '../errors.ts';
+import type { Channel, Connect } from './channel.ts';
+import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
+
+/** Delay before the next parallel attempt to connect. */
+const nextAttemptMs = 250;
+const avoidMsMin = 100;
+const avoidMsMax = 5_000;
+/** Maximum number of endpoints, including discovered ones. */
+const endpointsMax = 64;
+
+interface Endpoint {
+  readonly channel: Channel;
+  /** Consecutive failures. */
+  failures: number;
+  /** Other endpoints are preferred until then. */
+  avoidedUntilMs: number;
+  /** Error of the last attempt to reach it. */
+  lastError: string | undefined;
+}
+
+export class Balancer {
+  readonly #connect: Connect;
+  readonly #clock: Clock;
+  readonly #connectMs: number;
+  readonly #endpoints: Endpoint[] = [];
+  readonly #closed = new AbortController();
+  readonly #listeners: (() => void)[] = [];
+  #current: Endpoint | undefined;
+  /** The endpoint that `prefer` named last, until it fails. */
+  #preferred: Endpoint | undefined;
+  /** The pending choice, shared by all callers. */
+  #pendingChoice: Promise<Endpoint> | undefined;
+
+  /** `connectMs` is the timeout of one connection attempt, after which the endpoint counts as failed and is retried later. */
+  constructor(endpoints: readonly string[], connect: Connect, clock: Clock, connectMs = 3_000) {
+    this.#connectMs = connectMs;
+    this.#connect = connect;
+    this.#clock = clock;
+    for (const endpoint of endpoints) this.add(endpoint);
+  }
+
+  /** Adds an endpoint, unless it is known or there are too many. */
+  add(endpoint: string): void {
+    if (this.#endpoints.length >= endpointsMax || this.#closed.signal.aborted) return;
+    if (this.#endpoints.some(({ channel }) => channel.endpoint === endpoint)) return;
+    const channel = this.#connect(endpoint);
+    this.#endpoints.push({ channel, failures: 0, avoidedUntilMs: Number.NEGATIVE_INFINITY, lastError: undefined });
+  }
+
+  /** The channel to use. Rejects with a `LeaseError`: `unavailable` if no member could be reached in time, `cancelled` or `closed`. */
+  async choose(limit: WaitLimit): Promise<Channel> {
+    if (this.#closed.signal.aborted) throw closedError('the client');
+    if (this.#current !== undefined) return this.#current.channel;
+    this.#pendingChoice ??= this.#connectToAny().finally(() => {
+      this.#pendingChoice = undefined;
+    });
+    const { channel } = await waitWithLimit(this.#clock, this.#pendingChoice, limit, () =>
+      this.explain('no member could be reached in time'),
+    );
+    return channel;
+  }
+
+  /** Reports a failure specific to this member, which is then avoided for a while if there is another. Concurrent failures count once. */
+  reportFailure(channel: Channel, error?: LeaseError): void {
+    const endpoint = this.#findEndpoint(channel);
+    if (endpoint === undefined) return;
+    endpoint.lastError = error?.message;
+    if (this.#preferred === endpoint) this.#preferred = undefined;
+    if (endpoint.avoidedUntilMs <= this.#clock.monotonicMs()) this.#avoid(endpoint);
+    if (this.#current !== endpoint) return;
+    this.#current = undefined;
+    this.#notify();
+  }
+
+  /** Reports that the member responded. */
+  reportSuccess(channel: Channel): void {
+    const endpoint = this.#findEndpoint(channel);
+    if (endpoint !== undefined) endpoint.failures = 0;
+  }
+
+  /** Directs new calls and streams to this member, unless it has failed lately. */
+  prefer(channel: Channel): void {
+    const endpoint = this.#findEndpoint(channel);
+    if (endpoint === undefined || endpoint.avoidedUntilMs > this.#clock.monotonicMs()) return;
+    if (this.#closed.signal.aborted) return;
+    this.#current = endpoint;
+    this.#preferred = endpoint;
+  }
+
+  /** Whether a long-lived stream on this channel should move to a preferred member. */
+  shouldMove(channel: Channel): boolean {
+    const preferred = this.#preferred;
+    return preferred !== undefined && preferred === this.#current && preferred.channel !== channel;
+  }
+
+  /** Calls the listener whenever a member is chosen, and whenever the chosen one fails. */
+  onChange(listener: () => void): void {
+    this.#listeners.push(listener);
+  }
+
+  /** Appends the last error of each endpoint to a timeout message, unless a member is in use. */
+  explain(message: string): string {
+    if (this.#current !== undefined) return message;
+    return [message, ...new Set(this.#endpoints.flatMap(({ lastError }) => lastError ?? []))].join('; ');
+  }
+
+  /** Channels to all endpoints. */
+  get channels(): readonly Channel[] {
+    return this.#endpoints.map(({ channel }) => channel);
+  }
+
+  /** Fires when the client is closed. */
+  get closed(): AbortSignal {
+    return this.#closed.signal;
+  }
+
+  close(): void {
+    this.#closed.abort();
+    for (const { channel } of this.#endpoints) channel.close();
+  }
+
+  #findEndpoint(channel: Channel): Endpoint | undefined {
+    return this.#endpoints.find((each) => each.channel === channel);
+  }
+
+  #notify(): void {
+    for (const listener of this.#listeners) listener();
+  }
+
+  #avoid(endpoint: Endpoint): void {
+    const backoffMs = Math.min(avoidMsMax, avoidMsMin * 2 ** endpoint.failures);
+    endpoint.failures = Math.min(endpoint.failures + 1, 16);
+    endpoint.avoidedUntilMs = this.#clock.monotonicMs() + backoffMs * (0.5 + this.#clock.random());
+  }
+
+  /** Continues until a member is connected or the client is closed. */
+  async #connectToAny(): Promise<Endpoint> {
+    const { signal } = this.#closed;
+    for (;;) {
+      const attempts: Promise<Endpoint | undefined>[] = [];
+      const done = new AbortController();
+      const unsubscribe = onAbort(signal, () => done.abort());
+      let winner: Endpoint | undefined;
+      for (const endpoint of this.#order()) {
+        if (signal.aborted) break;
+        attempts.push(
+          this.#tryConnect(endpoint, done.signal).then((reached) => {
+            if (reached) winner ??= endpoint;
+            return reached ? endpoint : undefined;
+          }),
+        );
+        await Promise.race([
+          sleep(this.#clock, nextAttemptMs, done.signal),
+          firstSuccess(attempts),
+          Promise.all(attempts),
+        ]);
+        if (winner !== undefined) break;
+      }
+      if (winner === undefined) await Promise.race([firstSuccess(attempts), Promise.all(attempts)]);
+      // Also ends the sleep and the slower attempts.
+      done.abort();
+      unsubscribe();
+      if (signal.aborted) throw closedError('the client');
+      if (winner !== undefined) {
+        this.#current = winner;
+        this.#notify();
+        return winner;
+      }
+      await sleep(this.#clock, avoidMsMin * (0.5 + this.#clock.random()), signal);
+    }
+  }
+
+  async #tryConnect(endpoint: Endpoint, signal: AbortSignal): Promise<boolean> {
+    try {
+      await endpoint.channel.ready(this.#connectMs, signal);
+      endpoint.lastError = undefined;
+      return true;
+    } catch (error) {
+      if (signal.aborted) return false;
+      endpoint.lastError = (error as Error).message;
+      this.#avoid(endpoint);
+      return false;
+    }
+  }
+
+  /** Random order, but endpoints that failed lately come last. */
+  #order(): readonly Endpoint[] {
+    const nowMs = this.#clock.monotonicMs();
+    const shuffled = this.#endpoints.map((endpoint) => ({ endpoint, rank: this.#clock.random() }));
+    shuffled.sort((a, b) => a.rank - b.rank);
+    const avoided = (endpoint: Endpoint): number => Math.max(0, endpoint.avoidedUntilMs - nowMs);
+    return shuffled.map(({ endpoint }) => endpoint).sort((a, b) => avoided(a) - avoided(b));
+  }
+}
+
+/** Resolves when one attempt succeeds; never if all fail. */
+function firstSuccess(attempts: readonly Promise<Endpoint | undefined>[]): Promise<void> {
+  return new Promise((resolve) => {
+    for (const each of attempts) void each.then((endpoint) => endpoint !== undefined && resolve());
+  });
+}

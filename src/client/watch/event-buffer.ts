@@ -1,0 +1,92 @@
+/**
+ * Buffers events between a stream and a slower reader. It accepts every event, but reports when it is full; the watch then leaves the
+ * stream until the buffer is low again.
+ */
+import type { LeaseError } from '../errors.ts';
+
+/** The buffer is full above either limit, and low at half of both. */
+const eventsMax = 8_192;
+const bytesMax = 8 * 1024 * 1024;
+
+interface Entry<E> {
+  readonly event: E;
+  readonly bytes: number;
+}
+
+export class EventBuffer<E> {
+  /** Entries before `#head` have been read and are undefined. */
+  #entries: (Entry<E> | undefined)[] = [];
+  #head = 0;
+  #bytes = 0;
+  #ended: { readonly error: LeaseError | undefined } | undefined;
+  #waiters: (() => void)[] = [];
+
+  get full(): boolean {
+    return this.#size() > eventsMax || this.#bytes > bytesMax;
+  }
+
+  get low(): boolean {
+    return this.#size() <= eventsMax / 2 && this.#bytes <= bytesMax / 2;
+  }
+
+  push(event: E, bytes: number): void {
+    if (this.#ended !== undefined) return;
+    this.#entries.push({ event, bytes });
+    this.#bytes += bytes;
+    this.#wake();
+  }
+
+  /** Closes the buffer. Unread events remain readable unless `discard` is set. After them, readers get the error or undefined. */
+  end(error: LeaseError | undefined, discard: boolean): void {
+    if (this.#ended !== undefined) return;
+    this.#ended = { error };
+    if (discard) this.#clear();
+    this.#wake();
+  }
+
+  /** Waits for the next event; undefined at the end. */
+  async shift(): Promise<E | undefined> {
+    await this.#waitForEvent();
+    const entry = this.#entries[this.#head];
+    if (entry === undefined) return undefined;
+    this.#entries[this.#head++] = undefined;
+    this.#bytes -= entry.bytes;
+    if (this.#head === this.#entries.length) this.#clear();
+    else if (this.#head >= eventsMax) {
+      this.#entries = this.#entries.slice(this.#head);
+      this.#head = 0;
+    }
+    return entry.event;
+  }
+
+  /** Waits for an event, and returns all buffered ones; undefined at the end. */
+  async drain(): Promise<readonly E[] | undefined> {
+    await this.#waitForEvent();
+    const events = this.#entries.slice(this.#head).flatMap((entry) => (entry === undefined ? [] : [entry.event]));
+    this.#clear();
+    return events.length === 0 ? undefined : events;
+  }
+
+  #size(): number {
+    return this.#entries.length - this.#head;
+  }
+
+  /** Resolves when there is an event, or at a normal end. Rejects with the error passed to `end`. */
+  async #waitForEvent(): Promise<void> {
+    while (this.#size() === 0) {
+      if (this.#ended?.error !== undefined) throw this.#ended.error;
+      if (this.#ended !== undefined) return;
+      await new Promise<void>((resolve) => this.#waiters.push(resolve));
+    }
+  }
+
+  #clear(): void {
+    this.#entries = [];
+    this.#head = 0;
+    this.#bytes = 0;
+  }
+
+  #wake(): void {
+    for (const resolve of this.#waiters.splice(0)) resolve();
+  }
+}

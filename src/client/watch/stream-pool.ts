@@ -1,0 +1,194 @@
+/**
+ * Multiplexes a client's watches over as few streams as possible. A broken stream is reopened with backoff, on another member if necessary,
+ * and its watches resume where they were. Permanent errors are passed to the watches. No stream is open while there are no watches.
+ */
+import { onAbort } from '../abort.ts';
+import type { Timer } from '../clock.ts';
+import type { Core } from '../core.ts';
+import { type CallFailure, closedError, LeaseError, toLeaseError } from '../errors.ts';
+import type { Channel } from '../transport/channel.ts';
+import { type Subscriber, WatchStream } from './stream.ts';
+
+/** The maximum number of watches per stream. Members reject more than 10,000. */
+const watchesPerStreamMax = 5_000;
+/** Maximum time to reach a member, per attempt. Attempts continue while the client is open. */
+const openTimeoutMs = 5_000;
+const backoffMsMin = 50;
+const backoffMsMax = 2_000;
+
+/** Returns the exponential backoff after this many consecutive failures, with a jitter of ±50%. */
+export function retryBackoffMs({ clock }: Core, failures: number): number {
+  return Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(failures, 16)) * (0.5 + clock.random());
+}
+
+/** Errors that no retry, on any member, would fix. */
+export function isPermanentError({ code, retryable }: LeaseError): boolean {
+  if (code === 'invalid_auth_token') return !retryable;
+  return ['permission_denied', 'auth_failed', 'unimplemented', 'invalid_argument', 'closed'].includes(code);
+}
+
+/** A watch of the client, whether on a stream or not. */
+interface OpenWatch {
+  clientClosed(error: LeaseError): void;
+}
+
+export class WatchStreamPool {
+  readonly core: Core;
+  readonly #open = new Set<OpenWatch>();
+  readonly #lanes: Lane[] = [];
+  readonly #laneBySubscriber = new Map<Subscriber, Lane>();
+
+  constructor(core: Core) {
+    this.core = core;
+    onAbort(core.closed, () => this.#close());
+  }
+
+  /** Notifies the watch when the client is closed, until `remove`. */
+  add(watch: OpenWatch): void {
+    if (this.core.closed.aborted) watch.clientClosed(closedError('the client'));
+    else this.#open.add(watch);
+  }
+
+  remove(watch: OpenWatch): void {
+    this.#open.delete(watch);
+  }
+
+  /** Creates the watch on a stream, and again whenever that breaks, until `leave`. */
+  join(subscriber: Subscriber): void {
+    if (this.core.closed.aborted) return;
+    let lane = this.#lanes.find(({ size }) => size < watchesPerStreamMax);
+    if (lane === undefined) {
+      lane = new Lane(this.core);
+      this.#lanes.push(lane);
+    }
+    this.#laneBySubscriber.set(subscriber, lane);
+    lane.join(subscriber);
+  }
+
+  leave(subscriber: Subscriber): void {
+    this.#laneBySubscriber.get(subscriber)?.leave(subscriber);
+    this.#laneBySubscriber.delete(subscriber);
+  }
+
+  /** Retries a rejected watch on a new stream with a new token, since the old token may have expired. */
+  reauthenticate(subscriber: Subscriber): void {
+    this.#laneBySubscriber.get(subscriber)?.reauthenticate(subscriber);
+  }
+
+  /** Requests the progress of all watches on open streams. */
+  requestProgress(): void {
+    for (const lane of this.#lanes) lane.requestProgress();
+  }
+
+  #close(): void {
+    for (const lane of this.#lanes) lane.close();
+    this.#laneBySubscriber.clear();
+    for (const watch of [...this.#open]) watch.clientClosed(closedError('the client'));
+  }
+}
+
+/** A group of watches that share one stream, which is reopened when it breaks. */
+class Lane {
+  readonly #core: Core;
+  /** False after a member turns out not to support deletion causes, until its stream is lost. */
+  #requestsCauses = true;
+  readonly #subscribers = new Set<Subscriber>();
+  #stream: WatchStream | undefined;
+  #channel: Channel | undefined;
+  #failures = 0;
+  #timer: Timer | undefined;
+
+  constructor(core: Core) {
+    this.#core = core;
+  }
+
+  get size(): number {
+    return this.#subscribers.size;
+  }
+
+  join(subscriber: Subscriber): void {
+    this.#subscribers.add(subscriber);
+    if (this.#stream !== undefined) this.#stream.create(subscriber);
+    else if (this.#timer === undefined) this.#open();
+  }
+
+  leave(subscriber: Subscriber): void {
+    this.#subscribers.delete(subscriber);
+    this.#stream?.leave(subscriber);
+    if (this.#subscribers.size === 0) this.close();
+  }
+
+  reauthenticate(subscriber: Subscriber): void {
+    const stale = new LeaseError('invalid_auth_token', 'a watch was rejected', { retryable: true });
+    if (this.#channel !== undefined) this.#core.streams.reportFailure(this.#channel, stale);
+    this.#subscribers.add(subscriber);
+    this.close();
+    this.#open();
+  }
+
+  requestProgress(): void {
+    this.#stream?.requestProgress();
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#stream?.close();
+    this.#stream = undefined;
+  }
+
+  #open(): void {
+    const { streams, closed } = this.#core;
+    let channel: Channel | undefined;
+    let streamFailure: LeaseError | undefined;
+    const requestsCauses = this.#requestsCauses;
+    const stream = new WatchStream((failure) => {
+      const error = this.#core.calls.classify(streamError(failure));
+      if (error.code === 'unimplemented' && requestsCauses) {
+        this.#requestsCauses = false;
+        if (this.#stream === stream) this.#open();
+        return;
+      }
+      streamFailure = error;
+      if (channel !== undefined) streams.reportFailure(channel, streamFailure);
+      this.#onStreamLost(stream, streamFailure);
+    });
+    this.#stream = stream;
+    this.#channel = undefined;
+    for (const subscriber of this.#subscribers) stream.create(subscriber);
+    streams.open(requestsCauses ? 'watchCauses' : 'watch', stream, { timeoutMs: openTimeoutMs, signal: closed }).then(
+      (opened) => {
+        channel = opened.channel;
+        if (this.#stream === stream) this.#channel = channel;
+        if (streamFailure !== undefined) streams.reportFailure(channel, streamFailure);
+        stream.attach(opened.call);
+      },
+      (error: unknown) => this.#onStreamLost(stream, openError(error)),
+    );
+  }
+
+  #onStreamLost(stream: WatchStream, error: LeaseError): void {
+    if (this.#stream !== stream) return;
+    this.#stream = undefined;
+    this.#requestsCauses = true;
+    stream.close();
+    if (isPermanentError(error)) {
+      for (const subscriber of [...this.#subscribers]) subscriber.cancelled(error, false);
+      return;
+    }
+    this.#failures = stream.hasResponded ? 0 : this.#failures + 1;
+    this.#timer = this.#core.clock.after(retryBackoffMs(this.#core, this.#failures), () => {
+      this.#timer = undefined;
+      if (this.#subscribers.size > 0 && !this.#core.closed.aborted) this.#open();
+    });
+  }
+}
+
+function streamError(failure: CallFailure | undefined): LeaseError {
+  if (failure !== undefined) return toLeaseError(failure, 'read');
+  return new LeaseError('unavailable', 'the member ended the stream', { retryable: true });
+}
+
+function openError(error: unknown): LeaseError {
+  return error instanceof LeaseError ? error : new LeaseError('internal', String(error), { cause: error });
+}

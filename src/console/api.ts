@@ -1,0 +1,138 @@
+/** The console's client for the JSON API. The auth token is kept in memory only. */
+import { currentOrigin } from './failover.ts';
+
+/** A failed request. `status` is the HTTP status, or 0 if there was no response. */
+export class ApiError extends Error {
+  readonly status: number;
+
+  constructor(status: number, text: string) {
+    super(text);
+    this.status = status;
+  }
+
+  /** Whether the token is missing or no longer valid. */
+  get needsSignIn(): boolean {
+    return this.status === 401 || this.message.endsWith('user name is empty');
+  }
+}
+
+/** Cumulative counters. The JSON API encodes 64-bit integers as strings, and omits fields that are 0, false or empty. */
+export interface Totals {
+  readonly up_ms?: string;
+  readonly renewals?: string;
+  readonly expiries?: string;
+  readonly expiry_lag_ms?: string;
+}
+export interface Report extends Totals {
+  /** Samples taken every few seconds, oldest first. */
+  readonly history?: readonly Totals[];
+  readonly release?: string;
+  readonly leader?: string;
+  readonly term?: string;
+  readonly commit_index?: string;
+  readonly applied_index?: string;
+  readonly size_bytes?: string;
+  readonly errors?: readonly string[];
+  readonly frozen_left_ms?: string;
+  readonly problems?: readonly { readonly member: string; readonly kind: string }[];
+  readonly longest_pause_ms?: string;
+  readonly heaviest_clients?: readonly ClientLoadJson[];
+  readonly lines?: readonly LogLine[];
+  readonly round_trips?: readonly { readonly member?: string; readonly microseconds?: string }[];
+}
+export type ClientLoadJson = Readonly<Record<string, string>>;
+export interface LogLine {
+  readonly time_ms?: string;
+  readonly level?: string;
+  readonly text?: string;
+  /** A JSON-encoded object. */
+  readonly fields?: string;
+}
+export interface MemberStatus {
+  readonly id: string;
+  readonly name?: string;
+  readonly client_urls?: readonly string[];
+  readonly is_learner?: boolean;
+  readonly report?: Report;
+}
+export interface ClusterStatus {
+  readonly header: { readonly member_id: string };
+  readonly members: readonly MemberStatus[];
+}
+export interface ExpiringLease {
+  readonly id: string;
+  readonly ttl_ms?: string;
+  readonly granted_ttl_ms: string;
+  readonly keys?: readonly string[];
+  readonly key_count?: string;
+}
+export interface ExpiringLeases {
+  readonly leases?: readonly ExpiringLease[];
+  readonly count?: string;
+  readonly exact?: boolean;
+}
+
+const requestTimeoutMs = 8_000;
+const streamTimeoutMs = 30_000;
+let token: string | undefined;
+
+async function post(url: string, requests: readonly object[], timeoutMs: number): Promise<Response> {
+  const headers = token === undefined ? {} : { Authorization: token };
+  const body = requests.map((request) => JSON.stringify(request)).join('\n');
+  const response = await fetch(url, { method: 'POST', body, headers, signal: AbortSignal.timeout(timeoutMs) }).catch(
+    () => {
+      throw new ApiError(0, 'the member is not responding');
+    },
+  );
+  if (response.ok) return response;
+  const { message } = (await response.json().catch(() => ({}))) as { readonly message?: string };
+  throw new ApiError(response.status, message ?? response.statusText);
+}
+
+/** Sends a unary request. Throws an `ApiError` if it fails. */
+export async function callUnary<T>(
+  path: string,
+  request: object,
+  { origin = currentOrigin(), waitMsMax: timeoutMs = requestTimeoutMs } = {},
+): Promise<T> {
+  return (await (await post(`${origin}${path}`, [request], timeoutMs)).json()) as T;
+}
+
+/** Yields the newline-delimited responses of a streaming RPC. Leaving the loop cancels the stream. */
+export async function* callStream<T>(path: string, requests: readonly object[]): AsyncGenerator<T> {
+  const { body } = await post(`${currentOrigin()}${path}`, requests, streamTimeoutMs);
+  if (body === null) return;
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  try {
+    let rest = '';
+    for (let part = await reader.read(); !part.done; part = await reader.read()) {
+      const lines = (rest + part.value).split('\n');
+      rest = lines.pop() ?? '';
+      for (const line of lines) {
+        const { result, error } = JSON.parse(line) as { result?: T; error?: { message?: string } };
+        if (result === undefined) throw new Error(error?.message);
+        yield result;
+      }
+    }
+  } finally {
+    await reader.cancel();
+  }
+}
+
+/** Throws an `ApiError` if the password is wrong. */
+export async function signIn(name: string, password: string): Promise<void> {
+  token = (await callUnary<{ readonly token: string }>('/v3/auth/authenticate', { name, password })).token;
+}
+
+export function signOut(): void {
+  token = undefined;
+}
+
+export const isSignedIn = (): boolean => token !== undefined;
+/** `history` adds the counter samples of the last few minutes. */
+export const fetchStatus = (history: boolean): Promise<ClusterStatus> => callUnary('/v1/cluster/look', { history });
+/** Whether the lease no longer exists. */
+export const hasEnded = async (ID: string): Promise<boolean> =>
+  (await callUnary<{ readonly TTL?: string }>('/v3/lease/timetolive', { ID })).TTL === '-1';
+export const fetchExpiringLeases = (limit: number): Promise<ExpiringLeases> =>
+  callUnary('/v1/lease/soonest', { limit });

@@ -1,0 +1,55 @@
+/** Formats numbers, durations, IDs and keys for display. */
+
+/** Formats a duration in at most two units: `0.4 s`, `12 s`, `3 min 20 s`, `2 h 5 min`, `4 d 3 h`. */
+export function formatDuration(ms: number): string {
+  if (ms < 0) return '0 s';
+  if (ms < 9_950) return `${(ms / 1000).toFixed(1)} s`;
+  const seconds = Math.floor(ms / 1000 + 0.05);
+  if (seconds < 60) return `${seconds} s`;
+  const [unit, name, smaller, smallerName] =
+    seconds < 3_600 ? [60, 'min', 1, 's'] : seconds < 86_400 ? [3_600, 'h', 60, 'min'] : [86_400, 'd', 3_600, 'h'];
+  const rest = Math.floor((seconds % unit) / smaller);
+  return `${Math.floor(seconds / unit)} ${name}${rest === 0 ? '' : ` ${rest} ${smallerName}`}`;
+}
+
+/** Like `formatDuration`, but with millisecond precision below one second. */
+export function formatDelay(ms: number): string {
+  return ms < 1_000 ? `${Math.round(ms)} ms` : formatDuration(ms);
+}
+
+/** Formats an integer with narrow spaces as thousands separators. */
+export function formatCount(value: number): string {
+  return String(value).replace(/\B(?=(\d{3})+$)/g, '\u202f');
+}
+
+export function formatBytes(value: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB'];
+  let [size, unit] = [value, 0];
+  for (; size >= 1024 && unit < units.length - 1; unit++) size /= 1024;
+  return `${unit === 0 || size >= 100 ? Math.round(size) : size.toFixed(1)} ${units[unit]}`;
+}
+
+/** An id as etcd's tools print it. */
+export function formatId(id: string): string {
+  return BigInt.asUintN(64, BigInt(id)).toString(16);
+}
+
+/** Returns the member's name, or its ID if it has no name yet. */
+export function memberName({ id, name = '' }: { readonly id: string; readonly name?: string }): string {
+  return name === '' ? formatId(id) : name;
+}
+
+/** Decodes a base64 key. Unprintable bytes are escaped, as in `\x00`. */
+export function formatKey(base64: string): string {
+  const raw = Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
+  const escapeControls = (text: string): string =>
+    // biome-ignore lint/suspicious/noControlCharactersInRegex: these are the characters to escape
+    text.replace(/[\0-\x1f\x7f]/g, (letter) => `\\x${letter.charCodeAt(0).toString(16).padStart(2, '0')}`);
+  try {
+    return escapeControls(new TextDecoder('utf-8', { fatal: true }).decode(raw));
+  } catch {
+    return Array.from(raw, (byte) =>
+      byte > 126 ? `\\x${byte.toString(16)}` : escapeControls(String.fromCharCode(byte)),
+    ).join('');
+  }
+}

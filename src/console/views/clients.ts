@@ -1,0 +1,45 @@
+/** Shows the heaviest clients of all members. */
+import { type ClientLoad, describeClients } from '../../cli/why/health.ts';
+import type { ClientLoadJson, ClusterStatus } from '../api.ts';
+import { byId, element } from '../dom.ts';
+import { memberName } from '../format.ts';
+
+const clientsShown = 5;
+
+export function showClients({ members }: ClusterStatus): void {
+  const clients = describeClients(
+    members.map((member) => ({
+      name: memberName(member),
+      report: { heaviestClients: member.report?.heaviest_clients?.map(parseLoad) ?? [] },
+    })),
+  );
+  const items = clients
+    .slice(0, clientsShown)
+    .map(({ client, member, load, isThrottled }) =>
+      element(
+        'li',
+        isThrottled ? 'throttled' : '',
+        element('span', '', `${client} at ${member}`),
+        element('span', '', isThrottled ? `Throttled: ${load}` : load),
+      ),
+    );
+  byId('clients').hidden = items.length === 0;
+  byId('client-list').replaceChildren(...items);
+}
+
+function parseLoad(json: ClientLoadJson): ClientLoad {
+  const integer = (field: string): bigint => BigInt(json[field] ?? 0);
+  return {
+    user: json['user'] ?? '',
+    address: json['address'] ?? '',
+    connections: integer('connections'),
+    requestsPerSecond: integer('requests_per_second'),
+    bytesPerSecond: integer('bytes_per_second'),
+    queued: integer('queued'),
+    streams: integer('streams'),
+    watchers: integer('watchers'),
+    lockWaiters: integer('lock_waiters'),
+    refused: integer('refused'),
+    delayMs: integer('delay_ms'),
+  };
+}

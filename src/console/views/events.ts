@@ -1,0 +1,80 @@
+/** Shows recent events, newest first, including the leases that ended while the page was open. */
+
+import type { ClusterStatus } from '../api.ts';
+import { byId, element, setText } from '../dom.ts';
+import { type ClusterEvent, mergeEvents } from '../events.ts';
+import { formatCount, formatDelay, formatId, memberName } from '../format.ts';
+import type { Rates } from '../rates.ts';
+import type { RemovedLease } from './leases.ts';
+import { findLeader } from './members.ts';
+
+const list = byId('events');
+const observedMax = 40;
+const observed: ClusterEvent[] = [];
+const releasesMax = 10;
+const releases: ClusterEvent[] = [];
+let renderedState = '';
+let leader: string | undefined;
+
+/** Records the leases that expired since the last poll. `listed` are those that were in the lease table. */
+export function recordExpiries({ expired, lagMs }: Rates, listed: readonly RemovedLease[]): void {
+  if (expired === 0) return;
+  const late = `${formatDelay(lagMs)} after ${expired === 1 ? 'its TTL' : 'their TTLs'}`;
+  const keys = listed.flatMap((lease) => (lease.keys === 'none' ? [] : [lease.keys])).join(', ');
+  const [only] = listed;
+  const isSingle = expired === 1 && only !== undefined;
+  const since = isSingle ? `for ${only.ttl}` : 'in time';
+  const leases = isSingle
+    ? `lease ${formatId(only.id)}`
+    : `${formatCount(expired)} ${expired === 1 ? 'lease' : 'leases'}`;
+  const text = keys === '' ? `No renewal of ${leases} ${since}` : `Deleted ${keys}. The lease was not renewed ${since}`;
+  const details = keys === '' ? `expired ${late}` : `${leases}, expired ${late}`;
+  observed.unshift({ atMs: Date.now(), level: 'info', text, details, cause: 'expired' });
+  observed.length = Math.min(observed.length, observedMax);
+}
+
+/** Records listed leases that clients released. This is routine, so only the last few are kept. */
+export function recordReleases(cause: 'revoked' | 'deleted', listed: readonly RemovedLease[]): void {
+  const [first] = listed;
+  if (first === undefined) return;
+  const keys = listed.flatMap((lease) => (lease.keys === 'none' ? [] : [lease.keys])).join(', ');
+  const text =
+    cause === 'deleted'
+      ? `A client deleted or replaced ${keys}`
+      : `${keys === '' ? '' : `Deleted ${keys}. `}A client revoked the lease`;
+  const details = listed.length === 1 ? `lease ${formatId(first.id)}` : `${listed.length} leases`;
+  releases.unshift({ atMs: Date.now(), level: 'info', text, details, cause });
+  releases.length = Math.min(releases.length, releasesMax);
+}
+
+/** Call after each poll. Leader changes are shown even to a user who may not read the members' logs. */
+export function showEvents(status: ClusterStatus): void {
+  const hasLines = status.members.some(({ report }) => (report?.lines ?? []).length > 0);
+  const currentLeader = findLeader(status);
+  const leaderName = currentLeader === undefined ? 'none' : memberName(currentLeader);
+  if (!hasLines && leader !== undefined && leader !== leaderName)
+    observed.unshift({
+      atMs: Date.now(),
+      level: 'info',
+      text: `Leader changed from ${leader} to ${leaderName}`,
+      details: '',
+    });
+  leader = leaderName;
+  const events = mergeEvents(status, [...observed, ...releases]);
+  const state = JSON.stringify(events);
+  if (state === renderedState) return;
+  renderedState = state;
+  const items = events.map(({ atMs, level, text, details, cause }) => {
+    const at = new Date(atMs);
+    const time = element('time', '', at.toLocaleTimeString('en-GB'));
+    time.dateTime = at.toISOString();
+    const column = cause === undefined ? '' : element('span', `cause ${cause}`, cause);
+    return element('li', level, time, element('p', '', text, element('small', '', details)), column);
+  });
+  list.replaceChildren(...items);
+  list.hidden = events.length === 0;
+  setText(
+    byId('events-note'),
+    hasLines ? '' : 'Member logs are visible only to root. These events were observed by this page.',
+  );
+}

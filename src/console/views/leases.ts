@@ -1,0 +1,105 @@
+/** Shows the leases that expire next, and counts down their TTLs between polls. */
+
+import type { ExpiringLease, ExpiringLeases } from '../api.ts';
+import { byId, element, setText } from '../dom.ts';
+import { formatCount, formatDuration, formatId, formatKey } from '../format.ts';
+
+const table = byId('leases');
+const rows = table.querySelector('tbody') as HTMLTableSectionElement;
+const note = byId('leases-note');
+
+/** A lease that was removed from the table. */
+export interface RemovedLease {
+  readonly id: string;
+  readonly ttl: string;
+  readonly keys: string;
+  /** Whether its TTL had run out. */
+  readonly isDue: boolean;
+  /** When it was removed. */
+  readonly removedAtMs: number;
+}
+
+/** Allows for the time between two polls. */
+const dueWithinMs = 1_500;
+
+interface Row {
+  readonly row: HTMLTableRowElement;
+  readonly remaining: HTMLElement;
+  readonly bar: HTMLProgressElement;
+  expiresAtMs: number;
+}
+
+/** Keyed by lease ID, so that a lease keeps its DOM element. */
+const rowsById = new Map<string, Row>();
+
+/** Updates the table and returns the removed leases, due ones first. A lease is removed when it ends or when others expire sooner. */
+export function showLeases({ leases = [], count: all = '0', exact = false }: ExpiringLeases): readonly RemovedLease[] {
+  const total = Number(all);
+  table.hidden = leases.length === 0;
+  const selection = exact ? 'the next to expire' : 'those with the shortest TTLs; only the leader has the exact order';
+  if (total === 0) setText(note, 'No leases. Create one with: leasectl lease grant 60');
+  else
+    setText(
+      note,
+      total > leases.length
+        ? `${formatCount(leases.length)} of ${formatCount(total)}: ${selection}`
+        : `${formatCount(total)} in total`,
+    );
+  const nowMs = performance.now();
+  const ids = new Set(leases.map(({ id }) => id));
+  const removed: RemovedLease[] = [];
+  for (const [id, { row, expiresAtMs }] of rowsById) {
+    if (ids.has(id)) continue;
+    const [, , keys, ttl] = Array.from(row.cells, (cell) => cell.textContent);
+    removed.push({
+      id,
+      isDue: expiresAtMs - nowMs < dueWithinMs,
+      ttl: ttl ?? '',
+      keys: keys ?? '',
+      removedAtMs: nowMs,
+    });
+    row.remove();
+    rowsById.delete(id);
+  }
+  leases.forEach((lease, index) => {
+    const entry = rowsById.get(lease.id) ?? newRow(lease);
+    rowsById.set(lease.id, entry);
+    entry.expiresAtMs = nowMs + Number(lease.ttl_ms ?? 0);
+    entry.bar.max = Number(lease.granted_ttl_ms);
+    setText(entry.row.cells[2] as HTMLElement, formatKeys(lease));
+    if (rows.children[index] !== entry.row) rows.insertBefore(entry.row, rows.children[index] ?? null);
+  });
+  countDown();
+  return removed.sort((a, b) => Number(b.isDue) - Number(a.isDue));
+}
+
+/** Updates the remaining times. Call this periodically. */
+export function countDown(): void {
+  const nowMs = performance.now();
+  for (const { remaining, bar, expiresAtMs } of rowsById.values()) {
+    const remainingMs = Math.max(0, expiresAtMs - nowMs);
+    setText(remaining, remainingMs === 0 ? 'due' : formatDuration(remainingMs));
+    bar.value = remainingMs;
+  }
+}
+
+function newRow({ id, granted_ttl_ms }: ExpiringLease): Row {
+  const remaining = element('span');
+  const bar = element('progress');
+  bar.setAttribute('aria-hidden', 'true');
+  const row = element(
+    'tr',
+    '',
+    element('td', 'left', remaining, bar),
+    element('td', 'id', formatId(id)),
+    element('td', 'keys'),
+  );
+  row.append(element('td', 'ttl', formatDuration(Number(granted_ttl_ms)).replace('.0', '')));
+  return { row, remaining, bar, expiresAtMs: 0 };
+}
+
+function formatKeys({ keys = [], key_count = '0' }: ExpiringLease): string {
+  const more = Number(key_count) - keys.length;
+  const texts = keys.map(formatKey);
+  return texts.length === 0 ? 'none' : `${texts.join(', ')}${more > 0 ? ` and ${formatCount(more)} more` : ''}`;
+}

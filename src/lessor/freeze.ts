@@ -1,0 +1,30 @@
+/**
+ * Applies the commands of a freeze, during which no lease expires. The state has no clock, so the leader periodically records the remaining
+ * duration (`FreezeCheckpointer`). Every command changes the stored number, which is how members know to restart their countdown.
+ * Invariant: L17.
+ */
+import type { Freeze, FreezeCheckpoint } from '../state/commands/command.ts';
+import type { DoneResult } from '../state/commands/outcome.ts';
+import type { Scalars } from '../state/scalars.ts';
+
+/** The longest freeze. It is bounded because the locks of dead clients are not released meanwhile. */
+export const freezeMsMax = 3_600_000;
+
+export function isFrozen(numbers: Scalars): boolean {
+  return numbers.get('frozenMs') > 0;
+}
+
+/** Starts or restarts a freeze, or ends it if `forMs` is 0. */
+export function applyFreeze(numbers: Scalars, { forMs }: Freeze): DoneResult {
+  const beforeMs = numbers.get('frozenMs');
+  const ms = Math.max(0, Math.min(forMs, freezeMsMax));
+  numbers.set('frozenMs', ms > 0 && ms === beforeMs ? ms + 1 : ms);
+  return { type: 'done', touched: Number(ms > 0 || beforeMs > 0) };
+}
+
+/** Stores the remaining duration of a freeze, unless it has ended or restarted since the command was proposed. */
+export function applyFrozen(numbers: Scalars, { beforeMs, leftMs }: FreezeCheckpoint): DoneResult {
+  const isCurrent = isFrozen(numbers) && numbers.get('frozenMs') === beforeMs && leftMs < beforeMs;
+  if (isCurrent) numbers.set('frozenMs', leftMs);
+  return { type: 'done', touched: Number(isCurrent) };
+}

@@ -1,0 +1,160 @@
+/**
+ * Tracks which pages of leases must be written to the backend. A page is one record that holds the leases of adjacent slots. New leases
+ * mostly take adjacent slots, so many grants dirty few pages. Invariant: D3.
+ */
+import { assert } from '../base/assert.ts';
+import { CRC_BYTES } from '../state/schema/fields.ts';
+import {
+  LEASE_BYTES,
+  LEASE_PAGE_HEADER_BYTES,
+  LEASE_PAGE_KEY_BYTES,
+  LEASES_PER_PAGE,
+  leasePageKey,
+  sealRecord,
+  writeChecksum,
+  writeLeasePageHeader,
+} from '../state/schema/records.ts';
+import type { BackendOp, BackendRecord } from '../storage/format/backend.ts';
+
+/** Size of a page without leases. */
+const EMPTY_PAGE_BYTES = LEASE_PAGE_HEADER_BYTES + CRC_BYTES;
+
+/** Writes the lease in a slot, or returns false if there is none. */
+type WriteLease = (slot: number, bytes: Buffer, offset: number) => boolean;
+
+/** The pages at one point in time. */
+export interface PagesSnapshot {
+  /** In key order; undefined for a page without leases. */
+  records(): Iterable<BackendRecord | undefined>;
+  close(): void;
+}
+
+export class LeasePages {
+  /** For each open snapshot, a function that saves a page before it changes. */
+  readonly #savers = new Set<(page: number) => void>();
+  /** Number of leases in each page. */
+  #counts = new Uint8Array(64);
+  /** 1 for each page in `#dirty`, which lists those changed since the last `drain`. */
+  #isDirty = new Uint8Array(64);
+  #dirty: number[] = [];
+  #pendingBytes = 0;
+
+  /** Size of the next `drain`. */
+  get pendingBytes(): number {
+    return this.#pendingBytes;
+  }
+
+  beforeGrant(slot: number): void {
+    this.#markDirty(slot, 1);
+  }
+
+  beforeRevoke(slot: number): void {
+    this.#markDirty(slot, -1);
+  }
+
+  beforeUpdate(slot: number): void {
+    this.#markDirty(slot, 0);
+  }
+
+  /** Counts a lease that was loaded from the backend. */
+  countRestored(slot: number): void {
+    this.#count(pageOf(slot), 1);
+  }
+
+  /** Returns one operation for each changed page and clears the changes. */
+  drain(write: WriteLease): readonly BackendOp[] {
+    const ops: BackendOp[] = [];
+    // One buffer for all pages.
+    const bytes = Buffer.allocUnsafeSlow(this.#pendingBytes);
+    let start = 0;
+    for (const page of this.#dirty) {
+      this.#isDirty[page] = 0;
+      if (this.#counts[page] === 0) {
+        ops.push({ key: leasePageKey(page), value: undefined });
+        continue;
+      }
+      const end = this.#writePage(page, write, bytes, start);
+      writeChecksum(bytes, start, end);
+      const keyEnd = start + LEASE_PAGE_KEY_BYTES;
+      ops.push({ key: bytes.subarray(start, keyEnd), value: bytes.subarray(keyEnd, end) });
+      start = end;
+    }
+    this.#dirty = [];
+    this.#pendingBytes = 0;
+    return ops;
+  }
+
+  /** Opens a copy-on-write snapshot of the pages. */
+  snapshot(write: WriteLease): PagesSnapshot {
+    const pageCount = this.#counts.length;
+    const saved = new Map<number, BackendRecord | undefined>();
+    const read = (page: number): BackendRecord | undefined =>
+      saved.has(page) ? saved.get(page) : this.#encodeRecord(page, write);
+    const save = (page: number): void => void saved.set(page, read(page));
+    this.#savers.add(save);
+    return {
+      *records() {
+        for (let page = 0; page < pageCount; page++) yield read(page);
+      },
+      close: () => this.#savers.delete(save),
+    };
+  }
+
+  #encodeRecord(page: number, write: WriteLease): BackendRecord | undefined {
+    if ((this.#counts[page] ?? 0) === 0) return undefined;
+    const bytes = Buffer.allocUnsafe(this.#pageBytes(page));
+    this.#writePage(page, write, bytes, 0);
+    return sealRecord({ bytes, keyLength: LEASE_PAGE_KEY_BYTES });
+  }
+
+  /** Writes a page except for its checksum, and returns its end. */
+  #writePage(page: number, write: WriteLease, bytes: Buffer, start: number): number {
+    let slots = 0;
+    let offset = start + LEASE_PAGE_HEADER_BYTES;
+    for (let i = 0; i < LEASES_PER_PAGE; i++) {
+      if (!write(page * LEASES_PER_PAGE + i, bytes, offset)) continue;
+      slots |= 1 << i;
+      offset += LEASE_BYTES;
+    }
+    const end = offset + CRC_BYTES;
+    assert(end === start + this.#pageBytes(page), 'D3: a page holds as many leases as were counted');
+    writeLeasePageHeader(bytes, start, page, slots);
+    return end;
+  }
+
+  #markDirty(slot: number, added: -1 | 0 | 1): void {
+    const page = pageOf(slot);
+    for (const save of this.#savers) save(page);
+    this.#count(page, added);
+    if (this.#isDirty[page] === 1) {
+      this.#pendingBytes += added * LEASE_BYTES;
+      return;
+    }
+    this.#isDirty[page] = 1;
+    this.#dirty.push(page);
+    this.#pendingBytes += this.#pageBytes(page);
+  }
+
+  #count(page: number, added: number): void {
+    if (page >= this.#counts.length) {
+      const length = Math.max(page + 1, this.#counts.length * 2);
+      this.#counts = grow(this.#counts, length);
+      this.#isDirty = grow(this.#isDirty, length);
+    }
+    this.#counts[page] = (this.#counts[page] as number) + added;
+  }
+
+  #pageBytes(page: number): number {
+    return EMPTY_PAGE_BYTES + (this.#counts[page] as number) * LEASE_BYTES;
+  }
+}
+
+function pageOf(slot: number): number {
+  return Math.floor(slot / LEASES_PER_PAGE);
+}
+
+function grow(column: Uint8Array<ArrayBuffer>, length: number): Uint8Array<ArrayBuffer> {
+  const wider = new Uint8Array(length);
+  wider.set(column);
+  return wider;
+}

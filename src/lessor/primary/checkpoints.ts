@@ -1,0 +1,164 @@
+/**
+ * Schedules checkpoints, which write the remaining TTL of leases to the log so that a leader failure does not restart the TTL of an
+ * unrenewed lease. Safety does not depend on them. A lease that is renewed on time is never checkpointed. 10,000 unrenewed one-minute
+ * leases cost 0.9 MB of log and 0.25 s of CPU.
+ *
+ * Invariants: L6 (a checkpoint is within bounds and never increases between renewals), L7 (each lease stays scheduled, exactly once).
+ */
+
+import { TimingWheel } from '../../base/collections/timing-wheel.ts';
+import { checkpointEveryMs, leaseMovesPerTurnMax, promotionSliceLeasesMax } from '../../base/limits.ts';
+import type { Checkpoint } from '../../state/commands/command.ts';
+import type { Term } from '../../storage/format/entry.ts';
+import { checkpointRemainingMs } from './deadlines.ts';
+import type { PendingDecisions } from './decisions.ts';
+import type { Expiry } from './expiry.ts';
+import type { LeaseTable } from './lease-table.ts';
+import type { PrimaryLimits } from './limits.ts';
+
+/**
+ * The interval between two checkpoints of a lease. Members count down from a checkpoint themselves (`RemainingTtls`), so later ones matter
+ * only after an absence or a restart.
+ */
+export function checkpointIntervalMs(grantedMs: number): number {
+  return Math.max(5_000, grantedMs / 20);
+}
+
+/** The time from a renewal to the first checkpoint. Clients renew after a third of the TTL, so a healthy lease never reaches it. */
+export function firstCheckpointDelayMs(grantedMs: number): number {
+  return grantedMs / 2;
+}
+
+/** The checkpoint schedule of one term. */
+export class CheckpointScheduler {
+  readonly #table: LeaseTable;
+  readonly #decisions: PendingDecisions;
+  readonly #expiry: Expiry;
+  readonly #wheel: TimingWheel;
+  #isBehind = false;
+  /** A token bucket: the number of leases that may be checkpointed now. */
+  #tokens = 0;
+  #refilledMs: number;
+  #decidedMs = Number.NEGATIVE_INFINITY;
+  /** The range of slots that `repeatAll` has yet to visit. */
+  #repeatFrom = 0;
+  #repeatTo = 0;
+
+  constructor(table: LeaseTable, decisions: PendingDecisions, expiry: Expiry, nowMs: number) {
+    this.#table = table;
+    this.#decisions = decisions;
+    this.#expiry = expiry;
+    this.#refilledMs = nowMs;
+    this.#wheel = new TimingWheel(nowMs);
+  }
+
+  /** Whether the last `decide` left work for the next turn. */
+  get isBehind(): boolean {
+    return this.#isBehind || this.#repeatFrom < this.#repeatTo;
+  }
+
+  /** The number of leases whose checkpoint is overdue. */
+  get backlog(): number {
+    return this.#wheel.dueCount;
+  }
+
+  /** When the lease's next checkpoint is due, or 0 if none is scheduled. */
+  dueMsOf(slot: number): number {
+    return this.#wheel.dueAt(slot);
+  }
+
+  /** Schedules the first checkpoint after a grant, or after a renewal received at `receiptMs`. */
+  onRenewed(slot: number, receiptMs: number): void {
+    this.#schedule(slot, receiptMs + firstCheckpointDelayMs(this.#table.grantedMsAt(slot)));
+  }
+
+  /** Postpones the checkpoint while a renewal is pending, because the renewal would have to clear it first. */
+  postpone(slot: number, receiptMs: number): void {
+    if (this.#wheel.has(slot))
+      this.#wheel.postpone(slot, receiptMs + firstCheckpointDelayMs(this.#table.grantedMsAt(slot)));
+  }
+
+  /**
+   * Schedules a lease at promotion. If the previous leader transferred its deadline, the checkpoint is due at half the TTL. Otherwise the
+   * last renewal is unknown, and it is due soon.
+   */
+  onPromoted(slot: number, nowMs: number, deadlineMs: number | undefined): void {
+    const grantedMs = this.#table.grantedMsAt(slot);
+    const soonMs = nowMs + Math.min(checkpointIntervalMs(grantedMs), firstCheckpointDelayMs(grantedMs));
+    const isKnown = deadlineMs !== undefined && this.#table.remainingMsAt(slot) === 0;
+    this.#schedule(slot, isKnown ? Math.max(nowMs, deadlineMs - firstCheckpointDelayMs(grantedMs)) : soonMs);
+  }
+
+  /** Repeats all existing checkpoints, for a member that may have restarted and lost its countdowns. Each `decide` handles one slice. */
+  repeatAll(nowMs: number): void {
+    this.#repeatFrom = 0;
+    this.#repeatTo = this.#table.slotCount;
+    this.#repeatSlice(nowMs);
+  }
+
+  remove(slot: number): void {
+    this.#wheel.remove(slot);
+  }
+
+  /** Makes a checkpoint that could not be proposed due again immediately. */
+  onProposalDropped(slot: number, nowMs: number): void {
+    this.#wheel.set(slot, nowMs);
+  }
+
+  /** Returns the checkpoint commands to propose now. Every lease that it examines is rescheduled. */
+  decide(term: Term, nowMs: number, limits: PrimaryLimits): Checkpoint[] {
+    this.#repeatSlice(nowMs);
+    this.#isBehind = !this.#wheel.advance(nowMs, leaseMovesPerTurnMax);
+    this.#refill(nowMs, limits);
+    const commands: Checkpoint[] = [];
+    // Otherwise each applied entry would be followed by one with the few leases that the rate allowed meanwhile.
+    if (nowMs - this.#decidedMs < checkpointEveryMs) return commands;
+    let leases: Checkpoint['leases'][number][] = [];
+    // Skipped leases use no tokens, so their number per turn is limited separately.
+    for (let budget = leaseMovesPerTurnMax; budget > 0 && this.#tokens >= 1; budget--) {
+      const slot = this.#wheel.peekDue(nowMs);
+      if (slot < 0) break;
+      const grantedMs = this.#table.grantedMsAt(slot);
+      this.#wheel.set(slot, nowMs + checkpointIntervalMs(grantedMs));
+      const deadlineMs = this.#expiry.deadlineMsOf(slot);
+      if (deadlineMs <= nowMs || this.#decisions.has(slot)) continue;
+      const remainingMs = checkpointRemainingMs(deadlineMs, nowMs, grantedMs);
+      // A checkpoint is useful only if it shortens the TTL at the next promotion, and it must not increase between renewals (L6).
+      const knownMs = this.#table.remainingMsAt(slot) || grantedMs;
+      if (remainingMs >= knownMs) continue;
+      const stamp = this.#table.stampAt(slot);
+      this.#decisions.add(slot, 'checkpoint', stamp);
+      this.#tokens--;
+      leases.push({ id: this.#table.idAt(slot), stamp, remainingMs });
+      if (leases.length < limits.leasesPerCommandMax) continue;
+      commands.push({ type: 'checkpoint', term, leases });
+      leases = [];
+    }
+    if (leases.length > 0) commands.push({ type: 'checkpoint', term, leases });
+    if (commands.length > 0) this.#decidedMs = nowMs;
+    return commands;
+  }
+
+  #repeatSlice(nowMs: number): void {
+    const end = Math.min(this.#repeatTo, this.#repeatFrom + promotionSliceLeasesMax);
+    for (let slot = this.#repeatFrom; slot < end; slot++)
+      if (this.#table.isLive(slot) && this.#table.remainingMsAt(slot) > 0 && this.#wheel.has(slot))
+        this.#wheel.set(slot, Math.min(nowMs, this.#wheel.dueAt(slot)));
+    this.#repeatFrom = end;
+  }
+
+  #schedule(slot: number, dueMs: number): void {
+    // A renewal can also move the checkpoint earlier, if it was due more than half a TTL from now.
+    if (this.#wheel.has(slot) && dueMs >= this.#wheel.dueAt(slot)) this.#wheel.postpone(slot, dueMs);
+    else this.#wheel.set(slot, dueMs);
+  }
+
+  /** Allows a tenth of the rate at once and the rest evenly, so that no second exceeds the limit. */
+  #refill(nowMs: number, limits: PrimaryLimits): void {
+    const perSecond = limits.checkpointLeasesPerSecondMax;
+    const burst = Math.max(1, perSecond / 10);
+    const refilled = this.#tokens + ((nowMs - this.#refilledMs) * (perSecond - burst)) / 1_000;
+    this.#tokens = Math.min(burst, refilled);
+    this.#refilledMs = nowMs;
+  }
+}

@@ -1,0 +1,31 @@
+/**
+ * All arithmetic on lease deadlines. Times are `LessorClock` milliseconds, and TTLs are whole milliseconds. A clock may run fast by up to ρ
+ * = 1/500, so deadlines are extended and remaining TTLs reduced by that fraction. Invariants: L1, L3, L6.
+ */
+
+/** 1/ρ. */
+const DRIFT_DIVISOR = 500;
+
+/** ceil(ttl · (1+ρ)), exact for whole milliseconds up to etcd's largest TTL. */
+export function addDriftMs(ttlMs: number): number {
+  return ttlMs + Math.ceil(ttlMs / DRIFT_DIVISOR);
+}
+
+/** The earliest time at which a lease granted or renewed at `receiptMs` may expire. */
+export function renewalDeadlineMs(receiptMs: number, grantedMs: number): number {
+  return receiptMs + addDriftMs(grantedMs);
+}
+
+/** The remaining time reported to clients; negative once the deadline has passed. */
+export function timeToLiveMs(deadlineMs: number, nowMs: number): number {
+  return Math.floor(removeDriftMs(deadlineMs - nowMs));
+}
+
+/** The remaining time for a checkpoint: rounded up, at least 1 ms, at most the granted TTL (L6). */
+export function checkpointRemainingMs(deadlineMs: number, nowMs: number, grantedMs: number): number {
+  return Math.min(grantedMs, Math.max(1, Math.ceil(removeDriftMs(deadlineMs - nowMs))));
+}
+
+function removeDriftMs(spanMs: number): number {
+  return (spanMs * DRIFT_DIVISOR) / (DRIFT_DIVISOR + 1);
+}

@@ -1,0 +1,120 @@
+/**
+ * Tracks the commands in flight for each lease. A *decision* is the primary's choice to expire, checkpoint or clear a lease. It is pending
+ * from the moment it is made, before it is proposed, until it is applied or dropped, and it concerns one stamp. A lease has at most one
+ * (L7), except that a clear may follow a checkpoint.
+ */
+import { assert } from '../../base/assert.ts';
+import { Float64Column, Uint8Column } from '../../base/collections/columns.ts';
+import type { LeaseId } from '../../state/commands/command.ts';
+import type { Term } from '../../storage/format/entry.ts';
+
+export type Decision = 'expire' | 'checkpoint' | 'clear';
+
+const NONE = 0;
+const CODES = { expire: 1, checkpoint: 2, clear: 4 } as const;
+/** Set together with the bit of a clear. */
+const COMMITTED = 8;
+
+/** The decisions about each slot, as bits, and the stamp they were made for. */
+export class PendingDecisions {
+  readonly #codes = new Uint8Column();
+  readonly #stamps = new Float64Column();
+
+  /** Whether a decision about the lease in this slot is pending. */
+  has(slot: number): boolean {
+    return this.#codes.get(slot) !== NONE;
+  }
+
+  /** Whether a clear may be decided: nothing is pending, or only a checkpoint. */
+  mayClear(slot: number): boolean {
+    return (this.#codes.get(slot) & ~CODES.checkpoint) === NONE;
+  }
+
+  /** Whether the last decision about the lease is a clear that is committed. */
+  hasCommittedClear(slot: number): boolean {
+    return (this.#codes.get(slot) & COMMITTED) !== 0;
+  }
+
+  add(slot: number, decision: Decision, stamp: number): void {
+    assert(decision === 'clear' ? this.mayClear(slot) : !this.has(slot), 'L7: two decisions about one lease at once');
+    this.#codes.set(slot, this.#codes.get(slot) | CODES[decision]);
+    this.#stamps.set(slot, stamp);
+  }
+
+  /** Marks a clear as committed. Returns false if it concerned another stamp. */
+  commitClear(slot: number, stamp: number): boolean {
+    if (!this.#isPending(slot, 'clear', stamp)) return false;
+    this.#codes.set(slot, this.#codes.get(slot) | COMMITTED);
+    return true;
+  }
+
+  /** Removes a decision that was applied, dropped or never proposed. Returns false if it concerned another stamp. */
+  remove(slot: number, decision: Decision, stamp: number): boolean {
+    if (!this.#isPending(slot, decision, stamp)) return false;
+    const bits = decision === 'clear' ? CODES.clear | COMMITTED : CODES[decision];
+    this.#codes.set(slot, this.#codes.get(slot) & ~bits);
+    return true;
+  }
+
+  #isPending(slot: number, decision: Decision, stamp: number): boolean {
+    return (this.#codes.get(slot) & CODES[decision]) !== 0 && this.#stamps.get(slot) === stamp;
+  }
+
+  /** Discards the decisions about a revoked lease. Returns true if its expiry was pending. */
+  onRevoked(slot: number): boolean {
+    if (!this.has(slot)) return false;
+    const expired = this.#codes.get(slot) === CODES.expire;
+    this.#codes.set(slot, NONE);
+    return expired;
+  }
+}
+
+/**
+ * Clients' revokes, proposed by this leader in this term and not yet applied. Kept by id, as the lease itself may not be applied yet.
+ * Needed for L2 only (`revokes` in `test/model`); expiry ignores them.
+ */
+export class PendingRevokes {
+  /** For each revoke, oldest first: the ticket of the last query that arrived before it. */
+  readonly #tickets = new Map<LeaseId, number[]>();
+  #term: Term | undefined;
+
+  /** The number of leases with a revoke in flight. */
+  get count(): number {
+    return this.#tickets.size;
+  }
+
+  /**
+   * Whether a revoke was proposed before the query with this ticket arrived. Later revokes are ignored, because a stream of unauthorized
+   * ones could otherwise block renewals forever.
+   */
+  precedes(id: LeaseId, ticket: number): boolean {
+    return this.#tickets.size > 0 && (this.#tickets.get(id)?.[0] ?? ticket) < ticket;
+  }
+
+  /** Adds a proposed revoke, and forgets those of earlier terms. */
+  onProposed(id: LeaseId, term: Term, lastTicket: number): void {
+    this.beginTerm(term);
+    const tickets = this.#tickets.get(id);
+    if (tickets === undefined) this.#tickets.set(id, [lastTicket]);
+    else tickets.push(lastTicket);
+  }
+
+  /** Forgets revokes of other terms: they are applied before this term's first entry, or never. */
+  beginTerm(term: Term): void {
+    if (this.#term === term) return;
+    this.#tickets.clear();
+    this.#term = term;
+  }
+
+  /** Removes the oldest pending revoke of the lease, now that it has been applied. */
+  onApplied(id: LeaseId): void {
+    const tickets = this.#tickets.get(id);
+    tickets?.shift();
+    if (tickets?.length === 0) this.#tickets.delete(id);
+  }
+
+  clear(): void {
+    this.#tickets.clear();
+    this.#term = undefined;
+  }
+}

@@ -1,0 +1,22 @@
+/** The primary's read-only view of the replicated leases. `Lessor` implements it. */
+import type { LeaseId } from '../../state/commands/command.ts';
+import type { Keyed } from '../list.ts';
+
+/** Leases are addressed by slot, a small integer that is reused after a revoke. The stamp distinguishes incarnations (L8). */
+export interface LeaseTable {
+  /** Every live slot is below this. */
+  readonly slotCount: number;
+  /** The slot of a live lease, or -1. */
+  slotOf(id: LeaseId): number;
+  isLive(slot: number): boolean;
+  /** This and the following accessors require a live slot. */
+  idAt(slot: number): LeaseId;
+  stampAt(slot: number): number;
+  grantedMsAt(slot: number): number;
+  /** The checkpointed remaining TTL, or 0 if there is no checkpoint. */
+  remainingMsAt(slot: number): number;
+  keyCountAt(slot: number): number;
+  /** Whether the lease is revoked with its last key (L18). */
+  isKeyBoundAt(slot: number): boolean;
+  newestKeysOf(id: LeaseId, countMax: number): readonly Keyed[];
+}

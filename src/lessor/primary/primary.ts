@@ -1,0 +1,363 @@
+/**
+ * The primary lessor, which runs on the leader. It renews leases, expires those that are not renewed, and checkpoints remaining TTLs.
+ *
+ * It only reads the replicated lease table, and its own state is discarded at demotion. The node supplies the time, confirmed quorum rounds
+ * and applied entries, and proposes the commands that `decide` returns.
+ *
+ * Invariants: L1, L2, L3, L11, L13 (it decides only while promoted, in its own term), L14 (a waiting query delays no other lease), L19.
+ */
+import { assert } from '../../base/assert.ts';
+import type { Command, LeaseId } from '../../state/commands/command.ts';
+import type { Index, Term } from '../../storage/format/entry.ts';
+import { timeToLiveMs } from './deadlines.ts';
+import { PendingRevokes } from './decisions.ts';
+import { LeaderState, type PrimaryCommand } from './leader-state.ts';
+import type { LeaseTable } from './lease-table.ts';
+import { defaultPrimaryLimits, type PrimaryLimits } from './limits.ts';
+import { PendingWrites } from './pending-writes.ts';
+import { isCaughtUp, type LeaseQuery, QueryQueue } from './query-queue.ts';
+import { type LogEnd, type RemainingTtl, RemainingTtls } from './remaining-ttls.ts';
+
+export interface PrimaryOptions {
+  /** How long a new leader expires no lease, so that clients can find it. No guarantee depends on this. */
+  readonly graceMs: number;
+  /** Receives, for each expired lease, the milliseconds from its deadline until this member applied the expiry. */
+  readonly observeLag?: (lagMs: number) => void;
+  /** Receives, for each renewal request, the lease's remaining time, at least 0, and its granted TTL, in milliseconds. */
+  readonly observeMargin?: (remainingMs: number, grantedMs: number) => void;
+}
+
+export interface PrimaryStats {
+  /** Leases that are due but not yet revoked, including those in flight. */
+  readonly backlog: number;
+  /** Commands of each kind decided and not yet applied. */
+  readonly expiresInFlight: number;
+  readonly clearsInFlight: number;
+  readonly revokesInFlight: number;
+  /** Delay of the oldest due lease, at the last `decide`. */
+  readonly oldestOverdueMs: number;
+  /** Leases whose checkpoint is overdue. */
+  readonly checkpointBacklog: number;
+  /** Queries that wait for a round or for their read index. */
+  readonly queriesWaiting: number;
+  readonly blockedLeases: number;
+  /** Whether a promotion is in progress, during which nothing expires. */
+  readonly promoting: boolean;
+}
+
+/**
+ * The response to a query. For a renewal, `remainingMs` is the granted TTL. For a time-to-live query, it is negative if the lease is due
+ * but not yet revoked.
+ */
+export type LeaseResponse =
+  | { readonly type: 'alive'; readonly grantedMs: number; readonly remainingMs: number }
+  | { readonly type: 'gone' };
+
+/** A response and its recipient. */
+export interface AddressedResponse<Key> {
+  readonly key: Key;
+  readonly response: LeaseResponse;
+}
+
+/** How many keys of a lease are searched for one that no pending entry writes. */
+const keysExaminedMax = 8;
+
+/** One per node. `Key` identifies the caller and is opaque here. */
+export class Primary<Key> {
+  readonly #options: PrimaryOptions;
+  readonly #table: LeaseTable;
+  readonly #queries = new QueryQueue<Key>();
+  readonly #revokes = new PendingRevokes();
+  #writes = new PendingWrites();
+  readonly remainingTtls: RemainingTtls;
+  #leaderState: LeaderState | undefined;
+  #applied: Index = 0;
+  #nowMs = 0;
+  #dueMs = 0;
+  /** The response to the last renewal, reused for renewals with the same TTL. */
+  #renewResponse: LeaseResponse & { readonly type: 'alive' } = { type: 'alive', grantedMs: 0, remainingMs: 0 };
+  /** The deadlines of the leases that expired since the last `appliedTo`. */
+  #expiredDeadlinesMs: number[] = [];
+
+  constructor(options: PrimaryOptions, table: LeaseTable, nowMs = 0) {
+    this.#options = options;
+    this.#table = table;
+    this.remainingTtls = new RemainingTtls(table, nowMs);
+  }
+
+  /** The term in which this member is the primary, or undefined if it is not promoted. */
+  get term(): Term | undefined {
+    return this.#leaderState?.term;
+  }
+
+  /**
+   * Makes this member the primary. Each lease continues with the TTL transferred by the previous leader, or else its checkpoint, or else
+   * its full TTL. Call it when the first entry of the leader's own term is applied, not at the election (L3), and then call
+   * `continuePromotion` every turn until it returns true. `before` is the entry preceding that one, and `dueMs` is as in `decide`.
+   */
+  promote(term: Term, before: LogEnd, nowMs: number, dueMs = nowMs): void {
+    assert(this.#leaderState === undefined, 'L3: promoted twice without a demotion');
+    this.remainingTtls.validateTransfer(before);
+    this.#leaderState = new LeaderState(term, this.#table, this.remainingTtls, this.#options.graceMs, nowMs, dueMs);
+    this.#revokes.beginTerm(term);
+    this.#nowMs = nowMs;
+  }
+
+  /** Sets the deadlines of the next slice of leases. Returns true once all have one; only then may leases expire. */
+  continuePromotion(nowMs: number): boolean {
+    return this.#requirePromoted().continuePromotion(nowMs);
+  }
+
+  /**
+   * Stops being the primary, and discards all deadlines, decisions and queries. Returns the keys of the waiting queries, which the caller
+   * must fail as unavailable. Safe to call at any time, even before promotion.
+   */
+  demote(): { readonly key: Key }[] {
+    const waiters: { readonly key: Key }[] = [];
+    this.#queries.forEach(({ key }) => void waiters.push({ key }));
+    this.#queries.clear();
+    this.#revokes.clear();
+    this.#writes = new PendingWrites();
+    this.#expiredDeadlinesMs = [];
+    this.#leaderState = undefined;
+    return waiters;
+  }
+
+  // ── notifications from the log and the lease table ──
+
+  /** Starts the TTL of a new lease. */
+  onGranted(slot: number, nowMs: number): void {
+    this.#leaderState?.renew(slot, nowMs);
+  }
+
+  /** Stops tracking a revoked or expired lease, and unblocks its queries. */
+  onRevoked(slot: number): void {
+    if (this.#leaderState === undefined) return;
+    const deadlineMs = this.#leaderState.onRevoked(slot);
+    if (deadlineMs !== undefined) this.#expiredDeadlinesMs.push(deadlineMs);
+    this.#queries.unblock(slot);
+  }
+
+  /** Returns the lease's deadline, or 0 if this member does not know it. */
+  deadlineMsOf(slot: number): number {
+    return this.#leaderState?.expiry.deadlineMsOf(slot) ?? 0;
+  }
+
+  /** Starts counting down from an applied checkpoint. Call it on every member, promoted or not. */
+  onCheckpointed(slot: number, nowMs: number): void {
+    this.remainingTtls.onCheckpointed(slot, nowMs);
+    const remainingMs = this.#table.remainingMsAt(slot);
+    assert(remainingMs > 0 && remainingMs <= this.#table.grantedMsAt(slot), 'L6: 0 < remaining <= granted');
+  }
+
+  /** Checks that the checkpoint is gone. The deadline is unchanged, because a clear does not renew the lease. */
+  onCleared(slot: number): void {
+    assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease still has a checkpoint');
+  }
+
+  /** Completes an applied command, whether or not it had an effect. Call it after the lease observer. Ignores commands of other terms. */
+  onCommandApplied(command: PrimaryCommand): void {
+    const leaderState = this.#leaderState;
+    if (leaderState === undefined || command.term !== leaderState.term) return;
+    leaderState.onCommandApplied(command, this.#unblock);
+  }
+
+  /** Records a command that this leader appended at `index`, possibly before its promotion. */
+  onProposed(command: Command, index: Index, term: Term | undefined): void {
+    if (command.type === 'revoke') this.onRevokeProposed(command.id, term);
+    else if (command.type === 'clear') this.#leaderState?.clears.onProposed(command, index);
+    else this.#writes.onProposed(command, index);
+  }
+
+  /** Advances the commit index, which unblocks renewals that wait for a clear. */
+  commitTo(index: Index): void {
+    this.#leaderState?.clears.commitTo(index, this.#unblock);
+  }
+
+  /** Records a client's revoke, which blocks later renewals of the lease (L2). Before promotion, `term` is required. */
+  onRevokeProposed(id: LeaseId, term: Term | undefined = this.term): void {
+    if (term !== undefined) this.#revokes.onProposed(id, term, this.#queries.lastTicket);
+  }
+
+  /** Unblocks the renewals that waited for a client's revoke. */
+  onRevokeApplied(id: LeaseId): void {
+    if (this.#leaderState === undefined) return;
+    this.#revokes.onApplied(id);
+    const slot = this.#table.slotOf(id);
+    if (slot >= 0) this.#queries.unblock(slot);
+  }
+
+  /** Advances the applied index at the end of a turn. The table may also reflect part of the next entry. */
+  appliedTo(index: Index, nowMs: number): void {
+    this.#applied = index;
+    this.#writes.appliedTo(index);
+    this.#nowMs = nowMs;
+    for (const deadlineMs of this.#expiredDeadlinesMs) this.#options.observeLag?.(Math.max(0, nowMs - deadlineMs));
+    if (this.#expiredDeadlinesMs.length > 0) this.#expiredDeadlinesMs = [];
+  }
+
+  /**
+   * Returns the remaining TTL of every lease, for a leadership transfer. After sending them, the member must acknowledge no renewal until
+   * it has committed another entry (L7).
+   */
+  exportTtls(nowMs: number): Iterable<RemainingTtl> {
+    return this.#leaderState?.exportTtls(nowMs) ?? [];
+  }
+
+  /** Repeats all checkpoints, for a member that may have restarted and lost its countdowns. */
+  repeatCheckpoints(dueMs: number): void {
+    this.#leaderState?.checkpoints.repeatAll(dueMs);
+  }
+
+  // ── renewals and time-to-live queries ──
+
+  /** Queues a query. A renewal extends the deadline immediately, so that the lease does not expire while it waits. */
+  submit(query: LeaseQuery<Key>): void {
+    this.#queries.push(query);
+    const leaderState = this.#leaderState;
+    if (leaderState === undefined || query.kind !== 'keepAlive') return;
+    const slot = this.#table.slotOf(query.id);
+    if (slot < 0) return;
+    const deadlineMs = leaderState.expiry.deadlineMsOf(slot);
+    if (Number.isFinite(deadlineMs)) {
+      const remainingMs = Math.max(0, timeToLiveMs(deadlineMs, query.receiptMs));
+      this.#options.observeMargin?.(remainingMs, this.#table.grantedMsAt(slot));
+    }
+    leaderState.postpone(slot, query.receiptMs);
+  }
+
+  /** Records that a quorum confirmed all tickets up to `upTo` in this term, with read index `index`. */
+  confirmRound(upTo: number, index: Index): void {
+    this.#queries.confirmRound(upTo, index);
+  }
+
+  /** Returns the responses that can be sent now, in order. The caller must have just checked that it still leads in this term. */
+  takeResponses(nowMs: number): AddressedResponse<Key>[] {
+    const leaderState = this.#leaderState;
+    if (leaderState === undefined) return [];
+    const responses: AddressedResponse<Key>[] = [];
+    for (const query of this.#queries.takeReady(this.#applied)) {
+      const response = this.#tryRespond(leaderState, query, nowMs);
+      if (response !== undefined) responses.push({ key: query.key, response });
+    }
+    return responses;
+  }
+
+  /**
+   * Applies the acknowledgement rule of docs/internals/lease-protocol.md. A quorum has already confirmed a round that began after the query
+   * arrived. Returns undefined if the query must wait, in which case all conditions are checked again later.
+   */
+  #tryRespond(leaderState: LeaderState, query: LeaseQuery<Key>, nowMs: number): LeaseResponse | undefined {
+    const { id, kind, receiptMs } = query;
+    const slot = this.#table.slotOf(id);
+    if (!isCaughtUp(query, this.#applied) && this.#needsReadIndex(query, slot)) {
+      this.#queries.defer(query);
+      return undefined;
+    }
+    if (slot < 0) return gone;
+    leaderState.ensureDeadline(slot, nowMs);
+    const grantedMs = this.#table.grantedMsAt(slot);
+    if (kind === 'timeToLive' && !this.#queries.isBlocked(slot)) {
+      return { type: 'alive', grantedMs, remainingMs: timeToLiveMs(leaderState.expiry.deadlineMsOf(slot), nowMs) };
+    }
+    if (this.#queries.isBlocked(slot) || !this.#mayRenew(leaderState, slot, query)) {
+      this.#queries.block(slot, query);
+      return undefined;
+    }
+    leaderState.renew(slot, receiptMs);
+    if (this.#renewResponse.grantedMs !== grantedMs)
+      this.#renewResponse = { type: 'alive', grantedMs, remainingMs: grantedMs };
+    return this.#renewResponse;
+  }
+
+  /** Whether the response may depend on unapplied entries other than those that `#mayRenew` waits for. */
+  #needsReadIndex({ kind, id }: LeaseQuery<Key>, slot: number): boolean {
+    if (kind === 'timeToLive' || slot < 0 || this.#queries.hasDeferredRenewal(id)) return true;
+    if (!this.#table.isKeyBoundAt(slot)) return false;
+    return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
+  }
+
+  /**
+   * Whether no pending command revokes or shortens the lease and no checkpoint is in force. Requests a clear if a checkpoint is the
+   * obstacle.
+   */
+  #mayRenew(leaderState: LeaderState, slot: number, { id, ticket }: LeaseQuery<Key>): boolean {
+    if (this.#revokes.precedes(id, ticket)) return false;
+    if (leaderState.decisions.hasCommittedClear(slot)) return true;
+    if (!leaderState.decisions.mayClear(slot)) return false;
+    if (!leaderState.decisions.has(slot) && this.#table.remainingMsAt(slot) === 0) return true;
+    leaderState.clears.request(slot);
+    return false;
+  }
+
+  /** Whether `takeResponses` has left queries for the next turn. */
+  get hasResponses(): boolean {
+    return this.#queries.hasReady(this.#applied);
+  }
+
+  /** Whether work is left over, so that the next turn should follow immediately. */
+  get hasPendingWork(): boolean {
+    return this.#leaderState?.hasPendingWork ?? false;
+  }
+
+  /**
+   * Returns the next deadline up to `untilMs`, or undefined if a short search finds none. The node sets a timer for it; otherwise the lease
+   * expires at the next tick.
+   */
+  nextDueMs(untilMs: number): number | undefined {
+    return this.#leaderState?.expiry.nextDueMs(untilMs);
+  }
+
+  // ── expiry and checkpoints ──
+
+  /**
+   * Returns the commands to propose now: clears, then checkpoints, then expires for deadlines up to `dueMs`, which must not be in the
+   * future. Call it every turn while promoted. Each command must be either proposed or passed to `onProposalDropped`.
+   */
+  decide(dueMs: number, limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
+    this.#dueMs = dueMs;
+    return this.#requirePromoted().decide(dueMs, limits, this.#isBlocked);
+  }
+
+  /** Like `decide`, but only clears, for which renewals wait. May be called while an entry is applied in part. */
+  decideClears(): PrimaryCommand[] {
+    const leaderState = this.#leaderState;
+    return leaderState?.clears.decide(leaderState.term, defaultPrimaryLimits, this.#isBlocked) ?? [];
+  }
+
+  /** Takes back a command of the last `decide` that could not be proposed. Its leases are considered again later. */
+  onProposalDropped(command: Command): void {
+    assert(isPrimaryCommand(command), 'L13: not a decision of the primary');
+    this.#requirePromoted().onProposalDropped(command, this.#dueMs, this.#unblock);
+  }
+
+  stats(): PrimaryStats {
+    const leaderState = this.#leaderState;
+    return {
+      backlog: leaderState?.expiry.backlog ?? 0,
+      expiresInFlight: leaderState?.expiry.commandsInFlight ?? 0,
+      clearsInFlight: leaderState?.clears.commandsInFlight ?? 0,
+      revokesInFlight: this.#revokes.count,
+      oldestOverdueMs: leaderState?.expiry.oldestOverdueMs(Math.max(this.#nowMs, this.#dueMs)) ?? 0,
+      checkpointBacklog: leaderState?.checkpoints.backlog ?? 0,
+      queriesWaiting: this.#queries.waiting,
+      blockedLeases: this.#queries.blockedLeases,
+      promoting: leaderState?.promoting ?? false,
+    };
+  }
+
+  readonly #isBlocked = (slot: number): boolean => this.#queries.isBlocked(slot);
+
+  readonly #unblock = (slot: number): void => this.#queries.unblock(slot);
+
+  #requirePromoted(): LeaderState {
+    assert(this.#leaderState !== undefined, 'L3: only a promoted leader decides');
+    return this.#leaderState;
+  }
+}
+
+const gone: LeaseResponse = { type: 'gone' };
+
+function isPrimaryCommand(command: Command): command is PrimaryCommand {
+  return command.type === 'expire' || command.type === 'checkpoint' || command.type === 'clear';
+}

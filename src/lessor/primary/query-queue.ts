@@ -1,0 +1,160 @@
+/**
+ * Queues renewals and time-to-live queries at the primary. Every query waits for a quorum round. `Primary` may then *defer* it until the
+ * round's read index is applied, or *block* it while a command for its lease is pending. A waiting query delays no other lease (L14), and
+ * the renewals of one lease keep their order.
+ */
+import { assert } from '../../base/assert.ts';
+import { inputsPerTurnMax } from '../../base/limits.ts';
+import type { LeaseId } from '../../state/commands/command.ts';
+import type { Index } from '../../storage/format/entry.ts';
+
+export interface LeaseQuery<Key> {
+  /** Identifies the caller; opaque here. */
+  readonly key: Key;
+  readonly kind: 'keepAlive' | 'timeToLive';
+  readonly id: LeaseId;
+  /** A quorum round requested after the query arrived. Never lower than that of an earlier query. */
+  readonly ticket: number;
+  /** Lessor time of the turn that received it. */
+  readonly receiptMs: number;
+  /** The commit index at the start of its round. The queue sets it when the round is confirmed. */
+  readIndex?: Index;
+}
+
+/** Whether everything that was committed at the start of the query's round is applied. */
+export function isCaughtUp({ readIndex }: LeaseQuery<unknown>, applied: Index): boolean {
+  return readIndex !== undefined && readIndex <= applied;
+}
+
+/** The queries of one member while it leads. */
+export class QueryQueue<Key> {
+  /** In arrival order. The queries before `#start` have been taken. */
+  #queue: LeaseQuery<Key>[] = [];
+  #start = 0;
+  /** The queries before this position have a confirmed round. Invariant: #start <= #confirmedEnd <= #queue.length. */
+  #confirmedEnd = 0;
+  #deferred: LeaseQuery<Key>[] = [];
+  /** The last renewal of each lease in `#deferred`. */
+  readonly #deferredRenewals = new Map<LeaseId, LeaseQuery<Key>>();
+  #lastTicket = 0;
+  /** Blocked queries in arrival order, by lease slot. */
+  readonly #blocked = new Map<number, LeaseQuery<Key>[]>();
+  /** Queries that were unblocked and must be examined again. */
+  #unblocked: LeaseQuery<Key>[] = [];
+
+  /** The number of queries that wait for a round or for their read index. */
+  get waiting(): number {
+    return this.#queue.length - this.#start + this.#deferred.length;
+  }
+
+  /** The ticket of the newest query. */
+  get lastTicket(): number {
+    return this.#lastTicket;
+  }
+
+  /** The number of leases with blocked queries. */
+  get blockedLeases(): number {
+    return this.#blocked.size;
+  }
+
+  push(query: LeaseQuery<Key>): void {
+    assert(this.#lastTicket <= query.ticket, 'tickets must be in order of arrival');
+    this.#lastTicket = query.ticket;
+    this.#queue.push(query);
+  }
+
+  /** Sets the read index of the queries with tickets up to `upTo`. */
+  confirmRound(upTo: number, index: Index): void {
+    for (; this.#confirmedEnd < this.#queue.length; this.#confirmedEnd++) {
+      const query = this.#queue[this.#confirmedEnd] as LeaseQuery<Key>;
+      if (query.ticket > upTo) return;
+      query.readIndex = index;
+    }
+  }
+
+  /** Takes the queries to examine now: all unblocked ones, then a bounded number of deferred and newly confirmed ones. */
+  takeReady(applied: Index): LeaseQuery<Key>[] {
+    const unblocked = this.#unblocked;
+    if (unblocked.length === 0 && !this.hasReady(applied)) return [];
+    this.#unblocked = [];
+    const deferred = this.#takeDeferred(applied);
+    const end = Math.min(this.#confirmedEnd, this.#start + inputsPerTurnMax - deferred.length);
+    const ready = unblocked.concat(deferred, this.#queue.slice(this.#start, end));
+    this.#start = end;
+    this.#compact();
+    return ready;
+  }
+
+  #takeDeferred(applied: Index): LeaseQuery<Key>[] {
+    let count = 0;
+    for (const query of this.#deferred) {
+      if (count === inputsPerTurnMax || !isCaughtUp(query, applied)) break;
+      if (this.#deferredRenewals.get(query.id) === query) this.#deferredRenewals.delete(query.id);
+      count++;
+    }
+    return this.#deferred.splice(0, count);
+  }
+
+  /** Whether `takeReady` has left some for the next turn. */
+  hasReady(applied: Index): boolean {
+    const first = this.#deferred[0];
+    return this.#start < this.#confirmedEnd || (first !== undefined && isCaughtUp(first, applied));
+  }
+
+  /** Holds a query until its read index is applied. */
+  defer(query: LeaseQuery<Key>): void {
+    this.#deferred.push(query);
+    if (query.kind === 'keepAlive') this.#deferredRenewals.set(query.id, query);
+  }
+
+  /** Whether a renewal of the lease is deferred: later ones must queue behind it. */
+  hasDeferredRenewal(id: LeaseId): boolean {
+    return this.#deferredRenewals.size > 0 && this.#deferredRenewals.has(id);
+  }
+
+  /** Whether the lease has blocked queries, behind which later ones must queue. */
+  isBlocked(slot: number): boolean {
+    return this.#blocked.size > 0 && this.#blocked.has(slot);
+  }
+
+  block(slot: number, query: LeaseQuery<Key>): void {
+    const queue = this.#blocked.get(slot);
+    if (queue === undefined) this.#blocked.set(slot, [query]);
+    else queue.push(query);
+  }
+
+  /** Passes the lease's blocked queries to the next `takeReady`. */
+  unblock(slot: number): void {
+    const queue = this.#blocked.get(slot);
+    if (queue === undefined) return;
+    this.#blocked.delete(slot);
+    for (const query of queue) this.#unblocked.push(query);
+  }
+
+  /** Calls `visit` with every query that waits. */
+  forEach(visit: (query: LeaseQuery<Key>) => void): void {
+    for (const query of this.#unblocked) visit(query);
+    for (const queue of this.#blocked.values()) queue.forEach(visit);
+    for (const query of this.#deferred) visit(query);
+    for (let i = this.#start; i < this.#queue.length; i++) visit(this.#queue[i] as LeaseQuery<Key>);
+  }
+
+  clear(): void {
+    this.#queue = [];
+    this.#start = 0;
+    this.#confirmedEnd = 0;
+    this.#deferred = [];
+    this.#deferredRenewals.clear();
+    this.#blocked.clear();
+    this.#unblocked = [];
+  }
+
+  /** Drops the consumed front of the queue once it is the larger half. */
+  #compact(): void {
+    if (this.#start * 2 < this.#queue.length) return;
+    const consumed = this.#start;
+    this.#queue = this.#queue.slice(consumed);
+    this.#start = 0;
+    this.#confirmedEnd -= consumed;
+  }
+}

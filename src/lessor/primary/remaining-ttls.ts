@@ -1,0 +1,92 @@
+/**
+ * Counts down remaining TTLs on every member's own clock, so that a new leader can continue where the previous one stopped. The log
+ * contains no timestamps, so this state is in memory only. It has two sources.
+ *
+ * Checkpoints: the member remembers when it applied each one. A renewal must first clear the checkpoint through the log, so the time since
+ * then counts under any leader, or none.
+ *
+ * Leadership transfer: the old leader sends the remaining TTL of every lease, and acknowledges no renewal until it has committed another
+ * entry. The values are therefore valid only for a successor whose log ends where the sender's did.
+ *
+ * Invariants: L1, L7. `test/model` checks both rules in every order of events.
+ */
+import { Float64Column } from '../../base/collections/columns.ts';
+import type { Index, Term } from '../../storage/format/entry.ts';
+import { renewalDeadlineMs } from './deadlines.ts';
+import type { LeaseTable } from './lease-table.ts';
+
+/** The last entry of a log, which identifies everything before it. */
+export interface LogEnd {
+  readonly index: Index;
+  readonly term: Term;
+}
+
+export interface RemainingTtl {
+  readonly slot: number;
+  readonly stamp: number;
+  /** Rounded as by `checkpointRemainingMs`. */
+  readonly remainingMs: number;
+}
+
+export class RemainingTtls {
+  readonly #table: LeaseTable;
+  /** When the state was loaded. Checkpoints that it already contained count from this time. */
+  readonly #loadedAtMs: number;
+  readonly #checkpointedAtMs = new Float64Column();
+  #transferEnd: LogEnd | undefined;
+  /** The transferred deadline of each slot, and the stamp that it applies to. */
+  #transferStamps = new Float64Column();
+  #transferDeadlinesMs = new Float64Column();
+
+  constructor(table: LeaseTable, nowMs: number) {
+    this.#table = table;
+    this.#loadedAtMs = nowMs;
+  }
+
+  /** Starts the countdown from a checkpoint that was just applied. */
+  onCheckpointed(slot: number, nowMs: number): void {
+    this.#checkpointedAtMs.set(slot, nowMs);
+  }
+
+  /** Stores a chunk of TTLs from a leader whose log ends at `end`. */
+  receiveTransfer(end: LogEnd, leases: Iterable<RemainingTtl>, nowMs: number): void {
+    if (this.#transferEnd?.index !== end.index || this.#transferEnd.term !== end.term) {
+      this.#transferEnd = end;
+      this.#transferStamps = new Float64Column();
+      this.#transferDeadlinesMs = new Float64Column();
+    }
+    for (const { slot, stamp, remainingMs } of leases) {
+      this.#transferStamps.set(slot, stamp);
+      this.#transferDeadlinesMs.set(slot, renewalDeadlineMs(nowMs, remainingMs));
+    }
+  }
+
+  /** Discards the transferred TTLs unless the sender's log ended at `before`, this member's last entry when it was elected. */
+  validateTransfer(before: LogEnd): void {
+    if (this.#transferEnd?.index !== before.index || this.#transferEnd.term !== before.term)
+      this.#transferEnd = undefined;
+  }
+
+  get hasTransfer(): boolean {
+    return this.#transferEnd !== undefined;
+  }
+
+  /** Frees the transferred TTLs once all leases have a deadline. */
+  discardTransfer(): void {
+    this.#transferEnd = undefined;
+    this.#transferStamps = new Float64Column();
+    this.#transferDeadlinesMs = new Float64Column();
+  }
+
+  /** Returns the deadline transferred by the previous leader, if any. Call it only after `validateTransfer`. */
+  transferredDeadlineMs(slot: number): number | undefined {
+    if (this.#transferEnd === undefined || this.#transferStamps.get(slot) !== this.#table.stampAt(slot))
+      return undefined;
+    return this.#transferDeadlinesMs.get(slot);
+  }
+
+  /** Returns the deadline of a lease that has a checkpoint. */
+  checkpointDeadlineMs(slot: number): number {
+    return renewalDeadlineMs(this.#checkpointedAtMs.get(slot) || this.#loadedAtMs, this.#table.remainingMsAt(slot));
+  }
+}

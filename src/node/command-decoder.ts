@@ -1,0 +1,119 @@
+/**
+ * Decodes and validates the commands in appends and forwarded batches before they reach Raft, to which payloads are opaque. Large messages
+ * are decoded in steps, and later ones wait in order. The commands of an entry are cached until it is applied. Invariants: D1, D4.
+ */
+import { emptyBytes } from '../base/bytes.ts';
+import { decodedBytesMax } from '../base/limits.ts';
+import { runToCompletion, type Steps } from '../base/steps.ts';
+import type { Append } from '../raft/message.ts';
+import { decodeForwarded, decodePayload } from '../state/commands/codec.ts';
+import type { OriginatedCommand } from '../state/commands/command.ts';
+import { largeTxnBytes, precomputeGrowth } from '../state/quota.ts';
+import type { Entry, Index } from '../storage/format/entry.ts';
+import type { ForwardCommands } from './peer-message.ts';
+
+interface CachedEntry {
+  /** Both fields are cleared on eviction, because a `Map` keeps deleted values alive through young-generation collections. */
+  payload: Uint8Array;
+  commands: readonly OriginatedCommand[] | undefined;
+}
+
+const stepsPerTurnMax = 2;
+
+/** A message whose commands have been decoded. */
+export type DecodedMessage =
+  | { readonly message: Append }
+  /** `commands` parallels `message.commands`, with undefined for each malformed one. */
+  | { readonly message: ForwardCommands; readonly commands: readonly (OriginatedCommand | undefined)[] };
+
+export class CommandDecoder {
+  readonly #valueBytes: (key: Uint8Array) => number;
+  #cache = new Map<Index, CachedEntry>();
+  #bytes = 0;
+  #waiting: (Append | ForwardCommands)[] = [];
+  #steps: Steps<DecodedMessage | undefined> | undefined;
+
+  /** `valueBytes` returns the length of a key's value. */
+  constructor(valueBytes: (key: Uint8Array) => number = () => 0) {
+    this.#valueBytes = valueBytes;
+  }
+
+  /** Whether a message is partly decoded, so that `decode` must be called again in the next turn. */
+  get hasPending(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /**
+   * Queues `message`, or continues without one, and returns the messages that are now fully decoded. An append with an invalid command is
+   * dropped as if lost, because once committed it would crash every member at every start.
+   */
+  decode(message?: Append | ForwardCommands): readonly DecodedMessage[] {
+    if (message !== undefined && this.#waiting.push(message) > 1) return [];
+    const messages: DecodedMessage[] = [];
+    for (let budget = stepsPerTurnMax; budget > 0; ) {
+      const next = this.#waiting[0];
+      if (next === undefined) break;
+      this.#steps ??= this.#decodeMessage(next);
+      const step = this.#steps.next();
+      if (step.done !== true) {
+        budget--;
+        continue;
+      }
+      this.#steps = undefined;
+      this.#waiting.shift();
+      if (step.value !== undefined) messages.push(step.value);
+    }
+    return messages;
+  }
+
+  /** Whether all entries could be applied once committed. */
+  validateAll(entries: readonly Entry[]): boolean {
+    return runToCompletion(this.#decodeEntries(entries));
+  }
+
+  /** Takes the decoded commands of a checked entry; undefined if they must be decoded again. */
+  takeCached({ index, payload }: Entry): readonly OriginatedCommand[] | undefined {
+    const decoded = this.#cache.get(index);
+    if (decoded === undefined) return undefined;
+    const commands = decoded.payload === payload ? decoded.commands : undefined;
+    this.#evict(index, decoded);
+    return commands;
+  }
+
+  *#decodeMessage(message: Append | ForwardCommands): Steps<DecodedMessage | undefined> {
+    if (message.type === 'append') return (yield* this.#decodeEntries(message.entries)) ? { message } : undefined;
+    const commands = yield* decodeForwarded(message.commands);
+    for (let i = 0; i < commands.length; i++) {
+      const each = commands[i];
+      if (each?.command.type === 'txn' && (message.commands[i] as Uint8Array).length >= largeTxnBytes)
+        commands[i] = { ...each, command: yield* precomputeGrowth(each.command, this.#valueBytes) };
+    }
+    return { message, commands };
+  }
+
+  *#decodeEntries(entries: readonly Entry[]): Steps<boolean> {
+    for (const entry of entries) if (entry.kind === 'commands' && !(yield* this.#decodeEntry(entry))) return false;
+    return true;
+  }
+
+  *#decodeEntry({ index, payload }: Entry): Steps<boolean> {
+    const commands = yield* decodePayload(payload);
+    if (typeof commands === 'string') return false;
+    const before = this.#cache.get(index);
+    if (before !== undefined) this.#evict(index, before);
+    if (this.#bytes + payload.length > decodedBytesMax) {
+      this.#cache = new Map();
+      this.#bytes = 0;
+    }
+    this.#cache.set(index, { payload, commands });
+    this.#bytes += payload.length;
+    return true;
+  }
+
+  #evict(index: Index, decoded: CachedEntry): void {
+    this.#cache.delete(index);
+    this.#bytes -= decoded.payload.length;
+    decoded.payload = emptyBytes;
+    decoded.commands = undefined;
+  }
+}

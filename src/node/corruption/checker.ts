@@ -1,0 +1,241 @@
+/**
+ * Detects and repairs a state that has diverged from the other members' (D6). Each member reports its digest to the leader, where
+ * `DigestComparison` compares them. A member that is notified of a mismatch first verifies it against its own report. If it is confirmed,
+ * or if the member finds its own memory corrupt, it stops serving and leading, invalidates its backend and waits for a snapshot. A mismatch
+ * also raises the member's CORRUPT alarm, which an operator must disarm.
+ */
+import { compareEveryMs, mismatchLogEveryMs } from '../../base/limits.ts';
+import type { Raft } from '../../raft/raft.ts';
+import { internalCaller } from '../../state/auth/caller.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { Index, MemberId, Term } from '../../storage/format/entry.ts';
+import type { BackendWriter } from '../backend-writer.ts';
+import type { DigestMessage, DigestMismatch } from '../peer-message.ts';
+import type { Diagnostic, Ports } from '../ports.ts';
+import type { ClientRequests } from '../requests/client-requests.ts';
+import { DigestComparison, type DigestReport, type Mismatch } from './digest-comparison.ts';
+import { type MemoryCheckOptions, MemoryCheckScheduler } from './memory-check-scheduler.ts';
+
+/** A request for this member's digest right after it applies `index`. */
+interface PendingDigestRequest {
+  readonly index: Index;
+  /** Term of the leader that asked. */
+  readonly term: Term;
+  readonly from: MemberId;
+}
+
+/**
+ * The error that clients get while service is suspended: `corrupt` if the state is wrong, `noLeader` if it was lost or freed for a
+ * snapshot.
+ */
+export type SuspendReason = 'corrupt' | 'noLeader';
+
+export class CorruptionChecker {
+  /** Called during the turn in which service is suspended. It may only set a flag. */
+  onSuspended: () => void = () => undefined;
+  readonly #raft: Raft;
+  readonly #ports: Pick<Ports, 'peers' | 'report'>;
+  readonly #clients: ClientRequests;
+  readonly #backendWriter: BackendWriter;
+  readonly #comparison: DigestComparison;
+  #request: PendingDigestRequest | undefined;
+  #lastReport: (DigestReport & { readonly term: Term }) | undefined;
+  /** Our own digest as leader, not yet compared. */
+  #ownReport: DigestReport | undefined;
+  #suspendReason: SuspendReason | undefined;
+  readonly #memoryCheck: MemoryCheckScheduler;
+  #isMemoryCorrupt = false;
+  /** The members whose alarm must be raised, and whether a proposal for it is in flight. */
+  readonly #alarms = new Map<MemberId, boolean>();
+  #disputedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    raft: Raft,
+    ports: Pick<Ports, 'peers' | 'report'>,
+    clients: ClientRequests,
+    backendWriter: BackendWriter,
+    checkOptions?: MemoryCheckOptions,
+  ) {
+    this.#raft = raft;
+    this.#ports = ports;
+    this.#clients = clients;
+    this.#backendWriter = backendWriter;
+    this.#comparison = new DigestComparison(raft);
+    this.#memoryCheck = new MemoryCheckScheduler(checkOptions);
+  }
+
+  /** The reason why this member serves no clients, or undefined if it does. */
+  get suspendReason(): SuspendReason | undefined {
+    return this.#suspendReason;
+  }
+
+  tick(machine: StateMachine, nowMs: number): void {
+    if (this.#ownReport !== undefined) this.#reportMismatches(this.#comparison.record(this.#raft.id, this.#ownReport));
+    this.#ownReport = undefined;
+    if (this.#alarms.size > 0) this.#raiseAlarms(machine, nowMs);
+    if (this.#suspendReason !== undefined) return;
+    this.#checkMemory(machine, nowMs);
+    this.#reportDispute(nowMs);
+    const index = this.#comparison.maybeBeginRound(nowMs);
+    if (index === undefined) return;
+    const { id: from, term, configuration } = this.#raft;
+    for (const to of [...configuration.voters, ...configuration.learners])
+      if (to !== from) this.#ports.peers.send(to, { type: 'askDigest', from, to, term, index });
+    this.#request = { index, term, from };
+    this.#maybeReportDigest(machine);
+  }
+
+  receive(message: DigestMessage, machine: StateMachine): void {
+    const { type, from, term } = message;
+    if (term !== this.#raft.term || this.#suspendReason !== undefined) return;
+    if (type === 'tellDigest') {
+      if (this.#raft.role === 'leader') this.#reportMismatches(this.#comparison.record(from, message));
+    } else if (this.#raft.leader !== from) return;
+    else if (type === 'askDigest') {
+      this.#request = message;
+      this.#maybeReportDigest(machine);
+    } else if (type === 'otherDigest') this.#handleMismatch(message);
+  }
+
+  /** Whether this member's state is trusted enough to be sent as a snapshot. */
+  maySendSnapshot(nowMs: number): boolean {
+    return this.#suspendReason === undefined && this.#comparison.maySendSnapshot(nowMs);
+  }
+
+  /** Starts a memory check, because a backend that fails verification may have been written from corrupt memory. */
+  onBackendCorrupt(): void {
+    this.#memoryCheck.scheduleNow();
+  }
+
+  /** Call after every applied entry. */
+  onEntryApplied(machine: StateMachine): void {
+    this.#pruneRaisedAlarms(machine);
+    if (this.#request !== undefined && machine.appliedIndex >= this.#request.index) this.#maybeReportDigest(machine);
+  }
+
+  /** Discards the digests of the replaced state, and resumes service. */
+  onSnapshotInstalled(machine: StateMachine): void {
+    this.#pruneRaisedAlarms(machine);
+    this.#request = undefined;
+    this.#lastReport = undefined;
+    this.#ownReport = undefined;
+    this.#isMemoryCorrupt = false;
+    this.#memoryCheck.cancel();
+    if (this.#suspendReason === undefined) return;
+    if (this.#suspendReason === 'corrupt') this.#ports.report({ type: 'repaired' });
+    this.#suspendReason = undefined;
+    this.#clients.resume();
+  }
+
+  #maybeReportDigest(machine: StateMachine): void {
+    const { appliedIndex: index, appliedTerm: entryTerm } = machine;
+    const request = this.#request;
+    if (request === undefined || index < request.index) return;
+    this.#request = undefined;
+    const { from: to, term } = request;
+    // The digest is unavailable if the request arrived after a later entry was applied.
+    if (index > request.index || term !== this.#raft.term || this.#suspendReason !== undefined) return;
+    const report = { index, entryTerm, digest: machine.digest() };
+    this.#lastReport = { ...report, term };
+    if (to === this.#raft.id) this.#ownReport = report;
+    else this.#ports.peers.send(to, { type: 'tellDigest', from: this.#raft.id, to, term, ...report });
+  }
+
+  /** Handles a reported mismatch. It is ignored unless we sent a different digest for the same index and term. */
+  #handleMismatch({ term, index, digest: other, agreed }: DigestMismatch): void {
+    const report = this.#lastReport;
+    if (report === undefined || report.term !== term || report.index !== index || report.digest === other) return;
+    if (agreed)
+      this.#discardState({
+        type: 'localMismatch',
+        member: this.#raft.id,
+        index,
+        digest: report.digest,
+        majority: other,
+      });
+    else this.#memoryCheck.scheduleNow();
+  }
+
+  #reportMismatches(mismatches: readonly Mismatch[]): void {
+    const { id: from, term } = this.#raft;
+    for (const mismatch of mismatches) {
+      const { member: to, index, majority: digest } = mismatch;
+      if (!this.#alarms.has(to)) this.#alarms.set(to, false);
+      if (to === from) this.#discardState({ type: 'localMismatch', ...mismatch });
+      else {
+        this.#ports.report({ type: 'peerMismatch', ...mismatch });
+        this.#ports.peers.send(to, { type: 'otherDigest', from, to, term, index, digest, agreed: true });
+      }
+    }
+  }
+
+  /**
+   * Continues the memory check. A failure needs no comparison and raises no alarm, because the other members agree. The state is kept, even
+   * if corrupt, when no other member has one.
+   */
+  #checkMemory(machine: StateMachine, nowMs: number): void {
+    if (!this.#isMemoryCorrupt) {
+      if (this.#memoryCheck.step(machine, nowMs)) return;
+      this.#isMemoryCorrupt = true;
+      if (!this.#raft.peerHasState) this.#ports.report({ type: 'memoryCorrupt', stateDiscarded: false });
+    }
+    if (this.#raft.peerHasState) this.#discardState({ type: 'memoryCorrupt', stateDiscarded: true });
+  }
+
+  #discardState(diagnostic: Diagnostic): void {
+    this.#backendWriter.invalidate();
+    this.#ports.report(diagnostic);
+    this.suspend('corrupt');
+  }
+
+  /** Stops serving, leading and applying until a snapshot is installed. */
+  suspend(reason: SuspendReason): void {
+    this.#suspendReason = reason;
+    this.#raft.discardState();
+    this.#clients.rejectAll(reason);
+    this.onSuspended();
+  }
+
+  /** Stops retrying the alarms that are raised. This runs after every entry, because the next one may disarm an alarm. */
+  #pruneRaisedAlarms(machine: StateMachine): void {
+    if (this.#alarms.size === 0) return;
+    for (const member of this.#alarms.keys())
+      if (machine.alarms.hasForMember(member, 'corrupt')) this.#alarms.delete(member);
+  }
+
+  /** Proposes the alarms through the current leader; retries until each is raised. */
+  #raiseAlarms(machine: StateMachine, nowMs: number): void {
+    this.#pruneRaisedAlarms(machine);
+    for (const [member, inFlight] of this.#alarms) {
+      if (inFlight) continue;
+      this.#alarms.set(member, true);
+      this.#clients.proposals.submit(
+        { type: 'alarm', action: 'activate', member, kind: 'corrupt' },
+        compareEveryMs,
+        (response) => {
+          if (response.type === 'outcome') this.#alarms.delete(member);
+          else if (this.#alarms.has(member)) this.#alarms.set(member, false);
+        },
+        nowMs,
+        machine.authorizer.proposalCaller(internalCaller),
+      );
+    }
+  }
+
+  #reportDispute(nowMs: number): void {
+    const dispute = this.#comparison.takeDispute(nowMs);
+    if (dispute === undefined) return;
+    const { index, digests } = dispute;
+    if (nowMs - this.#disputedMs >= mismatchLogEveryMs) {
+      this.#disputedMs = nowMs;
+      this.#ports.report({ type: 'disputed', index, digests });
+    }
+    // A member whose memory changed can detect that itself.
+    this.#memoryCheck.scheduleNow();
+    const { id: from, term } = this.#raft;
+    const digest = digests.get(from);
+    for (const [to, theirs] of digests)
+      if (digest !== undefined && theirs !== digest)
+        this.#ports.peers.send(to, { type: 'otherDigest', from, to, term, index, digest, agreed: false });
+  }
+}

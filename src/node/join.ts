@@ -1,0 +1,40 @@
+/**
+ * Lets a member with an empty data directory find its identity in the cluster's member list. The list is read linearizably, because a
+ * single member may not know yet that the joining member has become a voter. Invariant: R16.
+ */
+import type { StateMachine } from '../state/state-machine.ts';
+import type { MemberId } from '../storage/format/entry.ts';
+import type { Membership } from '../storage/format/membership.ts';
+import type { Input } from './input.ts';
+
+/** The part of `Node` that serves the member list. */
+interface MembershipSource {
+  readonly machine: StateMachine;
+  enqueue(input: Input): void;
+}
+
+/** Calls `reply` with the payload of the latest applied member list, after a quorum round; undefined if none completes in time. */
+export function readMembership(
+  node: MembershipSource,
+  timeoutMs: number,
+  reply: (members: Uint8Array | undefined) => void,
+): void {
+  node.enqueue({
+    type: 'barrier',
+    timeoutMs,
+    reply: ({ type }) => reply(type === 'reached' ? node.machine.configuration : undefined),
+  });
+}
+
+/** The joining member's entry in the member list. */
+export interface JoinStatus {
+  readonly member: MemberId;
+  /** Whether it may start with an empty directory. A voter may not, because it has acknowledged entries (R13). */
+  readonly mayStartEmpty: boolean;
+}
+
+/** Finds the member with a peer URL for which `isOurs` holds. Returns undefined if there is none. */
+export function findJoinStatus(membership: Membership, isOurs: (url: string) => boolean): JoinStatus | undefined {
+  const self = membership.members.find(({ peerUrls }) => peerUrls.some(isOurs));
+  return self && { member: self.id, mayStartEmpty: !membership.configuration.voters.includes(self.id) };
+}

@@ -1,0 +1,354 @@
+/**
+ * Connects the primary lessor to Raft, and collects the commands that the leader proposes on its own. The primary is promoted once the
+ * first entry of the leader's term is applied, and demoted as soon as the role or term changes. Invariants: L3, L13.
+ */
+import { append } from '../../base/collections/append.ts';
+import { NO_SLOT } from '../../base/collections/id-table.ts';
+import type { Revocation } from '../../lessor/apply.ts';
+import { isFrozen } from '../../lessor/freeze.ts';
+import type { LessorClock } from '../../lessor/primary/clock.ts';
+import { defaultPrimaryLimits } from '../../lessor/primary/limits.ts';
+import { Primary } from '../../lessor/primary/primary.ts';
+import type { LeaseQuery } from '../../lessor/primary/query-queue.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { Command, LeaseId } from '../../state/commands/command.ts';
+import type { LeaseObserver, StateMachine } from '../../state/state-machine.ts';
+import type { Entry, Index, MemberId, Term } from '../../storage/format/entry.ts';
+import { LeaseHistory } from '../lease-history.ts';
+import type { NodeOptions } from '../options.ts';
+import type { ForwardQueries, ForwardReplies, PeerQuery, PeerResponse, TtlTransfer } from '../peer-message.ts';
+import type { Ports } from '../ports.ts';
+import { FormatUpgrade } from './format-upgrade.ts';
+import { FreezeCheckpointer } from './freeze-checkpointer.ts';
+import { SweepScheduler } from './sweep-scheduler.ts';
+import { decodeTtls, encodeTtls } from './ttl-transfer.ts';
+
+/** Identifies a query: the member that sent it (perhaps this one), its boot, and the query's number there. */
+export interface QueryKey {
+  readonly member: MemberId;
+  readonly boot: number;
+  readonly seq: number;
+}
+
+/** A received query; it is its own key, so that a renewal costs only one object. */
+export class ReceivedQuery implements QueryKey, LeaseQuery<QueryKey> {
+  readonly member: MemberId;
+  readonly boot: number;
+  readonly seq: number;
+  readonly kind: 'keepAlive' | 'timeToLive';
+  readonly id: LeaseId;
+  readonly receiptMs: number;
+  /** Set once, before the primary sees it. */
+  ticket = 0;
+
+  constructor(member: MemberId, boot: number, { seq, kind, id }: PeerQuery, receiptMs: number) {
+    this.member = member;
+    this.boot = boot;
+    this.seq = seq;
+    this.kind = kind;
+    this.id = id;
+    this.receiptMs = receiptMs;
+  }
+
+  get key(): QueryKey {
+    return this;
+  }
+}
+
+type LeaseClock = Omit<LessorClock, 'advance'>;
+
+/** The minimum interval between repeats of all checkpoints, however often followers rejoin. */
+const repeatIntervalMs = 1_000;
+/** Above this number, transferring TTLs costs more time than it saves. Leases without a checkpoint then restart their TTL. */
+const transferredLeasesMax = 100_000;
+
+export class LeaderTasks {
+  readonly primary: Primary<QueryKey>;
+  readonly #raft: Raft;
+  readonly #member: MemberId;
+  readonly #tickMs: number;
+  readonly #machine: StateMachine;
+  readonly #sweepScheduler: SweepScheduler;
+  readonly #formatUpgrade: FormatUpgrade;
+  readonly #freezeCheckpointer: FreezeCheckpointer;
+  /** Queries that have no round yet, because they arrived before promotion or since the last turn. */
+  #inbox: ReceivedQuery[] = [];
+  readonly #clock: LeaseClock;
+  readonly #leaseHistory: LeaseHistory;
+  /** The last log index when TTLs were sent to a successor. No renewal is acknowledged until a later entry is committed (L7). */
+  #ttlsSentAt: Index | undefined;
+  /** `Raft.rejoinCount` at the last repeat of checkpoints. */
+  #rejoinCount = 0;
+  #nextRepeatMs = 0;
+  /**
+   * The newest stamp before the entry being applied. It identifies existing leases whose id a transaction declares but does not grant (L4).
+   */
+  #stampBefore = 0;
+  /** Whether an entry applied since the last `decide` may allow further commands. */
+  #mayDecide = false;
+  #isPromoting = false;
+  readonly observer: LeaseObserver = {
+    onGranted: (slot) => this.primary.onGranted(slot, this.#clock.leaseMs),
+    onRevoked: (slot, revocation) => this.#onRevoked(slot, revocation),
+    onCheckpointed: (slot) => this.primary.onCheckpointed(slot, this.#clock.leaseMs),
+    onCleared: (slot) => this.primary.onCleared(slot),
+  };
+  /** The observer while not promoted. It records only revocations and the times of checkpoints. */
+  readonly #followerObserver: LeaseObserver = { ...this.observer, onGranted: ignore, onCleared: ignore };
+
+  constructor(
+    options: NodeOptions,
+    raft: Raft,
+    machine: StateMachine,
+    electionTimeoutMs: number,
+    clock: LeaseClock,
+    leaseHistory = new LeaseHistory(),
+  ) {
+    this.#clock = clock;
+    this.#leaseHistory = leaseHistory;
+    leaseHistory.onStateLoaded(raft.lastIndex);
+    this.#member = options.member;
+    this.#tickMs = options.tickMs;
+    this.#raft = raft;
+    this.#machine = machine;
+    this.#sweepScheduler = new SweepScheduler(machine);
+    this.#formatUpgrade = new FormatUpgrade(options, machine);
+    this.#freezeCheckpointer = new FreezeCheckpointer(machine, clock);
+    const { observeLag, observeMargin } = options;
+    this.primary = new Primary<QueryKey>(
+      {
+        graceMs: electionTimeoutMs / 2,
+        ...(observeLag === undefined ? {} : { observeLag }),
+        ...(observeMargin === undefined ? {} : { observeMargin }),
+      },
+      machine.lessor,
+      clock.leaseMs,
+    );
+  }
+
+  /** The observer of an entry's effects on leases. */
+  get applyObserver(): LeaseObserver {
+    return this.primary.term === undefined ? this.#followerObserver : this.observer;
+  }
+
+  /** The term this member leads, or undefined. */
+  get leaderTerm(): Term | undefined {
+    return this.#raft.role === 'leader' ? this.#raft.term : undefined;
+  }
+
+  /**
+   * Whether no member can have a newer state: this member is the primary and has applied every committed entry. Only then may an alarm
+   * reject a command before it is proposed, because elsewhere the alarm may already be disarmed.
+   */
+  get isCurrent(): boolean {
+    const isPrimary = this.primary.term !== undefined && this.primary.term === this.leaderTerm;
+    return isPrimary && this.#machine.appliedIndex === this.#raft.commit;
+  }
+
+  /** Whether work is left over, so that the next turn should follow immediately. */
+  get hasPendingWork(): boolean {
+    return this.#isPromoting || this.primary.hasPendingWork || (this.primary.hasResponses && !this.#isPaused());
+  }
+
+  #isPaused(): boolean {
+    return this.#ttlsSentAt !== undefined && this.#raft.commit <= this.#ttlsSentAt;
+  }
+
+  /** Schedules a turn before the next tick if a lease or a compaction sweep becomes due. */
+  scheduleWake(ports: Pick<Ports, 'wakeIn'>): void {
+    const { dueMs: nowMs } = this.#clock;
+    const dueMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(nowMs + this.#tickMs);
+    if (dueMs !== undefined) ports.wakeIn(Math.max(0, dueMs - nowMs));
+    const sweepMs = this.#sweepScheduler.dueInMs(this.#clock.nowMs);
+    if (sweepMs !== undefined) ports.wakeIn(sweepMs);
+  }
+
+  /**
+   * Demotes the primary if leadership was lost, and returns the queries to fail as unavailable. Call it before using the primary whenever
+   * the time or role may have changed.
+   */
+  syncRole(): readonly QueryKey[] {
+    this.#leaseHistory.observe(this.#raft.leader, this.#clock);
+    if (this.primary.term === undefined || this.primary.term === this.leaderTerm) {
+      return this.leaderTerm === undefined ? this.#inbox.splice(0).map((query) => query.key) : [];
+    }
+    const waiting = this.primary.demote().map((query) => query.key);
+    this.#isPromoting = false;
+    this.#ttlsSentAt = undefined;
+    if (this.leaderTerm !== undefined) return waiting;
+    return [...waiting, ...this.#inbox.splice(0).map((query) => query.key)];
+  }
+
+  /** Promotes the primary if `entry` is the first of the term that this member leads (L3). `termBefore` is the previous entry's term. */
+  onEntryApplied(entry: Entry, termBefore: Term): void {
+    this.#stampBefore = this.#machine.lessor.lastStamp;
+    if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm)
+      return;
+    const { leaseMs, dueMs } = this.#clock;
+    this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
+    this.#isPromoting = true;
+    // Followers may have restarted before this term, so repeat the checkpoints once.
+    this.#rejoinCount = -1;
+    this.#nextRepeatMs = dueMs;
+  }
+
+  /** Sends the remaining TTL of every lease to the transferee, ahead of `timeoutNow`, at most once per last log index. */
+  sendTtls(to: MemberId, ports: Pick<Ports, 'peers'>): void {
+    const { term, lastIndex: index } = this.#raft;
+    const entryTerm = this.#raft.termAt(index);
+    // If the transfer was aborted in this turn, no later entry would follow to let renewals resume.
+    if (this.primary.term !== term || this.#raft.leadTransferee !== to) return;
+    const { lessor } = this.#machine;
+    if (lessor.count > transferredLeasesMax) return;
+    if (this.#isPromoting || this.#ttlsSentAt === index || entryTerm === undefined) return;
+    this.#ttlsSentAt = index;
+    for (const leases of encodeTtls(lessor, this.primary.exportTtls(this.#clock.leaseMs)))
+      ports.peers.send(to, { type: 'handOver', from: this.#member, to, term, index, entryTerm, leases });
+  }
+
+  /** Stores the TTLs sent by the previous leader. They may arrive after this member is elected. */
+  receiveTtls({ index, entryTerm, leases }: TtlTransfer): void {
+    if (this.primary.term !== undefined) return;
+    const { lessor } = this.#machine;
+    this.primary.remainingTtls.receiveTransfer(
+      { index, term: entryTerm },
+      decodeTtls(lessor, leases),
+      this.#clock.leaseMs,
+    );
+  }
+
+  /** Sets the deadlines of the next slice of leases, if any is left. */
+  continuePromotion(): void {
+    if (this.#isPromoting) this.#isPromoting = !this.primary.continuePromotion(this.#clock.leaseMs);
+  }
+
+  /** Receives a query for the primary, from our own clients or a follower's. */
+  submitQuery(member: MemberId, boot: number, query: PeerQuery): void {
+    append(this.#inbox, new ReceivedQuery(member, boot, query, this.#clock.leaseMs));
+  }
+
+  /** Queues a follower's queries. Returns `unavailable` responses if this member does not lead in their term. */
+  receiveQueries(message: ForwardQueries): ForwardReplies | undefined {
+    if (this.leaderTerm === message.term) {
+      for (const query of message.queries) this.submitQuery(message.from, message.boot, query);
+      return undefined;
+    }
+    const responses = message.queries.map(({ seq }): PeerResponse => ({ seq, type: 'unavailable' }));
+    return {
+      type: 'forwardReplies',
+      from: this.#member,
+      to: message.from,
+      term: message.term,
+      boot: message.boot,
+      responses,
+    };
+  }
+
+  /** Whether another turn is needed immediately, for new commands or a round. */
+  get needsTurn(): boolean {
+    return this.#mayDecide || this.needsTicket;
+  }
+
+  /** Whether this member is the primary and has queries without a round. */
+  get needsTicket(): boolean {
+    return this.#inbox.length > 0 && this.primary.term !== undefined && this.primary.term === this.leaderTerm;
+  }
+
+  assignTicket(ticket: number): void {
+    for (const query of this.#inbox) {
+      query.ticket = ticket;
+      this.primary.submit(query);
+    }
+    this.#inbox = [];
+  }
+
+  #isFrozen(): boolean {
+    return isFrozen(this.#machine.scalars);
+  }
+
+  /**
+   * Returns the leader's own commands to propose now, which count as in flight from here on. Nothing expires during a CORRUPT alarm or a
+   * freeze.
+   */
+  decide(peers: Ports['peers']): Command[] {
+    const { term } = this.primary;
+    this.#mayDecide = false;
+    if (term === undefined || term !== this.leaderTerm) return [];
+    const mayExpire = !this.#machine.alarms.has('corrupt') && !this.#isFrozen();
+    const limits = mayExpire ? defaultPrimaryLimits : { ...defaultPrimaryLimits, expireCommandsInFlightMax: 0 };
+    const { dueMs, nowMs } = this.#clock;
+    if (this.#raft.rejoinCount !== this.#rejoinCount && dueMs >= this.#nextRepeatMs) {
+      this.primary.repeatCheckpoints(dueMs);
+      this.#rejoinCount = this.#raft.rejoinCount;
+      this.#nextRepeatMs = dueMs + repeatIntervalMs;
+    }
+    const first =
+      this.#freezeCheckpointer.decide() ??
+      this.#formatUpgrade.decide(peers, nowMs) ??
+      this.#sweepScheduler.decide(term, nowMs);
+    const commands = this.primary.decide(dueMs, limits);
+    return first === undefined ? commands : [first, ...commands];
+  }
+
+  /** Takes back a command from `decide` that could not be proposed. */
+  onProposalDropped(command: Command): void {
+    if (command.type === 'sweep') this.#sweepScheduler.reset();
+    else if (command.type !== 'raise' && command.type !== 'frozen') this.primary.onProposalDropped(command);
+  }
+
+  /** Records a command that is part of the last log entry. */
+  onProposed(command: Command): void {
+    this.primary.onProposed(command, this.#raft.lastIndex, this.leaderTerm);
+  }
+
+  /** Handles an applied command, successful or not. `late` means that it succeeded in an entry that took several turns. */
+  onCommandApplied(command: Command, late = false): void {
+    // The client learns of the lease only now, so its TTL starts again.
+    for (const id of late ? grantedLeaseIds(command) : []) {
+      const slot = this.#machine.lessor.slotOf(id);
+      if (slot !== NO_SLOT && this.#machine.lessor.stampAt(slot) > this.#stampBefore)
+        this.applyObserver.onGranted(slot);
+    }
+    if (command.type === 'sweep') this.#sweepScheduler.onApplied(command);
+    if (this.primary.term === undefined) return;
+    if (command.type === 'revoke') this.primary.onRevokeApplied(command.id);
+    else if (command.type === 'expire' || command.type === 'checkpoint' || command.type === 'clear') {
+      this.primary.onCommandApplied(command);
+      this.#mayDecide = true;
+    } else if (command.type === 'compact' || command.type === 'sweep') this.#mayDecide = true;
+  }
+
+  #onRevoked(slot: number, revocation: Revocation): void {
+    const { lessor, appliedIndex } = this.#machine;
+    const deadlineMs = revocation.cause === 'expired' ? this.primary.deadlineMsOf(slot) : 0;
+    const lateMs = deadlineMs > 0 ? Math.max(1, this.#clock.leaseMs - deadlineMs) : 0;
+    this.#leaseHistory.recordRevocation(
+      lessor.idAt(slot),
+      lessor.grantedMsAt(slot),
+      revocation,
+      appliedIndex + 1,
+      lateMs,
+    );
+    this.primary.onRevoked(slot);
+  }
+
+  appliedTo(index: Index): void {
+    if (this.primary.term !== undefined) this.primary.appliedTo(index, this.#clock.leaseMs);
+  }
+
+  /** Returns the responses that can be sent now, in order. */
+  takeResponses(): ReturnType<Primary<QueryKey>['takeResponses']> {
+    if (this.primary.term === undefined || this.primary.term !== this.leaderTerm) return [];
+    if (this.#isPaused()) return [];
+    this.primary.commitTo(this.#raft.commit);
+    return this.primary.takeResponses(this.#clock.leaseMs);
+  }
+}
+
+/** Returns the ids of the leases that a command may have granted. */
+function grantedLeaseIds(command: Command): readonly LeaseId[] {
+  if (command.type === 'grant') return [command.id];
+  return command.type === 'txn' ? (command.leases ?? []).map(({ id }) => id) : [];
+}
+
+function ignore(): void {}

@@ -1,0 +1,196 @@
+/**
+ * Handles membership changes. Requests reach the leader as commands (K3). It queues them, validates each against the latest membership, and
+ * proposes one configuration entry at a time. It promotes learners that were added as voters, and transfers leadership before its own
+ * removal. On every member, this also keeps the transport's peer list current. Invariants: K3, R15, D5, V12.
+ */
+import { changedMembersDataFormat, oldestDataFormat } from '../../base/data-format.ts';
+import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../raft/confchange/changer.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { RaftStatus } from '../../raft/status.ts';
+import type { Caller } from '../../state/auth/caller.ts';
+import { decodeCommand, peekOrigin } from '../../state/commands/codec.ts';
+import type { Command } from '../../state/commands/command.ts';
+import { dataFormatOfCommand } from '../../state/commands/kinds.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import { type Entry, type MemberId, NO_MEMBER, type Term } from '../../storage/format/entry.ts';
+import type { ChangeRejection, MemberChange } from '../../storage/format/member-change.ts';
+import {
+  type ChangeOrigin,
+  type Configuration,
+  decodeMembership,
+  encodeMembership,
+  type Membership,
+  membershipVersion,
+} from '../../storage/format/membership.ts';
+import type { PeersPort } from '../ports.ts';
+import type { Proposals, Waiter } from '../requests/proposals.ts';
+
+/** Requests beyond this number are rejected. */
+const queuedMax = 64;
+
+interface Request {
+  readonly change: MemberChange;
+  readonly origin: ChangeOrigin;
+  readonly caller: Caller | undefined;
+  /** The term in which the request arrived. After that term, its sender retries with the new leader. */
+  readonly term: Term;
+  /** Whether we have tried to transfer leadership, so that another leader can remove us. */
+  transferAttempted: boolean;
+}
+
+export class MembershipChanges {
+  readonly #member: MemberId;
+  readonly #learnersMax: number;
+  readonly #raft: Raft;
+  readonly #peers: PeersPort;
+  #queue: Request[] = [];
+  /** A data format that every member is known to support. */
+  #commonFormat = oldestDataFormat;
+  /** Commands to reject at the end of this turn because a member cannot decode them. */
+  #unsupported: Pick<Request, 'origin' | 'term'>[] = [];
+  /** Latest configuration and applied membership as of the last turn; undefined before the first. */
+  #latest: Configuration | undefined;
+  #appliedBytes: Uint8Array | undefined;
+  #applied: Membership | undefined;
+
+  constructor(member: MemberId, raft: Raft, peers: PeersPort, learnersMax = 1) {
+    this.#member = member;
+    this.#learnersMax = learnersMax;
+    this.#raft = raft;
+    this.#peers = peers;
+  }
+
+  /** Queues a request on the leader, from a local client or a follower. */
+  enqueue(change: MemberChange, encoded: Uint8Array): void {
+    const command = decodeCommand(encoded);
+    if (command instanceof Error) return;
+    const { origin, caller } = command;
+    this.#queue.push({ change, origin, caller, term: this.#raft.term, transferAttempted: false });
+  }
+
+  /** Fails the first command of a forwarded batch if `leader` is too old to decode it, because it would drop the command silently. */
+  onForwarded({ command, seq, sentTerm }: Waiter, leader: MemberId, proposals: Proposals): void {
+    if (this.#lacksFormat(leader, dataFormatOfCommand(command))) proposals.reject([seq], sentTerm, 'oldMember');
+  }
+
+  /** Whether a command must come first in its entry or message, as a member may not be able to read it. */
+  needsFormatCheck(command: Command): boolean {
+    return command.type === 'changeMember' || dataFormatOfCommand(command) > this.#commonFormat;
+  }
+
+  /** Returns true if a member cannot decode the command, which then must not enter the log. The rejection is sent later in the turn. */
+  rejectIfUnsupported(command: Command, encoded: Uint8Array): boolean {
+    if (!this.needsFormatCheck(command)) return false;
+    const format = dataFormatOfCommand(command);
+    const members = this.#raft.status().membership?.members ?? this.#applied?.members ?? [];
+    const origin = peekOrigin(encoded);
+    if (origin === undefined || !members.some(({ id }) => this.#lacksFormat(id, format))) return false;
+    this.#unsupported.push({ origin, term: this.#raft.term });
+    return true;
+  }
+
+  /** Proposes the next change if this member is the leader, and updates the peer list. Call it once per turn. */
+  turn(machine: StateMachine, proposals: Proposals): void {
+    this.#commonFormat = Math.max(oldestDataFormat, machine.scalars.get('format'));
+    if (machine.configuration !== this.#appliedBytes) this.#applied = decodeMembership(machine.configuration);
+    for (const request of this.#unsupported.splice(0)) this.#reject(request, 'oldMember', proposals);
+    if (this.#raft.role === 'leader') this.#processQueue(machine, proposals);
+    const { configuration } = this.#raft;
+    if (configuration !== this.#latest || machine.configuration !== this.#appliedBytes) {
+      this.#updatePeers();
+      this.#latest = configuration;
+      this.#appliedBytes = machine.configuration;
+    }
+  }
+
+  /** Responds to the client that requested an applied configuration entry, if it is local. */
+  onEntryApplied({ payload }: Entry, revision: number, proposals: Proposals): void {
+    const origin = decodeMembership(payload)?.change?.origin;
+    if (origin !== undefined) proposals.resolve(origin, { ok: true, revision, result: { type: 'done', touched: 1 } });
+  }
+
+  #processQueue({ authorizer }: StateMachine, proposals: Proposals): void {
+    if (this.#queue.length === 0 && !this.#applied?.change?.autoPromote.length) return;
+    const { term } = this.#raft;
+    if (this.#queue.some((request) => request.term !== term)) this.#queue = [];
+    for (const request of this.#queue.splice(queuedMax)) this.#reject(request, 'overloaded', proposals);
+    for (const request of this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) !== undefined))
+      this.#reject(request, 'permissionDenied', proposals);
+    this.#queue = this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) === undefined);
+    const raft = this.#raft.status();
+    const latest = raft.membership ?? this.#applied;
+    if (!raft.canChangeConfiguration || raft.leadTransferee !== NO_MEMBER || latest === undefined) return;
+    const context = this.#changeContext(raft);
+    const promotion = nextAutoPromotion(latest, context);
+    if (promotion !== undefined)
+      this.#propose(applyConfChange(latest, promotion, context, { member: this.#member, boot: 0, seq: 0 }));
+    else this.#proposeNext(latest, context, proposals);
+  }
+
+  /** Rejects invalid requests until one is proposed or has to wait. */
+  #proposeNext(latest: Membership, context: ChangeContext, proposals: Proposals): void {
+    for (let request = this.#queue[0]; request !== undefined; request = this.#queue[0]) {
+      const { change, origin } = request;
+      const next = latest.members.some(({ id }) => this.#lacksFormat(id))
+        ? 'oldMember'
+        : applyConfChange(latest, change, context, origin);
+      // A new leader does not yet know which followers are healthy.
+      if (next === 'unhealthy' && this.#raft.status().followers.some(({ isHealthUnknown }) => isHealthUnknown)) return;
+      if (typeof next !== 'string' && change.action === 'remove' && change.member === this.#member) {
+        if (!request.transferAttempted && this.#raft.transferLeader(NO_MEMBER)) {
+          request.transferAttempted = true;
+          return;
+        }
+        this.#reject(request, 'unhealthy', proposals);
+      } else if (typeof next === 'string') this.#reject(request, next, proposals);
+      else {
+        if (this.#propose(next)) this.#queue.shift();
+        return;
+      }
+      this.#queue.shift();
+    }
+  }
+
+  #propose(next: Membership | ChangeRejection): boolean {
+    if (typeof next === 'string') return false;
+    return this.#raft.propose('configuration', encodeMembership(next)).type === 'accepted';
+  }
+
+  #reject(
+    { origin, term }: Pick<Request, 'origin' | 'term'>,
+    reason: ChangeRejection | 'overloaded',
+    proposals: Proposals,
+  ): void {
+    const { member: to, boot, seq } = origin;
+    const from = this.#member;
+    if (to === from) proposals.reject([seq], term, reason);
+    else this.#peers.send(to, { type: 'forwardRefused', from, to, term, boot, reason, seqs: [seq] });
+  }
+
+  #changeContext({ followers }: RaftStatus): ChangeContext {
+    const byId = new Map(followers.map((follower) => [follower.member, follower]));
+    const isHealthy = (id: MemberId): boolean => byId.get(id)?.isHealthy === true;
+    return {
+      leader: this.#member,
+      isHealthy,
+      isStable: (id) => isHealthy(id) && this.#peers.isSteady?.(id) !== false,
+      isInSync: (id) => byId.get(id)?.isInSync === true,
+      learnersMax: this.#learnersMax,
+    };
+  }
+
+  #lacksFormat(member: MemberId, format = changedMembersDataFormat): boolean {
+    return (this.#peers.supportedFormat?.(member) ?? format) < format;
+  }
+
+  /**
+   * Passes the union of the applied and the latest membership to the transport. An unapplied removal may still be truncated, and a quorum
+   * may need members whose addition is not applied yet. If both are unknown, the transport keeps its initial list.
+   */
+  #updatePeers(): void {
+    const members = new Map(this.#applied?.members.map((member) => [member.id, member]));
+    const latest = this.#raft.status().membership ?? this.#applied;
+    for (const member of latest?.members ?? []) members.set(member.id, member);
+    if (members.size > 0) this.#peers.configure?.([...members.values()], membershipVersion(latest));
+  }
+}

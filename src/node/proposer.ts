@@ -1,0 +1,162 @@
+/**
+ * Batches the waiting requests once per turn. The leader packs commands into log entries and proposes them. A follower forwards commands
+ * and lease queries to the leader.
+ */
+import { entryPayloadBytesMax, leaderEntryBytesMax } from '../base/limits.ts';
+import type { Raft } from '../raft/raft.ts';
+import { encodeCommand, packCommands } from '../state/commands/codec.ts';
+import type { Command, Origin } from '../state/commands/command.ts';
+import { type MemberId, NO_MEMBER, type Term } from '../storage/format/entry.ts';
+import type { ForwardQueue } from './leader/forward-queue.ts';
+import { GroupCommit } from './leader/group-commit.ts';
+import type { LeaderTasks } from './leader/leader-tasks.ts';
+import { MembershipChanges } from './leader/membership-changes.ts';
+import type { Ports } from './ports.ts';
+import type { LeaseQueries } from './requests/lease-queries.ts';
+import type { Proposals, Waiter } from './requests/proposals.ts';
+
+/** The limit per turn, applied separately to forwarded and local commands, because each byte is copied several times. */
+const packedBytesPerTurnMax = entryPayloadBytesMax / 2;
+
+interface OutgoingCommand {
+  readonly command: Command;
+  readonly encoded: Uint8Array;
+  /** The follower whose client waits for the command. */
+  readonly from?: MemberId;
+}
+
+export class Proposer {
+  readonly #member: MemberId;
+  readonly #boot: number;
+  readonly #raft: Raft;
+  readonly #ports: Pick<Ports, 'peers' | 'wakeIn'>;
+  /** The last batch number. It increases within a boot, so the leader can detect duplicates. */
+  #batch = 0;
+  /** Clients' commands applied in this turn. */
+  #applied = 0;
+  readonly #groupCommit: GroupCommit;
+  readonly membershipChanges: MembershipChanges;
+
+  constructor(
+    member: MemberId,
+    boot: number,
+    raft: Raft,
+    ports: Pick<Ports, 'peers' | 'wakeIn'>,
+    learnersMax?: number,
+  ) {
+    this.#groupCommit = new GroupCommit(ports);
+    this.membershipChanges = new MembershipChanges(member, raft, ports.peers, learnersMax);
+    this.#member = member;
+    this.#boot = boot;
+    this.#raft = raft;
+    this.#ports = ports;
+  }
+
+  /** Proposes the forwarded commands, then those of local clients, then the leader's own. */
+  propose(
+    leaderTerm: Term,
+    forwards: ForwardQueue,
+    proposals: Proposals,
+    leaderTasks: LeaderTasks,
+    nowMs: number,
+  ): void {
+    const waiting = forwards.queued().length + proposals.unsent().length;
+    if (waiting > 0 && this.#groupCommit.shouldPropose(waiting, nowMs)) {
+      forwards.dequeue(this.#proposeAll(forwards.queued(), leaderTasks));
+      proposals.markSent(this.#proposeAll(proposals.unsent(), leaderTasks), leaderTerm);
+    }
+    this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks);
+  }
+
+  /** Sends only what renewals need while an entry is applied in part: a leader's clears, or a follower's queries (L19). */
+  submitForRenewals(leaseQueries: LeaseQueries, leaderTasks: LeaderTasks, nowMs: number): void {
+    if (leaderTasks.leaderTerm === undefined) this.#forwardQueries(leaseQueries, nowMs);
+    else this.#proposeLeaderCommands(leaderTasks.primary.decideClears(), leaderTasks);
+  }
+
+  #proposeLeaderCommands(commands: readonly Command[], leaderTasks: LeaderTasks): void {
+    const origin = { member: this.#member, boot: this.#boot, seq: 0 };
+    const items = commands.map((command) => ({ command, encoded: encodeCommand({ origin, command }) }));
+    const proposed = this.#proposeAll(items, leaderTasks, leaderEntryBytesMax);
+    for (const { command } of items.slice(proposed)) leaderTasks.onProposalDropped(command);
+  }
+
+  /** Counts an applied client command, because that client may soon send another. */
+  onCommandApplied({ seq }: Origin): void {
+    if (seq !== 0) this.#applied++;
+  }
+
+  /** Reports the turn's applied commands to `GroupCommit`. */
+  finishTurn(forwards: ForwardQueue, proposals: Proposals, nowMs: number): void {
+    if (this.#applied === 0) return;
+    this.#groupCommit.onResponded(this.#applied, forwards.queued().length + proposals.unsent().length, nowMs);
+    this.#applied = 0;
+  }
+
+  /** Forwards a follower's requests: the turn's commands in as few messages as possible, all queries in another. */
+  forward(proposals: Proposals, leaseQueries: LeaseQueries, nowMs: number): void {
+    const to = this.#raft.leader;
+    if (to === NO_MEMBER) return;
+    const envelope = { from: this.#member, to, term: this.#raft.term, boot: this.#boot };
+    while (proposals.unsent().length > 0) {
+      const batch = this.#nextBatch(proposals.unsent(), 0, entryPayloadBytesMax);
+      const commands = batch.map((waiter) => waiter.encoded);
+      this.#ports.peers.send(to, { type: 'forwardCommands', ...envelope, batch: ++this.#batch, commands });
+      proposals.markSent(batch.length, envelope.term);
+      this.membershipChanges.onForwarded(batch[0] as Waiter, to, proposals);
+    }
+    this.#forwardQueries(leaseQueries, nowMs);
+  }
+
+  #forwardQueries(leaseQueries: LeaseQueries, nowMs: number): void {
+    const { leader: to, term } = this.#raft;
+    if (to === NO_MEMBER || leaseQueries.unsentCount === 0) return;
+    const queries = leaseQueries.takeUnsent(term, nowMs);
+    if (queries.length === 0) return;
+    this.#ports.peers.send(to, { type: 'forwardQueries', from: this.#member, to, term, boot: this.#boot, queries });
+  }
+
+  /** Proposes commands up to the turn's limit, in entries of at most `bytesMax`. Returns how many leading items were consumed. */
+  #proposeAll(items: readonly OutgoingCommand[], leaderTasks: LeaderTasks, bytesMax = entryPayloadBytesMax): number {
+    let consumed = 0;
+    for (let packedBytes = 0; consumed < items.length; ) {
+      if (packedBytes >= packedBytesPerTurnMax) {
+        this.#ports.wakeIn(0);
+        break;
+      }
+      const { command: first, encoded } = items[consumed] as OutgoingCommand;
+      if (first.type === 'changeMember') this.membershipChanges.enqueue(first, encoded);
+      if (first.type === 'changeMember' || this.membershipChanges.rejectIfUnsupported(first, encoded)) {
+        consumed++;
+        continue;
+      }
+      const batch = this.#nextBatch(items, consumed, bytesMax);
+      const payload = packCommands(batch.map((item) => item.encoded));
+      if (this.#raft.propose('commands', payload).type !== 'accepted') break;
+      packedBytes += payload.length;
+      for (const { command, from } of batch) {
+        leaderTasks.onProposed(command);
+        if (from !== undefined) this.#raft.markCommitAwaited(from);
+      }
+      consumed += batch.length;
+    }
+    return consumed;
+  }
+
+  /** Returns as many items as fit in one entry or message, and at least one. Stops before an item that needs a format check. */
+  #nextBatch<T extends { readonly command: Command; readonly encoded: Uint8Array }>(
+    items: readonly T[],
+    start: number,
+    bytesMax: number,
+  ): readonly T[] {
+    let bytes = 0;
+    let end = start;
+    while (end < items.length) {
+      const { command, encoded } = items[end] as T;
+      bytes += encoded.length;
+      if (end > start && (bytes > bytesMax || this.membershipChanges.needsFormatCheck(command))) break;
+      end++;
+    }
+    return items.slice(start, end);
+  }
+}

@@ -1,0 +1,155 @@
+/**
+ * Admits the requests of this member's clients and passes each to its queue: proposals, read barriers, lease queries or compaction waits.
+ * Every request gets a response (V3).
+ */
+import type { Raft } from '../../raft/raft.ts';
+import type { Command } from '../../state/commands/command.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import { type Index, NO_MEMBER, type Term } from '../../storage/format/entry.ts';
+import type { Input } from '../input.ts';
+import type { LeaderTasks } from '../leader/leader-tasks.ts';
+import type { NodeOptions } from '../options.ts';
+import type { ForwardRejection, ForwardReplies } from '../peer-message.ts';
+import { CompactionWaits } from './compaction-waits.ts';
+import { LeaseQueries } from './lease-queries.ts';
+import { Proposals } from './proposals.ts';
+import { measureRewrittenBytes, Quota } from './quota.ts';
+import { ReadBarriers } from './read-barriers.ts';
+import type { RejectReason } from './response.ts';
+
+/** A client's request. */
+export type ClientInput = Extract<
+  Input,
+  { readonly type: 'propose' | 'barrier' | 'leaseQuery' | 'leaseQueries' | 'awaitCompaction' }
+>;
+
+export class ClientRequests {
+  readonly proposals: Proposals;
+  readonly reads: ReadBarriers;
+  readonly leaseQueries: LeaseQueries;
+  readonly compactionWaits = new CompactionWaits();
+  readonly quota: Quota;
+  readonly #boot: number;
+  #rejectReason: RejectReason | undefined;
+  #term: Term = 0;
+  #leader = NO_MEMBER;
+
+  /** `holdTimeoutMs` is how long a request may wait for a leader. */
+  constructor(options: NodeOptions, holdTimeoutMs: number) {
+    this.#boot = options.boot;
+    this.proposals = new Proposals(options.member, options.boot, holdTimeoutMs);
+    this.quota = new Quota(options, this.proposals, holdTimeoutMs);
+    this.reads = new ReadBarriers(holdTimeoutMs);
+    this.leaseQueries = new LeaseQueries(holdTimeoutMs);
+  }
+
+  /** Whether all requests are rejected, because this member is shutting down or has no valid state. */
+  get isRejecting(): boolean {
+    return this.#rejectReason !== undefined;
+  }
+
+  /** Whether any request waits for the log or for other members. */
+  get hasPending(): boolean {
+    return this.proposals.count + this.reads.count + this.leaseQueries.count > 0;
+  }
+
+  /** Queues or rejects a request. `isCurrent` means that no member has a newer state than `machine`. */
+  submit(input: ClientInput, machine: StateMachine, isCurrent: boolean, nowMs: number): void {
+    if (input.type === 'leaseQueries') this.leaseQueries.submitBatch(input, this.#rejectReason, nowMs);
+    else if (this.#rejectReason !== undefined) input.reply({ type: 'unavailable', reason: this.#rejectReason });
+    else if (input.type === 'barrier') this.reads.submit(input.timeoutMs, input.reply, nowMs);
+    else if (input.type === 'leaseQuery')
+      this.leaseQueries.submit(input.kind, input.id, input.timeoutMs, input.reply, nowMs);
+    else if (input.type === 'awaitCompaction')
+      this.compactionWaits.submit(input.revision, input.timeoutMs, input.reply, nowMs);
+    else {
+      const reject = (): void => input.reply({ type: 'unavailable', reason: 'noSpace' });
+      if (this.quota.lacksSpaceFor(input.command, machine)) this.quota.raiseAlarm(machine, nowMs, reject);
+      else if (isCurrent && machine.alarms.checkCommand(input.command) === 'noSpace') reject();
+      else {
+        const { command, timeoutMs, reply, caller } = input;
+        const identity = machine.authorizer.proposalCaller(caller);
+        this.proposals.submit(command, timeoutMs, reply, nowMs, identity, measureRewrittenBytes(command, machine));
+      }
+    }
+  }
+
+  /** Redirects lease queries if the leader has changed since the last call. Returns whether it has. */
+  syncLeader({ term, leader }: Raft, nowMs: number): boolean {
+    if (term === this.#term && leader === this.#leader) return false;
+    this.#term = term;
+    this.#leader = leader;
+    this.leaseQueries.onLeaderChanged(leader === NO_MEMBER ? -1 : term, nowMs);
+    return true;
+  }
+
+  /** Requests one round for all barriers and queries of a turn. */
+  requestRound(raft: Raft, leaderTasks: LeaderTasks, nowMs: number): void {
+    if (leaderTasks.leaderTerm !== undefined)
+      for (const query of this.leaseQueries.takeUnsent(leaderTasks.leaderTerm, nowMs))
+        leaderTasks.submitQuery(raft.id, this.#boot, query);
+    if (!this.reads.needsTicket && !leaderTasks.needsTicket) return;
+    const ticket = raft.readIndex();
+    if (ticket === undefined) return;
+    if (this.reads.needsTicket) this.reads.assignTicket(ticket);
+    if (leaderTasks.needsTicket) leaderTasks.assignTicket(ticket);
+  }
+
+  /** Handles the leader's reply to forwarded requests, if they are from this boot. */
+  handleLeaderResponse(message: ForwardRejection | ForwardReplies, nowMs: number): void {
+    if (message.boot !== this.#boot) return;
+    if (message.type === 'forwardRefused') this.proposals.reject(message.seqs, message.term, message.reason);
+    else for (const response of message.responses) this.leaseQueries.onResponse(response, nowMs);
+  }
+
+  /** Returns the space check for forwarded commands. It is the same as for local ones, but does not wait for the alarm to be raised. */
+  createSpaceCheck(machine: StateMachine, isCurrent: boolean, nowMs: number): (command: Command) => boolean {
+    return (command) => {
+      const lacksSpace = this.quota.lacksSpaceFor(command, machine);
+      if (lacksSpace) this.quota.raiseAlarm(machine, nowMs);
+      return lacksSpace || (isCurrent && machine.alarms.checkCommand(command) === 'noSpace');
+    };
+  }
+
+  /** Completes the requests that waited for entries to be applied or for the backend to be written. */
+  onApplied(machine: StateMachine, backendIndex: Index): void {
+    this.reads.appliedTo(machine.appliedIndex);
+    this.compactionWaits.poll(machine, backendIndex);
+  }
+
+  /** Fails requests that have timed out. `lossy` means that the leader is another member, so messages may be lost. */
+  expire(nowMs: number, hasLeader: boolean, lossy: boolean, machine: StateMachine): void {
+    this.proposals.expire(nowMs, hasLeader, machine.commandsInProgress);
+    this.reads.expire(nowMs, hasLeader);
+    this.leaseQueries.expire(nowMs, hasLeader, lossy);
+    this.compactionWaits.expire(nowMs);
+  }
+
+  /** This member has been cut off for `cutOffMs`: fails the requests that clients can safely retry at another member. */
+  abandon(cutOffMs: number, nowMs: number): void {
+    this.reads.abandon(nowMs);
+    this.leaseQueries.abandon(cutOffMs, nowMs);
+  }
+
+  /** Extends all timeouts by the time for which a long command has blocked requests. */
+  extendDeadlines(ms: number): void {
+    this.proposals.extendDeadlines(ms);
+    this.reads.extendDeadlines(ms);
+    this.leaseQueries.extendDeadlines(ms);
+    this.compactionWaits.extendDeadlines(ms);
+  }
+
+  /** Fails all pending requests and rejects new ones. `stopped` is permanent. */
+  rejectAll(reason: RejectReason): void {
+    if (this.#rejectReason !== 'stopped') this.#rejectReason = reason;
+    this.proposals.failAll(reason);
+    this.reads.failAll(reason);
+    this.leaseQueries.failAll(reason);
+    this.compactionWaits.failAll(reason);
+  }
+
+  /** Accepts clients again. */
+  resume(): void {
+    if (this.#rejectReason !== 'stopped') this.#rejectReason = undefined;
+  }
+}

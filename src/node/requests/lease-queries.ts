@@ -1,0 +1,194 @@
+/**
+ * Tracks the renewals and time-to-live queries of this member's clients until the primary responds. They change no replicated state, so
+ * they are safely resent after a change of leader or term, and then count from their new arrival. Invariant: V3.
+ */
+
+import { unreachable } from '../../base/assert.ts';
+import { append } from '../../base/collections/append.ts';
+import { AscendingMap } from '../../base/collections/ascending-map.ts';
+import { waitingRequestsMax } from '../../base/limits.ts';
+import type { LeaseId } from '../../state/commands/command.ts';
+import type { Term } from '../../storage/format/entry.ts';
+import type { PeerQuery, PeerResponse } from '../peer-message.ts';
+import { ClientLeaseQuery, type LeaseQueryBatch } from './lease-query.ts';
+import type { ClientLeaseResponse, RejectReason } from './response.ts';
+
+/** With more open queries, a late response is more likely due to load than to loss. */
+const lightLoadQueriesMax = 256;
+
+export class LeaseQueries {
+  readonly #holdTimeoutMs: number;
+  readonly #pending = new AscendingMap<ClientLeaseQuery>();
+  #unsent: ClientLeaseQuery[] = [];
+  /**
+   * Queries rejected by a member that is not the leader. They are retried at the next tick or leader change, because immediate retries
+   * could loop forever.
+   */
+  #rejected: ClientLeaseQuery[] = [];
+  #seq = 0;
+
+  constructor(holdTimeoutMs: number) {
+    this.#holdTimeoutMs = holdTimeoutMs;
+  }
+
+  get count(): number {
+    return this.#pending.size;
+  }
+
+  get unsentCount(): number {
+    return this.#unsent.length;
+  }
+
+  submit(
+    kind: 'keepAlive' | 'timeToLive',
+    id: LeaseId,
+    timeoutMs: number,
+    reply: (response: ClientLeaseResponse) => void,
+    nowMs: number,
+  ): void {
+    this.#add(
+      new ClientLeaseQuery(kind, id, { onResponse: (_query, response) => reply(response) }),
+      nowMs + timeoutMs,
+      nowMs,
+    );
+  }
+
+  /** Queues a batch of queries, or fails them all if `rejectReason` is set. */
+  submitBatch(batch: LeaseQueryBatch, rejectReason: RejectReason | undefined, nowMs: number): void {
+    const deadlineMs = nowMs + batch.timeoutMs;
+    for (const query of batch.take()) {
+      if (rejectReason !== undefined) query.source.onResponse(query, { type: 'unavailable', reason: rejectReason });
+      else this.#add(query, deadlineMs, nowMs);
+    }
+  }
+
+  #add(query: ClientLeaseQuery, deadlineMs: number, nowMs: number): void {
+    if (this.#pending.size >= waitingRequestsMax) {
+      query.source.onResponse(query, { type: 'unavailable', reason: 'overloaded' });
+      return;
+    }
+    query.seq = ++this.#seq;
+    query.deadlineMs = deadlineMs;
+    query.sinceMs = nowMs;
+    this.#pending.add(query.seq, query);
+    append(this.#unsent, query);
+  }
+
+  /** Returns all unsent queries in arrival order, and marks them as sent to the leader of `term`. */
+  takeUnsent(term: Term, nowMs: number): readonly PeerQuery[] {
+    const unsent = this.#unsent;
+    this.#unsent = [];
+    let anyDone = false;
+    for (const query of unsent) {
+      query.sentTerm = term;
+      query.sinceMs = nowMs;
+      anyDone ||= query.isDone;
+    }
+    return anyDone ? unsent.filter((query) => !query.isDone) : unsent;
+  }
+
+  /** Handles a leader's response. Ignores late and duplicate ones. */
+  onResponse(response: PeerResponse, nowMs: number): void {
+    switch (response.type) {
+      case 'unavailable':
+        this.retryLater(response.seq, nowMs);
+        return;
+      case 'gone':
+        this.resolve(response.seq, { type: 'gone' });
+        return;
+      case 'alive': {
+        const { type, grantedMs, remainingMs } = response;
+        this.resolve(response.seq, { type, grantedMs, remainingMs });
+        return;
+      }
+      default:
+        unreachable(response);
+    }
+  }
+
+  /** Completes a query with the primary's response. */
+  resolve(seq: number, response: Exclude<ClientLeaseResponse, { type: 'unavailable' }>): void {
+    const query = this.#pending.get(seq);
+    if (query === undefined) return;
+    this.#complete(query, response);
+  }
+
+  /** Schedules a retry of a query whose receiver was not the leader. */
+  retryLater(seq: number, nowMs: number): void {
+    const query = this.#pending.get(seq);
+    if (query === undefined || query.sentTerm === 0) return;
+    query.sentTerm = 0;
+    query.sinceMs = nowMs;
+    this.#rejected.push(query);
+  }
+
+  /** Requeues the queries that were sent in a term other than `term`. */
+  onLeaderChanged(term: Term, nowMs: number): void {
+    this.#unsent.push(...this.#rejected.splice(0));
+    for (const query of this.#pending.values())
+      if (query.sentTerm !== 0 && query.sentTerm !== term) this.#requeue(query, nowMs);
+    this.#unsent.sort((a, b) => a.seq - b.seq);
+  }
+
+  /**
+   * Fails queries that have timed out. If messages may be lost (`lossy`), resends those without a response after a quarter of an election
+   * timeout, or a whole one under load.
+   */
+  expire(nowMs: number, hasLeader: boolean, lossy: boolean): void {
+    const resendMs = this.#pending.size <= lightLoadQueriesMax ? this.#holdTimeoutMs / 4 : this.#holdTimeoutMs;
+    let unchanged = true;
+    for (const query of this.#pending.values()) {
+      const waitedMs = nowMs - query.sinceMs;
+      const isUnsent = query.sentTerm === 0;
+      if (isUnsent && !hasLeader && waitedMs >= this.#holdTimeoutMs) this.#fail(query, 'noLeader');
+      else if (nowMs >= query.deadlineMs) this.#fail(query, 'timedOut');
+      else if (lossy && !isUnsent && waitedMs >= resendMs) this.#requeue(query, nowMs);
+      else continue;
+      unchanged = false;
+    }
+    // Avoid the sort in the common case, because 100,000 queries may be waiting.
+    if (unchanged && this.#rejected.length === 0) return;
+    this.#unsent.push(...this.#rejected.splice(0));
+    this.#unsent = this.#unsent.filter((query) => !query.isDone);
+    this.#unsent.sort((a, b) => a.seq - b.seq);
+  }
+
+  /**
+   * This member is cut off: fails the queries that get no prompt response, so that their clients try another member (V13). Like etcd, it
+   * tells renewals "no leader" only after three election timeouts, as that ends the sessions of Go clients that require a leader.
+   */
+  abandon(cutOffMs: number, nowMs: number): void {
+    const reason = cutOffMs < 3 * this.#holdTimeoutMs ? 'timedOut' : 'noLeader';
+    for (const query of this.#pending.values())
+      if (nowMs - query.sinceMs >= this.#holdTimeoutMs / 10)
+        this.#fail(query, query.kind === 'keepAlive' ? reason : 'noLeader');
+    this.#unsent = this.#unsent.filter((query) => !query.isDone);
+  }
+
+  /** Extends the timeouts. Lost queries are still resent on time. */
+  extendDeadlines(ms: number): void {
+    for (const query of this.#pending.values()) query.deadlineMs += ms;
+  }
+
+  failAll(reason: RejectReason): void {
+    for (const query of this.#pending.values()) this.#fail(query, reason);
+    this.#unsent = [];
+    this.#rejected = [];
+  }
+
+  #requeue(query: ClientLeaseQuery, nowMs: number): void {
+    query.sentTerm = 0;
+    query.sinceMs = nowMs;
+    this.#unsent.push(query);
+  }
+
+  #fail(query: ClientLeaseQuery, reason: 'noLeader' | 'timedOut' | 'stopped' | 'corrupt'): void {
+    this.#complete(query, { type: 'unavailable', reason });
+  }
+
+  #complete(query: ClientLeaseQuery, response: ClientLeaseResponse): void {
+    query.isDone = true;
+    this.#pending.delete(query.seq);
+    query.source.onResponse(query, response);
+  }
+}

@@ -1,0 +1,203 @@
+/**
+ * Tracks the commands of this member's clients from submission to outcome. `Proposer` sends them. Each command carries its *origin*
+ * (member, boot and sequence number), so a member responds to its own clients when it applies the command, without a message from the
+ * leader.
+ *
+ * A command is either unsent, or sent to the leader of one term, which may have proposed it. Once an entry of a newer term is applied, no
+ * entry of the older term can follow, so its remaining commands are safely sent again. Invariants: K3 (at most once), V3 (every request
+ * gets a response).
+ */
+
+import { assert } from '../../base/assert.ts';
+import { AscendingMap } from '../../base/collections/ascending-map.ts';
+import { waitingBytesMax, waitingRequestsMax } from '../../base/limits.ts';
+import type { Caller } from '../../state/auth/caller.ts';
+import { encodeCommand } from '../../state/commands/codec.ts';
+import type { Command, Origin, OriginatedCommand } from '../../state/commands/command.ts';
+import type { Outcome } from '../../state/commands/outcome.ts';
+import type { MemberId, Term } from '../../storage/format/entry.ts';
+import type { ForwardRejection } from '../peer-message.ts';
+import type { ProposalResponse, RejectReason, UnavailableReason } from './response.ts';
+
+/** The `sentTerm` of an unsent command. */
+const UNSENT: Term = 0;
+
+/** A command that waits for its outcome. */
+export interface Waiter {
+  readonly seq: number;
+  readonly command: Command;
+  readonly encoded: Uint8Array;
+  /** Bytes counted against `waitingBytesMax`. */
+  readonly bytes: number;
+  readonly reply: (response: ProposalResponse) => void;
+  deadlineMs: number;
+  sentTerm: Term;
+  queuedAtMs: number;
+}
+
+export class Proposals {
+  readonly #member: MemberId;
+  readonly #boot: number;
+  readonly #holdTimeoutMs: number;
+  readonly #waiting = new AscendingMap<Waiter>();
+  #unsent: Waiter[] = [];
+  #waitingBytes = 0;
+  #seq = 0;
+  #oldestSentTerm: Term = UNSENT;
+
+  /** `holdTimeoutMs` is how long a command may stay unsent (one election timeout). */
+  constructor(member: MemberId, boot: number, holdTimeoutMs: number) {
+    this.#member = member;
+    this.#boot = boot;
+    this.#holdTimeoutMs = holdTimeoutMs;
+  }
+
+  /** Commands that wait for an outcome. */
+  get count(): number {
+    return this.#waiting.size;
+  }
+
+  /**
+   * Queues a command, or rejects it if too many are waiting. `rewrittenBytes` is the size of existing values that it writes again, which
+   * counts towards the limit like its own size.
+   */
+  submit(
+    command: Command,
+    timeoutMs: number,
+    reply: (response: ProposalResponse) => void,
+    nowMs: number,
+    caller?: Caller,
+    rewrittenBytes = 0,
+  ): void {
+    if (this.#waiting.size >= waitingRequestsMax || this.#waitingBytes >= waitingBytesMax) {
+      reply({ type: 'unavailable', reason: 'overloaded' });
+      return;
+    }
+    const seq = ++this.#seq;
+    const origin: Origin = { member: this.#member, boot: this.#boot, seq };
+    const encoded = encodeCommand({ origin, command, caller });
+    const waiter: Waiter = {
+      seq,
+      command,
+      encoded,
+      bytes: Math.min(encoded.length, waitingBytesMax / 4) + rewrittenBytes,
+      reply,
+      deadlineMs: nowMs + timeoutMs,
+      sentTerm: UNSENT,
+      queuedAtMs: nowMs,
+    };
+    this.#waiting.add(seq, waiter);
+    this.#waitingBytes += waiter.bytes;
+    this.#unsent.push(waiter);
+  }
+
+  /** Returns the unsent commands in order. They stay unsent until `markSent`. */
+  unsent(): readonly Waiter[] {
+    return this.#unsent;
+  }
+
+  /** Marks the first `count` unsent commands as sent to the leader of `term`. */
+  markSent(count: number, term: Term): void {
+    assert(
+      term > UNSENT && count <= this.#unsent.length,
+      'K3: only unsent commands can be sent, and only in a valid term',
+    );
+    for (let i = 0; i < count; i++) (this.#unsent[i] as Waiter).sentTerm = term;
+    if (count > 0 && (this.#oldestSentTerm === UNSENT || term < this.#oldestSentTerm)) this.#oldestSentTerm = term;
+    this.#unsent = count === this.#unsent.length ? [] : this.#unsent.slice(count);
+  }
+
+  /**
+   * Fails commands that the leader of `term` rejected. They are not retried, because a duplicate of the rejection could then fail a command
+   * that was proposed (K3).
+   */
+  reject(seqs: readonly number[], term: Term, reason: ForwardRejection['reason']): void {
+    for (const seq of seqs) {
+      const waiter = this.#waiting.get(seq);
+      if (waiter === undefined || waiter.sentTerm !== term) continue;
+      if (reason === 'overloaded' || reason === 'noSpace') this.#fail(waiter, reason);
+      else this.#complete(waiter, { type: 'outcome', outcome: { ok: false, revision: 0, reason } });
+    }
+  }
+
+  /** Responds to the client of an applied command, if it is local and still waiting. */
+  resolve(origin: Origin, outcome: Outcome): void {
+    if (!this.#isLocal(origin)) return;
+    const waiter = this.#waiting.get(origin.seq);
+    if (waiter === undefined) return;
+    assert(waiter.sentTerm !== UNSENT, 'K3: an unsent command was applied');
+    this.#complete(waiter, { type: 'outcome', outcome });
+  }
+
+  /** Requeues the commands sent in terms before `term`. Now that an entry of `term` is applied, they can never commit. */
+  onTermApplied(term: Term, nowMs: number): void {
+    if (this.#oldestSentTerm === UNSENT || this.#oldestSentTerm >= term) return;
+    this.#oldestSentTerm = UNSENT;
+    for (const waiter of this.#waiting.values()) {
+      if (waiter.sentTerm === UNSENT) continue;
+      if (waiter.sentTerm < term) this.#requeue(waiter, nowMs);
+      else if (this.#oldestSentTerm === UNSENT || waiter.sentTerm < this.#oldestSentTerm)
+        this.#oldestSentTerm = waiter.sentTerm;
+    }
+    this.#sortUnsent();
+  }
+
+  /** Fails all sent commands with an unknown outcome, because the snapshot may include them. */
+  onSnapshotInstalled(): void {
+    for (const waiter of this.#waiting.values()) if (waiter.sentTerm !== UNSENT) this.#fail(waiter, 'unknown');
+  }
+
+  extendDeadlines(ms: number): void {
+    for (const waiter of this.#waiting.values()) {
+      waiter.deadlineMs += ms;
+      waiter.queuedAtMs += ms;
+    }
+  }
+
+  /** Fails commands that have timed out, except those being applied, whose outcome is certain to come. */
+  expire(nowMs: number, hasLeader: boolean, applying: readonly OriginatedCommand[] = []): void {
+    const exempt = new Set<number>();
+    for (const { origin } of applying) if (this.#isLocal(origin)) exempt.add(origin.seq);
+    for (const waiter of this.#waiting.values()) {
+      if (exempt.has(waiter.seq)) continue;
+      const isUnsent = waiter.sentTerm === UNSENT;
+      if (isUnsent && nowMs - waiter.queuedAtMs >= this.#holdTimeoutMs)
+        this.#fail(waiter, hasLeader ? 'overloaded' : 'noLeader');
+      else if (nowMs >= waiter.deadlineMs) this.#fail(waiter, isUnsent && !hasLeader ? 'noLeader' : 'timedOut');
+    }
+    if (this.#unsent.some((waiter) => !this.#waiting.has(waiter.seq)))
+      this.#unsent = this.#unsent.filter((waiter) => this.#waiting.has(waiter.seq));
+  }
+
+  /** Fails all commands, at shutdown or when the state is invalid. The outcome of those already sent is unknown. */
+  failAll(reason: RejectReason): void {
+    for (const waiter of this.#waiting.values())
+      this.#fail(waiter, reason !== 'stopped' && waiter.sentTerm !== UNSENT ? 'unknown' : reason);
+    this.#unsent = [];
+  }
+
+  #isLocal({ member, boot, seq }: Origin): boolean {
+    return member === this.#member && boot === this.#boot && seq !== 0;
+  }
+
+  #requeue(waiter: Waiter, nowMs: number): void {
+    waiter.sentTerm = UNSENT;
+    waiter.queuedAtMs = nowMs;
+    this.#unsent.push(waiter);
+  }
+
+  /** Restores the order of submission. */
+  #sortUnsent(): void {
+    this.#unsent.sort((a, b) => a.seq - b.seq);
+  }
+
+  #fail(waiter: Waiter, reason: UnavailableReason): void {
+    this.#complete(waiter, { type: 'unavailable', reason });
+  }
+
+  #complete(waiter: Waiter, response: ProposalResponse): void {
+    this.#waiting.delete(waiter.seq);
+    this.#waitingBytes -= waiter.bytes;
+    waiter.reply(response);
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * Rejects commands that grow the state, and raises this member's NOSPACE alarm, when the quota is reached, the disk is down to its reserve
+ * or memory is nearly full (S5). The check precedes the proposal, so that the replicated state does not depend on local settings. Deletes,
+ * revokes and expiry always pass. Alarms are never disarmed automatically.
+ */
+import { diskLowMsMax } from '../../base/limits.ts';
+import { internalCaller } from '../../state/auth/caller.ts';
+import type { Command } from '../../state/commands/command.ts';
+import { growthBytes, mayGrowState, rewrittenBytes } from '../../state/quota.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { MemberId } from '../../storage/format/entry.ts';
+import type { SpaceReport } from '../input.ts';
+import type { Proposals } from './proposals.ts';
+
+export interface QuotaOptions {
+  readonly member: MemberId;
+  readonly quotaBytes: number;
+}
+
+export class Quota {
+  readonly #options: QuotaOptions;
+  readonly #proposals: Proposals;
+  readonly #timeoutMs: number;
+  #diskLow = false;
+  #lowSinceMs = 0;
+  #memoryLow = false;
+  /** Whether a proposal of the alarm is in flight. */
+  #raising = false;
+
+  /** `timeoutMs` is how long the first rejected client waits for the alarm to be raised. */
+  constructor(options: QuotaOptions, proposals: Proposals, timeoutMs: number) {
+    this.#options = options;
+    this.#proposals = proposals;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** Whether the disk is down to its reserve. */
+  get diskLow(): boolean {
+    return this.#diskLow;
+  }
+
+  /**
+   * Handles a measurement. A briefly full disk raises no alarm, because alarms persist and compacting the log may free enough. The host
+   * reports low memory only after two measurements.
+   */
+  onSpaceReport(
+    { freeBytes, reserveBytes, memoryLow = false }: SpaceReport,
+    machine: StateMachine,
+    nowMs: number,
+  ): void {
+    const low = freeBytes < reserveBytes;
+    if (!this.#diskLow) this.#lowSinceMs = nowMs;
+    this.#diskLow = low;
+    this.#memoryLow = memoryLow;
+    const diskExhausted = low && (freeBytes < reserveBytes / 2 || nowMs - this.#lowSinceMs >= diskLowMsMax);
+    if (diskExhausted || memoryLow) this.raiseAlarm(machine, nowMs);
+  }
+
+  /** Whether this member lacks space for the command's data. */
+  lacksSpaceFor(command: Command, machine: StateMachine): boolean {
+    const bytes = growthBytes(command);
+    if (bytes === 0) return false;
+    if (this.#diskLow || this.#memoryLow) return true;
+    return machine.sizeBytes + bytes + measureRewrittenBytes(command, machine) >= this.#options.quotaBytes;
+  }
+
+  /** Checks the quota again after a command is applied, because concurrent commands can exceed it together. */
+  onCommandApplied(command: Command, machine: StateMachine, nowMs: number): void {
+    if (machine.sizeBytes < this.#options.quotaBytes || machine.alarms.has('noSpace')) return;
+    if (mayGrowState(command)) this.raiseAlarm(machine, nowMs);
+  }
+
+  /**
+   * Raises this member's alarm if necessary. Calls `done` once that has succeeded or failed, so that a rejected client can see the alarm.
+   * Only the first of concurrent callers waits.
+   */
+  raiseAlarm(machine: StateMachine, nowMs: number, done: () => void = () => undefined): void {
+    const { member } = this.#options;
+    if (this.#raising || machine.alarms.hasForMember(member, 'noSpace')) {
+      done();
+      return;
+    }
+    this.#raising = true;
+    const onResponse = (): void => {
+      this.#raising = false;
+      done();
+    };
+    this.#proposals.submit(
+      { type: 'alarm', action: 'activate', member, kind: 'noSpace' },
+      this.#timeoutMs,
+      onResponse,
+      nowMs,
+      machine.authorizer.proposalCaller(internalCaller),
+    );
+  }
+}
+
+/** Returns the size of the existing values that the command would write again. */
+export function measureRewrittenBytes(command: Command, machine: StateMachine): number {
+  return rewrittenBytes(command, machine.valueBytes);
+}

@@ -1,0 +1,146 @@
+/**
+ * Tracks the linearizable reads of this member's clients (ReadIndex, Raft thesis §6.4). A barrier is reached when a quorum has confirmed a
+ * round that began after the request, *and* this member has applied the round's read index. Invariants: R12, K1.
+ */
+import { waitingRequestsMax } from '../../base/limits.ts';
+import type { Index } from '../../storage/format/entry.ts';
+import type { BarrierResponse, RejectReason } from './response.ts';
+
+interface Barrier {
+  readonly reply: (response: BarrierResponse) => void;
+  deadlineMs: number;
+  queuedAtMs: number;
+}
+interface TicketedBarriers {
+  readonly ticket: number;
+  readonly barriers: readonly Barrier[];
+}
+interface ConfirmedBarriers {
+  readonly index: Index;
+  readonly barriers: readonly Barrier[];
+}
+
+export class ReadBarriers {
+  readonly #holdTimeoutMs: number;
+  /** Barriers without a ticket. */
+  #queued: Barrier[] = [];
+  /** Barriers with a ticket, ascending. */
+  #inFlight: TicketedBarriers[] = [];
+  /** Barriers confirmed by a quorum, waiting for `index` to be applied. */
+  #confirmed: ConfirmedBarriers[] = [];
+  #count = 0;
+
+  constructor(holdTimeoutMs: number) {
+    this.#holdTimeoutMs = holdTimeoutMs;
+  }
+
+  /** Number of waiting barriers. */
+  get count(): number {
+    return this.#count;
+  }
+
+  submit(timeoutMs: number, reply: (response: BarrierResponse) => void, nowMs: number): void {
+    if (this.#count >= waitingRequestsMax) {
+      reply({ type: 'unavailable', reason: 'overloaded' });
+      return;
+    }
+    this.#count++;
+    this.#queued.push({ reply, deadlineMs: nowMs + timeoutMs, queuedAtMs: nowMs });
+  }
+
+  /** Whether a ticket is needed this turn. */
+  get needsTicket(): boolean {
+    return this.#queued.length > 0;
+  }
+
+  /** Assigns the ticket to all barriers that have none. */
+  assignTicket(ticket: number): void {
+    this.#inFlight.push({ ticket, barriers: this.#queued });
+    this.#queued = [];
+  }
+
+  confirmRound(upTo: number, index: Index): void {
+    let count = 0;
+    while (count < this.#inFlight.length && (this.#inFlight[count] as TicketedBarriers).ticket <= upTo) count++;
+    for (const group of this.#inFlight.splice(0, count)) this.#confirmed.push({ index, barriers: group.barriers });
+  }
+
+  /** Requeues the unconfirmed barriers, whose tickets a leader change has invalidated. */
+  onRoundsLost(nowMs: number): void {
+    const lost = this.#inFlight.flatMap((group) => group.barriers);
+    for (const barrier of lost) barrier.queuedAtMs = nowMs;
+    this.#queued = [...lost, ...this.#queued];
+    this.#inFlight = [];
+  }
+
+  appliedTo(index: Index): void {
+    if (this.#confirmed.length === 0) return;
+    const reached = this.#confirmed.filter((group) => group.index <= index);
+    if (reached.length === 0) return;
+    this.#confirmed = this.#confirmed.filter((group) => group.index > index);
+    for (const group of reached) for (const barrier of group.barriers) this.#complete(barrier, { type: 'reached' });
+  }
+
+  extendDeadlines(ms: number): void {
+    for (const barrier of this.#all()) {
+      barrier.deadlineMs += ms;
+      barrier.queuedAtMs += ms;
+    }
+  }
+
+  expire(nowMs: number, hasLeader: boolean): void {
+    const failIfLate = (barrier: Barrier): boolean => {
+      if (nowMs < barrier.deadlineMs) return false;
+      this.#complete(barrier, { type: 'unavailable', reason: 'timedOut' });
+      return true;
+    };
+    this.#queued = this.#queued.filter((barrier) => {
+      if (!hasLeader && nowMs - barrier.queuedAtMs >= this.#holdTimeoutMs) {
+        this.#complete(barrier, { type: 'unavailable', reason: 'noLeader' });
+        return false;
+      }
+      return !failIfLate(barrier);
+    });
+    this.#inFlight = removeLate(this.#inFlight, failIfLate);
+    this.#confirmed = removeLate(this.#confirmed, failIfLate);
+  }
+
+  /** This member is cut off: fails the barriers that have waited as long as they would for an election. */
+  abandon(nowMs: number): void {
+    const failIfLate = (barrier: Barrier): boolean => {
+      if (nowMs - barrier.queuedAtMs < this.#holdTimeoutMs) return false;
+      this.#complete(barrier, { type: 'unavailable', reason: 'noLeader' });
+      return true;
+    };
+    this.#inFlight = removeLate(this.#inFlight, failIfLate);
+    this.#confirmed = removeLate(this.#confirmed, failIfLate);
+  }
+
+  failAll(reason: RejectReason): void {
+    for (const barrier of this.#all()) this.#complete(barrier, { type: 'unavailable', reason });
+    this.#queued = [];
+    this.#inFlight = [];
+    this.#confirmed = [];
+  }
+
+  #all(): readonly Barrier[] {
+    return [...this.#confirmed, ...this.#inFlight].flatMap((group) => group.barriers).concat(this.#queued);
+  }
+
+  #complete(barrier: Barrier, response: BarrierResponse): void {
+    this.#count--;
+    barrier.reply(response);
+  }
+}
+
+function removeLate<T extends { readonly barriers: readonly Barrier[] }>(
+  groups: readonly T[],
+  failIfLate: (barrier: Barrier) => boolean,
+): T[] {
+  const kept: T[] = [];
+  for (const group of groups) {
+    const barriers = group.barriers.filter((barrier) => !failIfLate(barrier));
+    if (barriers.length > 0) kept.push({ ...group, barriers });
+  }
+  return kept;
+}

@@ -1,0 +1,35 @@
+/** The node's responses to client requests. Each request gets exactly one. */
+import type { Outcome } from '../../state/commands/outcome.ts';
+
+/** The reason why a request has no outcome. */
+export type UnavailableReason =
+  /** There was no leader for an election timeout. The request had no effect. */
+  | 'noLeader'
+  /** A queue is full or the disk cannot keep up. The request had no effect. */
+  | 'overloaded'
+  /** The quota or the disk reserve is reached. The request had no effect. */
+  | 'noSpace'
+  /** This member's state differs from the others'. The request had no effect. */
+  | 'corrupt'
+  /** The deadline passed. The request may still take effect. */
+  | 'timedOut'
+  /** A snapshot skipped entries that may have contained the request. */
+  | 'unknown'
+  /** This member is shutting down. The request may still take effect. */
+  | 'stopped';
+
+/** The reason why a member rejects all requests: it is shutting down, its state is corrupt, or it is waiting for a snapshot. */
+export type RejectReason = 'stopped' | 'corrupt' | 'noLeader';
+
+export type ProposalResponse =
+  | { readonly type: 'outcome'; readonly outcome: Outcome }
+  | { readonly type: 'unavailable'; readonly reason: UnavailableReason };
+
+export type ClientLeaseResponse =
+  | { readonly type: 'alive'; readonly grantedMs: number; readonly remainingMs: number }
+  | { readonly type: 'gone' }
+  | { readonly type: 'unavailable'; readonly reason: UnavailableReason };
+
+export type BarrierResponse =
+  | { readonly type: 'reached' }
+  | { readonly type: 'unavailable'; readonly reason: UnavailableReason };

@@ -1,0 +1,118 @@
+/**
+ * Installs a received snapshot (R11). It is first loaded into a new state machine, over several turns. Once no write is outstanding, it
+ * replaces the backend and the log on disk, and then the node's state. A newer snapshot supersedes one whose installation has not begun.
+ */
+import { assert } from '../base/assert.ts';
+import { snapshotStepsPerTurnMax } from '../base/limits.ts';
+import type { SnapshotHeader } from '../raft/message.ts';
+import type { Raft } from '../raft/raft.ts';
+import { loadStateInSteps } from '../state/load/state-loader.ts';
+import type { BackendCorruption } from '../state/schema/verifier.ts';
+import { StateMachine } from '../state/state-machine.ts';
+import type { RecordStream } from '../storage/format/backend.ts';
+import type { Index } from '../storage/format/entry.ts';
+import type { Ports } from './ports.ts';
+
+/** The minimum work per turn, so that loading finishes even on a busy member. */
+const workPerTurnMin = 64;
+
+interface SnapshotLoad {
+  readonly header: SnapshotHeader;
+  readonly steps: ReturnType<typeof loadStateInSteps>;
+  /** Set while waiting for the disk. The host sends `snapshotRead` when more records are available. */
+  isWaiting: boolean;
+}
+
+interface LoadedSnapshot {
+  readonly header: SnapshotHeader;
+  readonly machine: StateMachine;
+}
+
+export class SnapshotInstaller {
+  readonly #raft: Raft;
+  readonly #ports: Ports;
+  readonly #seed: number;
+  #loading: SnapshotLoad | undefined;
+  #staged: LoadedSnapshot | undefined;
+  #installing: LoadedSnapshot | undefined;
+
+  /** `seed` is passed to the machines it loads. */
+  constructor(raft: Raft, ports: Ports, seed: number) {
+    this.#raft = raft;
+    this.#ports = ports;
+    this.#seed = seed;
+  }
+
+  /** Whether the backend and the log are being replaced. No other write may begin meanwhile. */
+  get installing(): boolean {
+    return this.#installing !== undefined;
+  }
+
+  /** Whether loading can continue and needs another turn. */
+  get loading(): boolean {
+    return this.#loading?.isWaiting === false;
+  }
+
+  /** Starts loading a staged snapshot. */
+  beginLoad(header: SnapshotHeader, records: RecordStream): void {
+    assert(this.#installing === undefined, 'R11: a snapshot was staged during an installation');
+    this.#staged = undefined;
+    this.#loading = { header, steps: loadStateInSteps(records, this.#seed), isWaiting: false };
+  }
+
+  /** Call once per turn. The installation begins only when neither the backend nor the WAL has a write in flight. */
+  proceed(backendWriting: boolean): void {
+    this.#loadSlice();
+    if (!backendWriting) this.#maybeBeginInstall();
+  }
+
+  /** Loads a bounded part of the snapshot, so that heartbeats are not delayed. */
+  #loadSlice(): void {
+    const loading = this.#loading;
+    if (loading === undefined) return;
+    for (let work = 0; work < snapshotStepsPerTurnMax; ) {
+      const step = loading.steps.next();
+      if (step.done === true) {
+        this.#loading = undefined;
+        this.#finishLoad(loading.header, step.value);
+        return;
+      }
+      loading.isWaiting = step.value === 0;
+      if (loading.isWaiting) return;
+      work += step.value;
+      if (work >= workPerTurnMin && this.#ports.turnIsLong?.() === true) return;
+    }
+  }
+
+  #maybeBeginInstall(): void {
+    if (this.#staged === undefined || this.#raft.writeOutstanding) return;
+    const { header } = this.#staged;
+    const log = this.#raft.beginInstall(header);
+    if (log === undefined) this.#ports.snapshots.discard();
+    else {
+      this.#installing = this.#staged;
+      this.#ports.snapshots.install(header, log);
+    }
+    this.#staged = undefined;
+  }
+
+  /** Completes the installation once it is durable, and returns the new state. */
+  finishInstall(): { readonly machine: StateMachine; readonly index: Index } {
+    const done = this.#installing;
+    assert(done !== undefined, 'R11: no installation is in progress');
+    this.#installing = undefined;
+    this.#raft.finishInstall();
+    return { machine: done.machine, index: done.header.meta.index };
+  }
+
+  /** Discards an invalid snapshot instead of asserting, because it came from a peer and through a disk. */
+  #finishLoad(header: SnapshotHeader, machine: StateMachine | BackendCorruption): void {
+    const { index, term } = header.meta;
+    if (machine instanceof StateMachine && machine.appliedIndex === index && machine.appliedTerm === term)
+      this.#staged = { header, machine };
+    else
+      this.#ports.snapshots.discard(
+        machine instanceof StateMachine ? 'its header names another entry' : machine.message,
+      );
+  }
+}

@@ -1,0 +1,70 @@
+/** The definition of a server flag, and constructors for the flag tables. */
+
+/**
+ * - `used`: the flag has an effect.
+ * - `silent`: it enables something that is always on.
+ * - `warned`: it is ignored with a warning.
+ * - `rejected`: it is an error, because ignoring it would be unsafe or would start a different cluster.
+ */
+type FlagSupport = 'used' | 'silent' | 'warned' | 'rejected';
+
+/**
+ * A `switch` needs no value. A `duration` is text such as 7s, or nanoseconds in a configuration file. etcd itself ignores an `obsolete`
+ * flag, whose value is optional.
+ */
+type FlagKind = 'value' | 'switch' | 'duration' | 'obsolete';
+
+export interface MemberFlag {
+  readonly name: string;
+  /** Name in earlier releases of etcd, which still works. */
+  readonly alias?: string;
+  readonly kind: FlagKind;
+  readonly support: FlagSupport;
+  /** Default as text; '' if it is derived from other flags. */
+  readonly defaultValue: string;
+  /** Help text; for an unused flag, the reason. */
+  readonly text: string;
+  /** Values that match leasehold's behavior, and so cause no warning or error. */
+  readonly harmless: readonly string[];
+  /** True if etcd has no such flag. It then applies even if a configuration file is used. */
+  readonly isExtension: boolean;
+}
+
+interface FlagOptions {
+  readonly kind?: FlagKind;
+  /** Its older name has the prefix `experimental-`. */
+  readonly experimental?: boolean;
+  readonly harmless?: readonly string[];
+  readonly isExtension?: boolean;
+}
+
+export function used(name: string, defaultValue: string, text: string, options: FlagOptions = {}): MemberFlag {
+  return defineFlag(name, 'used', text, options, defaultValue);
+}
+
+/** Defines unsupported etcd flags that share a reason. `names` is space-separated. */
+export function unused(
+  support: FlagSupport,
+  text: string,
+  names: string,
+  options: FlagOptions = {},
+): readonly MemberFlag[] {
+  return names.split(' ').map((name) => defineFlag(name, support, text, options, ''));
+}
+
+function defineFlag(
+  name: string,
+  support: FlagSupport,
+  text: string,
+  options: FlagOptions,
+  defaultValue: string,
+): MemberFlag {
+  const { kind = 'value', experimental = false, harmless = [], isExtension = false } = options;
+  const alias = experimental ? { alias: `experimental-${name}` } : {};
+  return { name, ...alias, kind, support, defaultValue, text, harmless: ['', ...harmless], isExtension };
+}
+
+/** All names of a flag, the newest first. */
+export function namesAndAliases({ name, alias }: Pick<MemberFlag, 'name' | 'alias'>): readonly string[] {
+  return alias === undefined ? [name] : [name, alias];
+}

@@ -1,0 +1,78 @@
+/**
+ * etcd's feature gates: `--feature-gates=A=true,B=false`, and the switches of etcd 3.4 to 3.6 that became gates. Most ask for what is
+ * always on here; other values get a warning.
+ */
+import { parseBool } from '../../../base/argv.ts';
+import { ConfigError } from '../error.ts';
+import { type MemberFlag, unused } from './definition.ts';
+
+interface Gate {
+  readonly name: string;
+  /** Name of the switch that became this gate. */
+  readonly flag?: string;
+  /** Values that cause no warning. */
+  readonly harmless: readonly boolean[];
+  /** Warning for any other value. */
+  readonly text: string;
+}
+
+const gates: readonly Gate[] = [
+  {
+    name: 'InitialCorruptCheck',
+    flag: 'experimental-initial-corrupt-check',
+    harmless: [true, false],
+    text: 'always enabled',
+  },
+  {
+    name: 'CompactHashCheck',
+    flag: 'experimental-compact-hash-check-enabled',
+    harmless: [true, false],
+    text: 'always enabled',
+  },
+  { name: 'LeaseCheckpoint', flag: 'experimental-enable-lease-checkpoint', harmless: [true], text: 'always enabled' },
+  {
+    name: 'LeaseCheckpointPersist',
+    flag: 'experimental-enable-lease-checkpoint-persist',
+    harmless: [true],
+    text: 'always enabled',
+  },
+  { name: 'FastLeaseKeepAlive', harmless: [true], text: 'always enabled' },
+  { name: 'PriorityRequest', harmless: [true, false], text: 'always enabled' },
+  {
+    name: 'TxnModeWriteWithSharedBuffer',
+    flag: 'experimental-txn-mode-write-with-shared-buffer',
+    harmless: [true],
+    text: 'leasehold uses a different storage engine',
+  },
+  {
+    name: 'StopGRPCServiceOnDefrag',
+    flag: 'experimental-stop-grpc-service-on-defrag',
+    harmless: [false],
+    text: 'a member keeps serving during defragmentation',
+  },
+  { name: 'SetMemberLocalAddr', harmless: [false], text: 'the system chooses the source address of peer connections' },
+  { name: 'AllAlpha', harmless: [false], text: 'name each gate separately' },
+  { name: 'AllBeta', harmless: [false], text: 'name each gate separately' },
+];
+
+/** The switches that became gates. */
+export const gateFlags: readonly MemberFlag[] = gates.flatMap(({ flag, harmless, text }) =>
+  flag === undefined ? [] : unused('silent', text, flag, { kind: 'switch', harmless: harmless.map(String) }),
+);
+
+/** Returns warnings for a list of gates. Throws for a list that etcd rejects too. */
+export function gateWarnings(source: string, list: string): readonly string[] {
+  return list
+    .split(',')
+    .map((part) => part.trim())
+    .filter((part) => part !== '')
+    .flatMap((part) => {
+      const [name = '', value] = part.split('=').map((each) => each.trim());
+      const on = value === undefined ? undefined : parseBool(value);
+      if (on === undefined)
+        throw new ConfigError('feature-gates', `${JSON.stringify(part)} is not Name=true or Name=false`);
+      const gate = gates.find((each) => each.name === name);
+      if (gate === undefined) return [`${source}: ignoring unknown feature gate ${name}`];
+      return gate.harmless.includes(on) ? [] : [`${source}: ${part} has no effect: ${gate.text}`];
+    });
+}

@@ -1,0 +1,79 @@
+/** Checks that the configured data directory is usable before anything is created, and formats listen errors. */
+import { accessSync, constants, existsSync, mkdtempSync, rmdirSync, type Stats, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+
+/** Returns an error message if the data directory is unusable. Leaves no files behind. */
+export function checkDataDir(dataDir: string): string | undefined {
+  const path = resolve(dataDir);
+  const format = (reason: string): string => `leasehold: --data-dir: ${path} ${reason}`;
+  const found = tryStat(path);
+  if (found !== undefined && !found.isDirectory()) return format('is not a directory; choose another path');
+  const directory = found === undefined ? nearestExisting(path) : path;
+  if (!tryStat(directory)?.isDirectory()) return format(`cannot be created: ${directory} is not a directory`);
+  try {
+    accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
+  } catch {
+    return format(`cannot be written: no permission on ${directory}; change its owner or choose another path`);
+  }
+  return found === undefined ? checkCanCreate(directory, format) : undefined;
+}
+
+/** Creates and removes a temporary directory. Checking permissions is not enough for /proc or a full disk. */
+function checkCanCreate(directory: string, format: (reason: string) => string): string | undefined {
+  try {
+    rmdirSync(mkdtempSync(join(directory, '.leasehold-')));
+    return undefined;
+  } catch (error) {
+    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
+    return format(`cannot be created: mkdir failed in ${directory} (${code}); choose another path`);
+  }
+}
+
+/**
+ * Chooses the data directory. Earlier releases kept quotes and whitespace from environment files in its name. Such a directory is used if
+ * it contains a member and the intended one does not.
+ */
+export function resolveDataDir({ dataDir, rawDataDir }: { dataDir: string; rawDataDir: string | undefined }): string {
+  const hasMember = (path: string): boolean => existsSync(join(resolve(path), 'member'));
+  return rawDataDir !== undefined && hasMember(rawDataDir) && !hasMember(dataDir) ? rawDataDir : dataDir;
+}
+
+/** Returns an error message if the member's data is in a directory whose name is `dataDir` with stray quotes or whitespace. */
+export function checkMisnamedDataDir(dataDir: string): string | undefined {
+  const variants = [`"${dataDir}"`, `'${dataDir}'`, `${dataDir}\r`, `${dataDir} `, `"${dataDir}"\r`, `'${dataDir}'\r`];
+  const found = variants.map((path) => resolve(path)).find((path) => existsSync(join(path, 'member')));
+  if (found === undefined) return undefined;
+  const where = `${resolve(dataDir)} contains no member, but ${JSON.stringify(found)} does`;
+  return `--data-dir: ${where}, whose name has stray quotes or whitespace; rename that directory, or remove it`;
+}
+
+/** Formats the error of a listener that failed to open. */
+export function formatListenError(flag: string, url: string, error: NodeJS.ErrnoException): string {
+  const format = (reason: string): string => `leasehold: --${flag}: cannot listen on ${url}: ${reason}`;
+  switch (error.code) {
+    case 'EADDRINUSE':
+      return format('the port is in use; stop the other process or choose another port');
+    case 'EADDRNOTAVAIL':
+      return format('this machine has no such address');
+    case 'EACCES':
+      return format('no permission; choose a port above 1023');
+    default:
+      return format(error.message);
+  }
+}
+
+function nearestExisting(path: string): string {
+  let directory = path;
+  // On Windows the root can be missing too: a drive that does not exist.
+  while (tryStat(directory) === undefined && directory !== dirname(directory)) directory = dirname(directory);
+  return directory;
+}
+
+/** Undefined if a part of the path is missing or a file. */
+function tryStat(path: string): Stats | undefined {
+  try {
+    return statSync(path);
+  } catch {
+    return undefined;
+  }
+}

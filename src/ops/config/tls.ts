@@ -1,0 +1,228 @@
+/** Parses the client and peer TLS flags and validates their combination. The files that they name are read later. */
+import { join } from 'node:path';
+import { parseBool } from '../../base/argv.ts';
+import { cipherList } from '../../transport/tls/ciphers.ts';
+import type { TlsSettings, TlsVersion } from '../../transport/tls/settings.ts';
+import { ConfigError } from './error.ts';
+import type { ListenUrl } from './urls.ts';
+import type { FlagValues } from './values.ts';
+
+const versions: ReadonlyMap<string, TlsVersion> = new Map([
+  ['TLS1.2', 'TLSv1.2'],
+  ['TLS1.3', 'TLSv1.3'],
+]);
+
+/** Flag names for either client or peer TLS. */
+interface Side {
+  readonly prefix: TlsSettings['prefix'];
+  readonly crlFile: string;
+  readonly auth: string;
+  readonly hosts: string;
+  readonly names: string;
+  readonly auto: string;
+  /** Folder of the self-signed certificate, below the data directory. */
+  readonly folder: string;
+}
+
+const clientSide: Side = {
+  prefix: '',
+  crlFile: 'client-crl-file',
+  auth: 'client-cert-auth',
+  hosts: 'client-cert-allowed-hostname',
+  names: 'client-cert-allowed-cn',
+  auto: 'auto-tls',
+  folder: 'client',
+};
+const peerSide: Side = {
+  prefix: 'peer-',
+  crlFile: 'peer-crl-file',
+  auth: 'peer-client-cert-auth',
+  hosts: 'peer-cert-allowed-hostname',
+  names: 'peer-cert-allowed-cn',
+  auto: 'peer-auto-tls',
+  folder: 'peer',
+};
+
+/** Returns the TLS settings for the client URLs in `listening`, or undefined if no certificate is configured. */
+export function readClientTls(
+  values: FlagValues,
+  listening: readonly ListenUrl[],
+  dataDir: string,
+): TlsSettings | undefined {
+  return readTls(values, clientSide, listening, dataDir);
+}
+
+/** The same for peer connections. */
+export function readPeerTls(
+  values: FlagValues,
+  listening: readonly ListenUrl[],
+  dataDir: string,
+): TlsSettings | undefined {
+  return readTls(values, peerSide, listening, dataDir);
+}
+
+/** Warnings about TLS flags that protect less than they appear to. etcd starts in these cases too. */
+export function tlsWarnings(tls: TlsSettings | undefined, listening: readonly ListenUrl[]): readonly string[] {
+  if (tls === undefined) return [];
+  const { prefix, requiresClientCert, caFile } = tls;
+  const warnings: string[] = [];
+  const plain = listening.filter(({ secure }) => !secure).map(({ text }) => text);
+  if (plain.length === listening.length || (requiresClientCert && plain.length > 0))
+    warnings.push(
+      `--${prefix}cert-file does not apply to ${plain.join(', ')}: connections there need neither TLS nor a certificate; use https://`,
+    );
+  if (requiresClientCert && caFile === undefined)
+    warnings.push(
+      `--${prefix}client-cert-auth accepts certificates of every public CA; set --${prefix}trusted-ca-file`,
+    );
+  return warnings;
+}
+
+function readTls(
+  values: FlagValues,
+  side: Side,
+  listening: readonly ListenUrl[],
+  dataDir: string,
+): TlsSettings | undefined {
+  const { prefix } = side;
+  const isAuto = isOn(values, side.auto);
+  const files = keyPairFiles(values, prefix);
+  if (files === undefined) {
+    checkWithoutCertificate(values, side, listening);
+    return isAuto ? selfSignedTls(values, side, listening, dataDir) : undefined;
+  }
+  const outgoing = side === peerSide ? keyPairFiles(values, 'peer-client-') : undefined;
+  const access = readAccess(values, side);
+  const usesSrv = side === peerSide && values.text('discovery-srv') !== '' && listening.some(({ secure }) => secure);
+  // etcd then requires the domain in every certificate, which members do not check.
+  if (usesSrv && access.caFile === undefined)
+    throw new ConfigError(
+      'discovery-srv',
+      'would trust any host with a public certificate; set --peer-trusted-ca-file',
+    );
+  return {
+    prefix,
+    ...files,
+    clientCertFile: outgoing?.certFile,
+    clientKeyFile: outgoing?.keyFile,
+    ...access,
+    selfSigned: undefined,
+    verifiesMemberHosts:
+      side === peerSide && !isOn(values, 'peer-skip-client-san-verification') && access.requiresClientCert,
+    ...readVersions(values),
+  };
+}
+
+type Access = Pick<TlsSettings, 'caFile' | 'crlFile' | 'requiresClientCert' | 'hostsAllowed' | 'namesAllowed'>;
+
+/** Which certificates are admitted. Throws for a restriction that would not be enforced. */
+function readAccess(values: FlagValues, side: Side): Access {
+  const caFlag = `${side.prefix}trusted-ca-file`;
+  const caFile = values.text(caFlag) || undefined;
+  const [hostsAllowed, namesAllowed] = [allowList(values, side.hosts), allowList(values, side.names)];
+  if (hostsAllowed.length > 0 && namesAllowed.length > 0)
+    throw new ConfigError(side.names, `cannot be combined with --${side.hosts}; set only one`);
+  // As in etcd, a CA file alone also requires certificates.
+  const asksForCertificate = isOn(values, side.auth) || caFile !== undefined;
+  const restriction = firstRestriction(values, side);
+  if (!asksForCertificate && restriction !== undefined)
+    throw new ConfigError(restriction, `cannot be enforced, because no certificates are required; set --${caFlag}`);
+  return {
+    caFile,
+    crlFile: values.text(side.crlFile) || undefined,
+    requiresClientCert: asksForCertificate,
+    hostsAllowed,
+    namesAllowed,
+  };
+}
+
+/** Throws if a flag or URL needs a certificate file. */
+function checkWithoutCertificate(values: FlagValues, side: Side, listening: readonly ListenUrl[]): void {
+  const remedy = `give --${side.prefix}cert-file and --${side.prefix}key-file`;
+  const isAuto = isOn(values, side.auto);
+  const secure = listening.find((url) => url.secure);
+  if (secure !== undefined && !isAuto)
+    throw new ConfigError(`${side.prefix}cert-file`, `is needed for ${secure.text}; ${remedy}`);
+  const restriction = firstRestriction(values, side);
+  if (restriction === undefined) return;
+  const cause = isAuto
+    ? `cannot be enforced with --${side.auto}, which admits everyone`
+    : 'has no effect without a certificate';
+  throw new ConfigError(restriction, `${cause}; ${remedy}`);
+}
+
+/** The first flag that is set and restricts who may connect. */
+function firstRestriction(values: FlagValues, { prefix, crlFile, hosts, names, auth }: Side): string | undefined {
+  const isSet = (flag: string): boolean => values.text(flag) !== '' || values.list(flag).length > 0;
+  return [`${prefix}trusted-ca-file`, crlFile, hosts, names].find(isSet) ?? (isOn(values, auth) ? auth : undefined);
+}
+
+function allowList(values: FlagValues, flag: string): readonly string[] {
+  const names = values.list(flag);
+  if (names.length > 0 || values.text(flag) === '') return names;
+  throw new ConfigError(flag, 'has only empty names; list the allowed names, or leave the flag out');
+}
+
+/** As in etcd, these certificates only encrypt: everyone is admitted. */
+function selfSignedTls(
+  values: FlagValues,
+  { prefix, folder }: Side,
+  listening: readonly ListenUrl[],
+  dataDir: string,
+): TlsSettings {
+  const years = values.text('self-signed-cert-validity');
+  if (!/^[1-9]\d{0,2}$/.test(years))
+    throw new ConfigError('self-signed-cert-validity', `${JSON.stringify(years)} is not a whole number from 1 to 999`);
+  const hosts = listening.filter(({ secure, path }) => secure && path === undefined).map(({ host }) => host);
+  return {
+    prefix,
+    certFile: join(dataDir, 'fixtures', folder, 'cert.pem'),
+    keyFile: join(dataDir, 'fixtures', folder, 'key.pem'),
+    clientCertFile: undefined,
+    clientKeyFile: undefined,
+    caFile: undefined,
+    crlFile: undefined,
+    requiresClientCert: false,
+    hostsAllowed: [],
+    namesAllowed: [],
+    selfSigned: { hosts: [...new Set(hosts)], days: 365 * Number(years) },
+    verifiesMemberHosts: false,
+    ...readVersions(values),
+  };
+}
+
+/** The values of --PREFIXcert-file and --PREFIXkey-file, which must be set together. */
+function keyPairFiles(values: FlagValues, prefix: string): Pick<TlsSettings, 'certFile' | 'keyFile'> | undefined {
+  const [certFlag, keyFlag] = [`${prefix}cert-file`, `${prefix}key-file`];
+  const [certFile, keyFile] = [values.text(certFlag), values.text(keyFlag)];
+  if (certFile === '' && keyFile === '') return undefined;
+  if (certFile === '') throw new ConfigError(certFlag, `is required with ${values.sourceOf(keyFlag)}`);
+  if (keyFile === '') throw new ConfigError(keyFlag, `is required with ${values.sourceOf(certFlag)}`);
+  return { certFile, keyFile };
+}
+
+function readVersions(values: FlagValues): Pick<TlsSettings, 'minVersion' | 'maxVersion' | 'ciphers'> {
+  const version = (flag: string, fallback: TlsVersion): TlsVersion => {
+    const text = values.text(flag);
+    const found = text === '' ? fallback : versions.get(text);
+    if (found === undefined) throw new ConfigError(flag, `${JSON.stringify(text)} is not TLS1.2 or TLS1.3`);
+    return found;
+  };
+  const minVersion = version('tls-min-version', 'TLSv1.2');
+  const maxVersion = version('tls-max-version', 'TLSv1.3');
+  if (minVersion > maxVersion) throw new ConfigError('tls-min-version', 'is above --tls-max-version');
+  const names = values.text('cipher-suites').match(/[^,\s]+/g) ?? [];
+  if (names.length === 0) return { minVersion, maxVersion, ciphers: undefined };
+  if (minVersion === 'TLSv1.3')
+    throw new ConfigError('cipher-suites', 'has no effect on TLS 1.3; leave it out, or allow TLS1.2');
+  const found = cipherList(names);
+  if ('list' in found) return { minVersion, maxVersion, ciphers: found.list };
+  const example = 'TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256';
+  throw new ConfigError('cipher-suites', `${JSON.stringify(found.unknown)} is not known; write it as ${example}`);
+}
+
+function isOn(values: FlagValues, flag: string): boolean {
+  const value = parseBool(values.text(flag) || 'false');
+  if (value !== undefined) return value;
+  throw new ConfigError(flag, `${JSON.stringify(values.text(flag))} is neither true nor false`);
+}

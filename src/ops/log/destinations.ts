@@ -1,0 +1,39 @@
+/** Opens the destinations of --log-outputs as one sink that writes to all of them. */
+import { openSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { ConfigError } from '../config/error.ts';
+import type { LogSink } from './logger.ts';
+import { type GapFormatter, LogOutput, standardOutput } from './output.ts';
+
+/** Throws a `ConfigError` if a file cannot be written. */
+export function openLogDestinations(names: readonly string[], formatGap: GapFormatter): LogSink {
+  const destinations = [...new Set(names.length === 0 ? ['stderr'] : names.map(resolveDestination))];
+  const sinks = destinations.map((destination) => openDestination(destination, formatGap));
+  const [only, ...more] = sinks;
+  if (only !== undefined && more.length === 0) return only;
+  return {
+    write: (line) => {
+      for (const sink of sinks) sink.write(line);
+    },
+    flushSync: () => {
+      for (const sink of sinks) sink.flushSync();
+    },
+  };
+}
+
+/** systemd collects stderr into its journal. */
+function resolveDestination(name: string): string {
+  if (name === 'stdout') return name;
+  return ['default', 'stderr', 'systemd/journal'].includes(name) ? 'stderr' : resolve(name);
+}
+
+function openDestination(destination: string, formatGap: GapFormatter): LogOutput {
+  if (destination === 'stderr' || destination === 'stdout') return standardOutput(destination, formatGap);
+  try {
+    // Append mode continues at the new end after logrotate truncates the file.
+    return new LogOutput(openSync(destination, 'a', 0o600), formatGap);
+  } catch (error) {
+    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
+    throw new ConfigError('log-outputs', `cannot write ${destination} (${code}); choose another file, or stderr`);
+  }
+}

@@ -1,0 +1,169 @@
+/**
+ * Writes log lines to a file descriptor asynchronously, one batch at a time, and never throws. Lines that cannot be written (full disk,
+ * closed pipe, stalled reader) are dropped and counted. The next successful write reports the gap.
+ */
+import { write, writeSync } from 'node:fs';
+
+/** When the buffer exceeds this size, the lines in it are dropped. */
+const bufferedBytesMax = 1024 * 1024;
+/** Delay before a failed write is tried again; a new line triggers it earlier. */
+const retryMs = 1_000;
+/** Delay between writes to a full pipe. */
+const fullPipeMs = 20;
+const flushMsMax = 500;
+/** A write that takes longer counts as hanging; another one would hang too. */
+const hangingMs = 1_000;
+
+/** Formats the line that reports a gap. */
+export type GapFormatter = (lines: number, reason: string) => string;
+
+/** Output to this process's stderr or stdout. */
+export function standardOutput(name: 'stderr' | 'stdout', formatGap: GapFormatter): LogOutput {
+  // Accessing the stream makes a full pipe return an error instead of blocking. The listener keeps errors of other writers from ending the
+  // process.
+  process[name].on('error', () => {});
+  return new LogOutput(name === 'stdout' ? 1 : 2, formatGap);
+}
+
+export class LogOutput {
+  readonly #fd: number;
+  readonly #formatGap: GapFormatter;
+  /** Buffered whole lines. */
+  #buffered: string[] = [];
+  #bufferedBytes = 0;
+  /** The bytes being written, or what remains of them. */
+  #batch: Buffer = Buffer.alloc(0);
+  /** Number of dropped lines that the current batch reports. */
+  #reportedDrops = 0;
+  #droppedLines = 0;
+  #dropReason = '';
+  /** The last write ended within a line. */
+  #torn = false;
+  #writingSinceMs: number | undefined;
+  #retry: NodeJS.Timeout | undefined;
+
+  constructor(fd: number, formatGap: GapFormatter) {
+    this.#fd = fd;
+    this.#formatGap = formatGap;
+  }
+
+  /** `line` must end with a newline. */
+  write(line: string): void {
+    if (this.#bufferedBytes + line.length > bufferedBytesMax) this.#drop('the reader is stalled');
+    this.#buffered.push(line);
+    this.#bufferedBytes += line.length;
+    // A pending batch has a timer of its own.
+    if (this.#batch.length === 0) this.#send();
+  }
+
+  /** Returns once everything is written or fails, at the latest after half a second. */
+  flushSync(): void {
+    const endMs = performance.now() + flushMsMax;
+    if (this.#writingSinceMs !== undefined) {
+      if (performance.now() - this.#writingSinceMs > hangingMs) return;
+      // The write finishes on its own thread; its callback cannot run meanwhile.
+      sleep(10);
+      // The write may have failed, in which case a partial line still needs its newline.
+      const wasTorn = this.#torn;
+      this.#onWritten(this.#batch.length);
+      this.#torn = wasTorn;
+    }
+    while (this.#fillBatch()) {
+      try {
+        this.#onWritten(writeSync(this.#fd, this.#batch));
+      } catch (error) {
+        if (!isBusy(error)) this.#onError(error);
+        if (!isBusy(error) || performance.now() >= endMs) return;
+        sleep(5);
+      }
+    }
+  }
+
+  #send(): void {
+    if (this.#writingSinceMs !== undefined || !this.#fillBatch()) return;
+    clearTimeout(this.#retry);
+    const batch = this.#batch;
+    const reportedDrops = this.#reportedDrops;
+    this.#writingSinceMs = performance.now();
+    write(this.#fd, batch, 0, batch.length, null, (error, bytes) => {
+      this.#writingSinceMs = undefined;
+      if (this.#batch !== batch) {
+        // `flushSync` assumed that this batch was written.
+        if (error !== null) {
+          this.#droppedLines += reportedDrops > 0 ? reportedDrops : countLines(batch);
+          this.#dropReason ||= 'the reader is stalled';
+        }
+        return this.#send();
+      }
+      if (error === null) this.#onWritten(bytes);
+      else if (isBusy(error)) return this.#retryAfter(fullPipeMs);
+      else {
+        this.#onError(error);
+        return this.#retryAfter(retryMs);
+      }
+      this.#send();
+    });
+  }
+
+  #retryAfter(ms: number): void {
+    this.#retry = setTimeout(() => this.#send(), ms);
+    this.#retry.unref();
+  }
+
+  /** Fills the batch if it is empty. Returns false if there is nothing to write. */
+  #fillBatch(): boolean {
+    if (this.#batch.length > 0) return true;
+    const reportedDrops = this.#droppedLines;
+    if (reportedDrops === 0 && this.#buffered.length === 0) return false;
+    const text = reportedDrops > 0 ? this.#formatGap(reportedDrops, this.#dropReason) : this.#buffered.join('');
+    this.#batch = Buffer.from(this.#torn ? `\n${text}` : text);
+    this.#reportedDrops = reportedDrops;
+    if (reportedDrops > 0) return true;
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
+    return true;
+  }
+
+  #onWritten(bytes: number): void {
+    if (bytes > 0) this.#torn = this.#batch[bytes - 1] !== newline;
+    this.#batch = this.#batch.subarray(bytes);
+    if (this.#batch.length > 0) return;
+    this.#droppedLines -= this.#reportedDrops;
+    this.#reportedDrops = 0;
+  }
+
+  #onError(error: unknown): void {
+    if (this.#reportedDrops === 0) this.#droppedLines += countLines(this.#batch);
+    this.#reportedDrops = 0;
+    this.#batch = Buffer.alloc(0);
+    this.#drop(errorCode(error));
+  }
+
+  /** Drops all buffered lines. */
+  #drop(reason: string): void {
+    this.#droppedLines += this.#buffered.length;
+    this.#dropReason = reason;
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
+  }
+}
+
+const newline = 0x0a;
+
+/** Skips a leading newline, which only terminates an earlier partial line. */
+function countLines(batch: Buffer): number {
+  return batch.subarray(1).filter((byte) => byte === newline).length;
+}
+
+function errorCode(error: unknown): string {
+  return error instanceof Error && 'code' in error ? String(error.code) : String(error);
+}
+
+/** The pipe is full. */
+function isBusy(error: unknown): boolean {
+  return errorCode(error) === 'EAGAIN';
+}
+
+function sleep(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}

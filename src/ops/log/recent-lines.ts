@@ -1,0 +1,40 @@
+/** Keeps the latest log lines in memory for status reports. */
+import type { LogFields, Logger } from './logger.ts';
+
+export interface RecentLine {
+  readonly atMs: number;
+  readonly level: 'info' | 'warn' | 'error';
+  readonly text: string;
+  readonly fields: LogFields;
+}
+
+/** Covers at least several minutes of normal operation. */
+const linesMax = 60;
+
+export class RecentLines {
+  readonly #lines: RecentLine[] = [];
+
+  /** Oldest first. */
+  get lines(): readonly RecentLine[] {
+    return this.#lines;
+  }
+
+  /** Returns a logger that forwards to `log` and also records info, warn and error lines. */
+  wrap(log: Logger): Logger {
+    const record =
+      (level: RecentLine['level']) =>
+      (text: string, fields: LogFields = {}): void => {
+        if (this.#lines.push({ atMs: Date.now(), level, text, fields }) > linesMax) this.#lines.shift();
+        log[level](text, fields);
+      };
+    return {
+      debug: (text, fields) => log.debug(text, fields),
+      info: record('info'),
+      warn: record('warn'),
+      error: record('error'),
+      fatal: (text, fields) => log.fatal(text, fields),
+      child: (caller) => this.wrap(log.child(caller)),
+      flush: () => log.flush(),
+    };
+  }
+}

@@ -1,0 +1,62 @@
+/** Metrics for certificate expiry, anonymous requests, and authentication and authorization failures. */
+import { Gauge, type Registry } from 'prom-client';
+import { type CounterSeries, CounterVec } from './collectors.ts';
+
+const rejectionReasons = ['no_user', 'bad_token', 'wrong_password', 'not_permitted'] as const;
+export type AuthRejectionReason = (typeof rejectionReasons)[number];
+
+/** Maximum number of addresses with their own series. All further addresses share one. */
+const addressesMax = 100;
+
+export class AccessMetrics {
+  readonly #registry: Registry;
+  readonly #rejected: ReadonlyMap<AuthRejectionReason, CounterSeries>;
+  readonly #anonymous: CounterVec;
+  readonly #byAddress = new Map<string, CounterSeries>();
+  #others: CounterSeries | undefined;
+
+  constructor(registry: Registry) {
+    this.#registry = registry;
+    const rejected = new CounterVec(
+      registry,
+      'auth_refused_total',
+      'Calls rejected by authentication or authorization.',
+    );
+    this.#rejected = new Map(rejectionReasons.map((reason) => [reason, rejected.series({ reason })] as const));
+    const help = 'Anonymous calls from addresses without a login, which authentication would reject.';
+    this.#anonymous = new CounterVec(registry, 'auth_calls_without_user_total', help);
+  }
+
+  rejected(reason: AuthRejectionReason): void {
+    this.#rejected.get(reason)?.add(1);
+  }
+
+  /** Counts an anonymous request from `address`. */
+  countAnonymous(address: string): void {
+    (this.#byAddress.get(address) ?? this.#addAddress(address)).add(1);
+  }
+
+  /** Registers the source of certificate expiry times, keyed by the flag that names the file. Call once. */
+  observeCertificates(expiryTimesMs: () => Iterable<readonly [string, number]>): void {
+    new Gauge({
+      name: 'tls_certificate_end_timestamp_seconds',
+      help: 'Expiry of the certificates in a file, in Unix time.',
+      labelNames: ['flag'],
+      registers: [this.#registry],
+      collect() {
+        this.reset();
+        for (const [flag, expiryMs] of expiryTimesMs()) this.set({ flag }, expiryMs / 1_000);
+      },
+    });
+  }
+
+  #addAddress(address: string): CounterSeries {
+    if (this.#byAddress.size >= addressesMax) {
+      this.#others ??= this.#anonymous.series({ address: 'others' });
+      return this.#others;
+    }
+    const counter = this.#anonymous.series({ address });
+    this.#byAddress.set(address, counter);
+    return counter;
+  }
+}

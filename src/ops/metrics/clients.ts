@@ -1,0 +1,99 @@
+/** Metrics and log messages for admission control: the heaviest clients, queued requests and rejections. */
+import { Gauge, type Registry } from 'prom-client';
+import type { Logger } from '../log/logger.ts';
+import { type CounterSeries, CounterVec } from './collectors.ts';
+
+const limits = ['request_bytes', 'json_bytes', 'watchers', 'lock_waiters', 'streams', 'connections'] as const;
+type LimitName = (typeof limits)[number];
+
+const logIntervalMs = 60_000;
+/** Shorter waits for admission are not logged. */
+const loggedDelayMsMin = 500;
+
+/** `ClientLoad` of `proto/leasehold/v1/cluster.proto`. */
+export interface ClientLoad {
+  readonly user: string;
+  readonly address: string;
+  readonly connections: number;
+  readonly requestsPerSecond: number;
+  readonly bytesPerSecond: number;
+  readonly queued: number;
+  readonly streams: number;
+  readonly watchers: number;
+  readonly lockWaiters: number;
+  readonly refused: number;
+  readonly delayMs: number;
+}
+
+const measures = [
+  ['requests_per_second', 'Request rate', 'requestsPerSecond'],
+  ['bytes_per_second', 'Bytes per second in requests and unary responses', 'bytesPerSecond'],
+  ['queued_requests', 'Queued requests', 'queued'],
+  ['streams', 'Open streams', 'streams'],
+  ['watchers', 'Watchers', 'watchers'],
+  ['lock_waiters', 'Waiting Lock and Campaign requests', 'lockWaiters'],
+] as const;
+
+export class ClientMetrics {
+  log: Pick<Logger, 'warn'> | undefined;
+  queued: () => number = () => 0;
+  #heaviest: readonly ClientLoad[] = [];
+  readonly #rejected: ReadonlyMap<LimitName, CounterSeries>;
+  readonly #loggedAtMs = new Map<string, number>();
+
+  constructor(registry: Registry) {
+    const rejected = new CounterVec(
+      registry,
+      'client_limit_refused_total',
+      'Refusals by a limit that all clients share.',
+    );
+    this.#rejected = new Map(limits.map((limit) => [limit, rejected.series({ limit })]));
+    const queued: Gauge = new Gauge({
+      name: 'client_requests_queued',
+      help: 'Requests that wait for admission.',
+      registers: [registry],
+      collect: () => queued.set(this.queued()),
+    });
+    for (const measure of measures) this.#observeHeaviest(registry, measure);
+  }
+
+  /** The heaviest clients in the last sample, in descending order. */
+  get heaviest(): readonly ClientLoad[] {
+    return this.#heaviest;
+  }
+
+  recordSample(heaviest: readonly ClientLoad[]): void {
+    this.#heaviest = heaviest;
+    const delayed = heaviest.find(({ delayMs }) => delayMs >= loggedDelayMsMin);
+    if (delayed !== undefined && this.#mayLog('delay'))
+      this.log?.warn('a client sends requests faster than they complete, so they are queued', { ...delayed });
+  }
+
+  /** `client` is a user or a host. */
+  rejected(limit: LimitName, client: string): void {
+    this.#rejected.get(limit)?.add(1);
+    if (this.#mayLog(limit))
+      this.log?.warn('a shared limit is nearly reached, so its heaviest clients are rejected', { limit, client });
+  }
+
+  /** The metrics page needs no authentication, so it omits user names. Ports would add series with every connection. */
+  #observeHeaviest(registry: Registry, [name, help, field]: (typeof measures)[number]): void {
+    const gauge: Gauge = new Gauge({
+      name: `client_heaviest_${name}`,
+      help: `${help} of the five heaviest clients, summed by host.`,
+      labelNames: ['host'],
+      registers: [registry],
+      collect: () => {
+        gauge.reset();
+        for (const load of this.#heaviest) gauge.inc({ host: load.address.replace(/:[^:]*$/, '') }, load[field]);
+      },
+    });
+  }
+
+  #mayLog(topic: string): boolean {
+    const nowMs = performance.now();
+    if (nowMs - (this.#loggedAtMs.get(topic) ?? Number.NEGATIVE_INFINITY) < logIntervalMs) return false;
+    this.#loggedAtMs.set(topic, nowMs);
+    return true;
+  }
+}

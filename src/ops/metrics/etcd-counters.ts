@@ -1,0 +1,103 @@
+/**
+ * etcd's counters for store operations, watch streams and health checks. Some are also exported under etcd's older `etcd_debugging_mvcc_…`
+ * names.
+ */
+import { Gauge, type Registry } from 'prom-client';
+import { PauseCounter, type Steps } from '../../base/steps.ts';
+import type { Command } from '../../state/commands/command.ts';
+import type { Result, TxnResult } from '../../state/commands/outcome.ts';
+import { type CounterSeries, createCounter } from './collectors.ts';
+
+type Operation = 'put' | 'delete' | 'range' | 'txn';
+type Counts = Record<Exclude<Operation, 'txn'>, number>;
+
+/** Maximum number of results counted per event loop iteration. */
+const resultsPerStep = 512;
+
+export class EtcdCounters {
+  readonly #operations: Readonly<Record<Operation, readonly CounterSeries[]>>;
+  readonly #watchStreams: Gauge;
+  readonly #swept: CounterSeries;
+  readonly #healthy: CounterSeries;
+  readonly #unhealthy: CounterSeries;
+
+  constructor(registry: Registry) {
+    const counter = (name: string, help: string): CounterSeries => createCounter(registry, name, help);
+    const operation = (name: Operation, help: string): readonly CounterSeries[] => [
+      counter(`etcd_mvcc_${name}_total`, help),
+      counter(`etcd_debugging_mvcc_${name}_total`, help),
+    ];
+    this.#operations = {
+      put: operation('put', 'Puts applied.'),
+      delete: operation('delete', 'Deletes applied.'),
+      range: operation('range', 'Ranges read.'),
+      txn: operation('txn', 'Applied transactions with more than one operation.'),
+    };
+    const streams = { name: 'etcd_debugging_mvcc_watch_stream_total', help: 'Open watch streams.' };
+    this.#watchStreams = new Gauge({ ...streams, registers: [registry] });
+    this.#swept = counter('etcd_debugging_mvcc_db_compaction_keys_total', 'Key versions removed by compaction.');
+    this.#healthy = counter('etcd_server_health_success', 'Successful health checks.');
+    this.#unhealthy = counter('etcd_server_health_failures', 'Failed health checks.');
+  }
+
+  /** Counts the operations of an applied command. A large transaction is counted asynchronously. */
+  applied(type: Command['type'], result: Result): void {
+    if (type === 'sweep' && result.type === 'done') this.#swept.add(result.touched);
+    if (result.type === 'done' || result.type === 'grant') return;
+    const only = result.type === 'txn' && result.responses.length === 1 ? result.responses[0] : result;
+    if (only?.type === 'put') {
+      this.#add('put', 1);
+      return;
+    }
+    const count = { put: 0, delete: 0, range: 0 };
+    if (result.type === 'txn') this.#continueCounting(countTxn(result, count, new PauseCounter(resultsPerStep)), count);
+    else {
+      countOne(result, count);
+      this.#addCounts(count);
+    }
+  }
+
+  #continueCounting(steps: Steps<void>, count: Counts): void {
+    if (steps.next().done === true) this.#addCounts(count);
+    else setImmediate(() => this.#continueCounting(steps, count));
+  }
+
+  #addCounts(count: Counts): void {
+    this.#add('put', count.put);
+    this.#add('delete', count.delete);
+    this.#add('range', count.range);
+    if (count.put + count.delete + count.range > 1) this.#add('txn', 1);
+  }
+
+  /** Counts a range served without the log. */
+  countRange(): void {
+    this.#add('range', 1);
+  }
+
+  /** Counts a watch stream that opened (1) or ended (-1). */
+  watchStreams(change: 1 | -1): void {
+    this.#watchStreams.inc(change);
+  }
+
+  healthChecked(ok: boolean): void {
+    (ok ? this.#healthy : this.#unhealthy).add(1);
+  }
+
+  #add(name: Operation, count: number): void {
+    if (count > 0) for (const counter of this.#operations[name]) counter.add(count);
+  }
+}
+
+function* countTxn({ responses }: TxnResult, count: Counts, pauses: PauseCounter): Steps<void> {
+  for (const response of responses) {
+    if (response.type === 'txn') yield* countTxn(response, count, pauses);
+    else countOne(response, count);
+    if (pauses.due()) yield false;
+  }
+}
+
+function countOne({ type }: Exclude<Result, TxnResult>, count: Counts): void {
+  if (type === 'put') count.put++;
+  else if (type === 'deleteRange') count.delete++;
+  else if (type === 'range') count.range++;
+}

@@ -1,0 +1,73 @@
+/** Peer traffic metrics, under etcd's names. */
+import { Counter, Gauge, type Registry } from 'prom-client';
+import { powersOfTwo } from './buckets.ts';
+import { type HistogramSeries, HistogramVec } from './collectors.ts';
+
+/** Traffic with one peer since the process started. */
+export interface PeerStats {
+  readonly member: bigint;
+  readonly outgoing: { readonly up: boolean; readonly sentBytes: number; readonly droppedMessages: number };
+  readonly incoming: { readonly receivedBytes: number };
+}
+
+const hex = (member: bigint): string => member.toString(16);
+
+export class PeerMetrics {
+  readonly #registry: Registry;
+  readonly #roundTrips: HistogramVec;
+  readonly #byMember = new Map<bigint, HistogramSeries>();
+  /** In milliseconds, by member. */
+  readonly lastRoundTrips = new Map<bigint, number>();
+
+  constructor(registry: Registry) {
+    this.#registry = registry;
+    const name = 'etcd_network_peer_round_trip_time_seconds';
+    this.#roundTrips = new HistogramVec(registry, name, 'Round-trip time to a peer.', powersOfTwo(1e-4, 16));
+  }
+
+  /** Records the round trip of a ping. */
+  roundTrip(member: bigint, ms: number): void {
+    const series = this.#byMember.get(member) ?? this.#roundTrips.series({ To: hex(member) });
+    this.#byMember.set(member, series);
+    series.observe(ms / 1000);
+    this.lastRoundTrips.set(member, ms);
+  }
+
+  /** Registers the function that reads the traffic counters at each scrape. Call once. */
+  observe(self: bigint, readStats: () => readonly PeerStats[]): void {
+    const registers = [this.#registry];
+    const counter = (name: string, help: string, label: 'To' | 'From', read: (peer: PeerStats) => number): void => {
+      new Counter({
+        name,
+        help,
+        labelNames: [label],
+        registers,
+        collect() {
+          this.reset();
+          for (const peer of readStats()) this.inc({ [label]: hex(peer.member) }, read(peer));
+        },
+      });
+    };
+    const gauge = (name: string, help: string, read: (peer: PeerStats) => boolean, includeSelf: boolean): void => {
+      new Gauge({
+        name,
+        help,
+        labelNames: ['Local', 'Remote'],
+        registers,
+        collect() {
+          this.reset();
+          const Local = hex(self);
+          if (includeSelf) this.set({ Local, Remote: Local }, 1);
+          for (const peer of readStats()) this.set({ Local, Remote: hex(peer.member) }, Number(read(peer)));
+        },
+      });
+    };
+    counter('etcd_network_peer_sent_bytes_total', 'Bytes sent to a peer.', 'To', (peer) => peer.outgoing.sentBytes);
+    const received = 'etcd_network_peer_received_bytes_total';
+    counter(received, 'Bytes received from a peer.', 'From', (peer) => peer.incoming.receivedBytes);
+    const failures = 'etcd_network_peer_sent_failures_total';
+    counter(failures, 'Messages to a peer that were dropped.', 'To', (peer) => peer.outgoing.droppedMessages);
+    gauge('etcd_network_active_peers', '1 if the connection to a peer is up.', (peer) => peer.outgoing.up, false);
+    gauge('etcd_network_known_peers', 'Members of the cluster.', () => true, true);
+  }
+}

@@ -1,0 +1,44 @@
+/** Renders the Prometheus text format as prom-client does, but in steps, because the whole page takes about 15 ms. */
+import { Registry } from 'prom-client';
+import { stepsMsMax } from '../../base/steps.ts';
+import { CounterVec, HistogramVec, register } from './collectors.ts';
+
+/** Rendering yields after a text of this length. The member's gauges are shorter, so they are all read at the same instant. */
+const longTextMin = 1_000;
+/** The RPC counters by method and status alone have over a thousand series. */
+export const seriesPerStepMax = 128;
+/** Node's metrics are slow to collect at first. The event loop lag is read without yielding, because another scrape would reset it. */
+const slowNames = /^nodejs_(?!eventloop_lag)/;
+/** `# HELP` and `# TYPE`. */
+const headerLines = /^[^\n]*\n[^\n]*/;
+
+export async function renderMetrics(registry: Registry): Promise<string> {
+  const texts: string[] = [];
+  let startMs = performance.now();
+  for (const { name } of registry.getMetricsAsArray()) {
+    let text = '';
+    for (const part of await splitMetric(registry, name)) {
+      const chunk = await part.getSingleMetricAsString(name);
+      text += text === '' ? chunk : chunk.replace(headerLines, '');
+      const isLate = slowNames.test(name) && performance.now() - startMs > stepsMsMax;
+      if (chunk.length < longTextMin && !isLate) continue;
+      await new Promise(setImmediate);
+      startMs = performance.now();
+    }
+    texts.push(text);
+  }
+  return `${texts.join('\n\n')}\n`;
+}
+
+/** Snapshots a metric and splits its series into one registry per step. Only `CounterVec` and `HistogramVec` have many series. */
+async function splitMetric(registry: Registry, name: string): Promise<readonly Registry[]> {
+  const metric: unknown = registry.getSingleMetric(name);
+  if (!(metric instanceof CounterVec || metric instanceof HistogramVec)) return [registry];
+  const collected = await metric.get();
+  return Array.from({ length: Math.max(1, Math.ceil(collected.values.length / seriesPerStepMax)) }, (_, n) => {
+    const part = new Registry();
+    const values = collected.values.slice(n * seriesPerStepMax, (n + 1) * seriesPerStepMax);
+    register(part, { name, get: () => Promise.resolve({ ...collected, values }) });
+    return part;
+  });
+}

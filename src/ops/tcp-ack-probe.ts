@@ -1,0 +1,111 @@
+/**
+ * Checks whether the remote host has acknowledged all data sent on a TCP connection. This distinguishes a paused client, whose kernel still
+ * sends ACKs, from an unreachable one. Only Linux exposes this, in a table of all connections. A switch failure affects hundreds of clients
+ * at once, so queries share one read per second.
+ */
+import { open } from 'node:fs/promises';
+import { setTimeout } from 'node:timers/promises';
+import { tcpTablePaths } from '../platform/proc.ts';
+
+/** The local and remote port of a connection. */
+export interface TcpPorts {
+  readonly local: number;
+  readonly remote: number;
+}
+
+interface Query {
+  readonly ports: TcpPorts;
+  readonly resolve: (isAcknowledged: boolean | undefined) => void;
+}
+
+/** About 27,000 connections. A larger table takes too long to read. */
+const tableBytesMax = 4 * 1024 * 1024;
+const pauseMs = 1_000;
+
+export class TcpAckProbe {
+  readonly #read: () => AsyncIterable<string>;
+  readonly #pause: (ms: number) => Promise<unknown>;
+  #queries: Query[] = [];
+  #isReading = false;
+
+  constructor(
+    read: () => AsyncIterable<string> = readTcpTables,
+    pause: (ms: number) => Promise<unknown> = (ms) => setTimeout(ms, undefined, { ref: false }),
+  ) {
+    this.#read = read;
+    this.#pause = pause;
+  }
+
+  /** Resolves to undefined if the result is unavailable or ambiguous. */
+  isAcknowledged(ports: TcpPorts): Promise<boolean | undefined> {
+    return new Promise((resolve) => {
+      this.#queries.push({ ports, resolve });
+      if (!this.#isReading) void this.#serveQueries();
+    });
+  }
+
+  async #serveQueries(): Promise<void> {
+    this.#isReading = true;
+    // Let queries made in the same tick share the first read.
+    await undefined;
+    while (this.#queries.length > 0) {
+      const queries = this.#queries;
+      this.#queries = [];
+      const acks = await this.#readAcks(new Set(queries.map(({ ports }) => connectionKey(ports))));
+      for (const { ports, resolve } of queries) resolve(acks.get(connectionKey(ports)));
+      await this.#pause(pauseMs);
+    }
+    this.#isReading = false;
+  }
+
+  /** If several connections have the same ports, the result is defined only if they agree. */
+  async #readAcks(names: ReadonlySet<string>): Promise<ReadonlyMap<string, boolean | undefined>> {
+    const acks = new Map<string, boolean | undefined>();
+    try {
+      for await (const rows of this.#read()) {
+        for (const [, local = '', remote = '', bytes = ''] of rows.matchAll(row)) {
+          const name = local + remote;
+          if (!names.has(name)) continue;
+          const isAcked = Number.parseInt(bytes, 16) === 0;
+          acks.set(name, acks.has(name) && acks.get(name) !== isAcked ? undefined : isAcked);
+        }
+      }
+      return acks;
+    } catch {
+      return new Map();
+    }
+  }
+}
+
+/** Columns: sl, local address:port, remote address:port, state, unacknowledged bytes:unread bytes. */
+const row = /^ *\d+: [0-9A-F]+:([0-9A-F]{4}) [0-9A-F]+:([0-9A-F]{4}) [0-9A-F]{2} ([0-9A-F]{8}):/gm;
+
+function connectionKey({ local, remote }: TcpPorts): string {
+  return [local, remote].map((port) => port.toString(16).toUpperCase().padStart(4, '0')).join('');
+}
+
+/** Yields chunks of complete rows. */
+async function* readTcpTables(): AsyncIterable<string> {
+  for (const path of tcpTablePaths) yield* readRows(path);
+}
+
+async function* readRows(path: string): AsyncIterable<string> {
+  const file = await open(path).catch(() => undefined);
+  if (file === undefined) return;
+  try {
+    const buffer = Buffer.allocUnsafe(64 * 1024);
+    let rest = '';
+    for (let read = 0; ; ) {
+      const { bytesRead } = await file.read(buffer);
+      if (bytesRead === 0) return;
+      read += bytesRead;
+      if (read > tableBytesMax) throw new Error(`${path} is too long`);
+      const text = rest + buffer.toString('latin1', 0, bytesRead);
+      const end = text.lastIndexOf('\n') + 1;
+      rest = text.slice(end);
+      yield text.slice(0, end);
+    }
+  } finally {
+    await file.close();
+  }
+}

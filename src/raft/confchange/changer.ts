@@ -1,0 +1,159 @@
+/**
+ * Validates a membership change and computes the resulting membership. A change adds or removes at most one voter. Every new member starts
+ * as a learner, so a mistyped URL or a machine that never starts cannot cost the quorum. The checks are etcd's, in a fixed order.
+ * Invariant: R15.
+ */
+import { assert } from '../../base/assert.ts';
+import type { MemberId } from '../../storage/format/entry.ts';
+import type { ChangeRejection, MemberChange } from '../../storage/format/member-change.ts';
+import {
+  type ChangeOrigin,
+  type MemberDescriptor,
+  type Membership,
+  membershipVersion,
+} from '../../storage/format/membership.ts';
+import { hasQuorum, isMember, isVoter } from '../quorum.ts';
+
+/** The leader's view of the members, against which a change is validated. */
+export interface ChangeContext {
+  readonly leader: MemberId;
+  /** Whether a follower is alive and needs no snapshot. */
+  isHealthy(member: MemberId): boolean;
+  /** Whether a follower is healthy and has been connected for a while. */
+  isStable(member: MemberId): boolean;
+  /** Whether a follower is healthy and has every entry that the leader had an election timeout ago. */
+  isInSync(member: MemberId): boolean;
+  /** The maximum number of learners, not counting those that are promoted automatically. */
+  readonly learnersMax: number;
+}
+
+/** Returns the membership after `change`, or the reason for rejecting it. */
+export function applyConfChange(
+  membership: Membership,
+  change: MemberChange,
+  context: ChangeContext,
+  origin: ChangeOrigin,
+): Membership | ChangeRejection {
+  const rejection = validateChange(membership, change, context);
+  if (rejection !== undefined) return rejection;
+  const { configuration, members } = membership;
+  const { action, member: id } = change;
+  const rising = membership.change?.autoPromote ?? [];
+  const without = (ids: readonly MemberId[]): readonly MemberId[] => ids.filter((each) => each !== id);
+  const others = members.filter((member) => member.id !== id);
+  const next = (parts: { readonly [part in 'voters' | 'learners' | 'rising']?: readonly MemberId[] }, list = members) =>
+    ({
+      configuration: {
+        voters: parts.voters ?? configuration.voters,
+        learners: parts.learners ?? configuration.learners,
+      },
+      members: list,
+      change: { number: membershipVersion(membership) + 1, autoPromote: parts.rising ?? rising, origin },
+    }) satisfies Membership;
+  switch (action) {
+    case 'add':
+    case 'addLearner': {
+      const learners = sortAscending([...configuration.learners, id]);
+      const list = sortById([...members, { id, name: '', peerUrls: sortAscending(change.peerUrls) }]);
+      return next({ learners, rising: action === 'add' ? sortAscending([...rising, id]) : rising }, list);
+    }
+    case 'remove':
+      return next(
+        {
+          voters: without(configuration.voters),
+          learners: without(configuration.learners),
+          rising: without(rising),
+        },
+        others,
+      );
+    case 'update': {
+      const member = members.find((each) => each.id === id);
+      assert(member !== undefined, 'R15: an update of an unknown member');
+      return next({}, sortById([...others, { ...member, peerUrls: sortAscending(change.peerUrls) }]));
+    }
+    case 'promote':
+      return next({
+        voters: sortAscending([...configuration.voters, id]),
+        learners: without(configuration.learners),
+        rising: without(rising),
+      });
+  }
+}
+
+/** Returns the promotion of the first learner that was added as a voter and is ready to become one. */
+export function nextAutoPromotion(membership: Membership, context: ChangeContext): MemberChange | undefined {
+  for (const id of membership.change?.autoPromote ?? []) {
+    const promotion: MemberChange = { action: 'promote', member: id, peerUrls: [] };
+    if (validateChange(membership, promotion, context) === undefined) return promotion;
+  }
+  return undefined;
+}
+
+function validateChange(
+  membership: Membership,
+  change: MemberChange,
+  context: ChangeContext,
+): ChangeRejection | undefined {
+  const { configuration, members } = membership;
+  const { action, member: id } = change;
+  const isAdd = action === 'add' || action === 'addLearner';
+  if (isAdd || action === 'update') {
+    const { peerUrls } = change;
+    if (peerUrls.length === 0 || peerUrls.length > urlsMax || !peerUrls.every(isPeerUrl)) return 'badMemberUrls';
+    if (new Set(peerUrls).size < peerUrls.length) return 'badMemberUrls';
+    if (members.some((member) => member.id !== id && member.peerUrls.some((url) => peerUrls.includes(url))))
+      return 'peerUrlExists';
+  }
+  const known = isMember(configuration, id);
+  if (known === isAdd) return known ? 'memberExists' : 'memberNotFound';
+  switch (action) {
+    case 'addLearner': {
+      const manualLearners = configuration.learners.length - (membership.change?.autoPromote.length ?? 0);
+      return manualLearners >= context.learnersMax ? 'tooManyLearners' : undefined;
+    }
+    case 'promote':
+      if (isVoter(configuration, id)) return 'memberNotLearner';
+      if (!context.isInSync(id)) return 'learnerNotReady';
+      return hasAvailableQuorum([...configuration.voters, id], context) ? undefined : 'notEnoughStarted';
+    case 'remove': {
+      if (!isVoter(configuration, id)) return undefined;
+      const rest = configuration.voters.filter((voter) => voter !== id);
+      if (rest.length === 0) return 'notEnoughStarted';
+      const isActive = id === context.leader || context.isHealthy(id);
+      return hasAvailableQuorum(rest, context, isActive ? context.isStable : context.isHealthy)
+        ? undefined
+        : 'unhealthy';
+    }
+    case 'add':
+    case 'update':
+      return undefined;
+  }
+}
+
+/** Whether the leader and the available followers form a quorum of `voters`. */
+function hasAvailableQuorum(
+  voters: readonly MemberId[],
+  { leader, isHealthy }: ChangeContext,
+  isAvailable = isHealthy,
+): boolean {
+  return hasQuorum({ voters, learners: [] }, (voter) => voter === leader || isAvailable(voter));
+}
+
+const urlsMax = 255;
+
+/**
+ * Accepts `http://host:port`, `https://host:port` and `unix://path` of bounded length. Members dial every accepted URL, so `parsePeerUrl`
+ * must accept it too.
+ */
+function isPeerUrl(url: string): boolean {
+  if (url.length > 1_000) return false;
+  return /^unix:\/\/\S+$/.test(url) || (/^https?:\/\/[^\s/?#@]+:\d{1,5}$/.test(url) && URL.canParse(url));
+}
+
+function sortAscending<T extends MemberId | string>(values: readonly T[]): readonly T[] {
+  return [...values].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0));
+}
+
+function sortById(members: readonly MemberDescriptor[]): readonly MemberDescriptor[] {
+  return [...members].sort((a, b) => (a.id < b.id ? -1 : 1));
+}

@@ -1,0 +1,79 @@
+/**
+ * Restores a member from a snapshot. This file decides whether the snapshot is new enough and which entries are kept; the node does the
+ * I/O. Nothing is written, appended or applied between `beginInstall` and `finishInstall`. Invariant: R11 (the commit and applied indexes
+ * never decrease, and a matching log suffix is kept).
+ */
+import { assert } from '../base/assert.ts';
+import { NO_MEMBER, type WriteGroup } from '../storage/format/entry.ts';
+import type { Core } from './core.ts';
+import { acceptAppend } from './follower.ts';
+import type { SnapshotHeader } from './message.ts';
+import { pickTransferee } from './transfer.ts';
+import { validateSnapshotHeader } from './validate.ts';
+
+/** Returns the log to store with the snapshot, or undefined if the snapshot is malformed, of an old term or not new enough. */
+export function beginInstall(core: Core, header: SnapshotHeader): WriteGroup | undefined {
+  const rejection = validateSnapshotHeader(header, core.id);
+  if (rejection !== undefined) {
+    core.dropInvalid(rejection);
+    return undefined;
+  }
+  if (core.writeOutstanding || header.term < core.term) return undefined;
+  if (header.term === core.term) {
+    if (core.role === 'leader' || (core.leader !== NO_MEMBER && core.leader !== header.from)) {
+      core.dropInvalid('a snapshot of a second leader in one term');
+      return undefined;
+    }
+  }
+  core.becomeFollower(header.term, header.from);
+  const { log, commit } = core;
+  const { index, term } = header.meta;
+  // A member that has lost its state also accepts a snapshot below its commit index, provided that it leaves no gap before the log.
+  if (core.needsSnapshot ? index < log.base.index : index <= commit) return undefined;
+  // The snapshot must still cover every applied entry, so that none is applied twice in one boot.
+  if (core.needsSnapshot && index < core.applying) return undefined;
+  const matchesLog = log.term(index) === term;
+  if (!matchesLog && index <= commit) {
+    core.dropInvalid('a snapshot that contradicts a committed entry');
+    return undefined;
+  }
+  const entries = matchesLog ? log.slice(index + 1, log.lastIndex, Number.POSITIVE_INFINITY) : [];
+  return { hardState: core.beginInstall(header, Math.max(commit, index)), entries };
+}
+
+/** Whether another member has a state: the leader we follow, or a follower that could take over from us. */
+export function peerHasState(core: Core): boolean {
+  const { leadership } = core;
+  return leadership === undefined ? core.leader !== NO_MEMBER : pickTransferee(core, leadership) !== undefined;
+}
+
+/**
+ * Declares the applied state invalid (D6). The log is intact, so the member still votes and acknowledges entries while it waits for a
+ * snapshot. A leader steps down and asks the best follower, if there is one, to campaign.
+ */
+export function discardState(core: Core): void {
+  const { leadership, id: from, term } = core;
+  if (leadership !== undefined) {
+    const to = pickTransferee(core, leadership);
+    if (to !== undefined) core.send({ type: 'timeoutNow', from, to, term });
+  }
+  if (core.role !== 'follower') core.becomeFollower(term, NO_MEMBER);
+  core.needsSnapshot = true;
+}
+
+/** Moves the log base to the installed snapshot and acknowledges it to the leader. */
+export function finishInstall(core: Core): void {
+  const { header } = core.finishInstall();
+  const { index, term, configuration } = header.meta;
+  core.log.restore({ index, term });
+  core.configurations.restore(
+    configuration,
+    index,
+    core.log.slice(index + 1, core.log.lastIndex, Number.POSITIVE_INFINITY),
+  );
+  core.commitTo(index);
+  core.applying = index;
+  core.needsSnapshot = false;
+  assert(core.commit <= core.log.lastIndex, 'R11: the new log ends below the commit index');
+  if (core.term === header.term && core.leader === header.from) acceptAppend(core, header.from, core.commit, 0);
+}

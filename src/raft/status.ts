@@ -1,0 +1,111 @@
+/** A read-only copy of the Raft state, for status, metrics and traces. */
+import { type Index, type LogBase, type MemberId, NO_MEMBER, type Term } from '../storage/format/entry.ts';
+import type { Configuration, Membership } from '../storage/format/membership.ts';
+import type { Core } from './core.ts';
+import { canChangeConfiguration } from './leader.ts';
+import type { Progress, ProgressState, StreamState } from './progress.ts';
+import { canTakeOver } from './transfer.ts';
+import type { Role } from './types.ts';
+
+/** A follower's state as known to its leader. */
+export interface FollowerStatus {
+  readonly member: MemberId;
+  readonly state: ProgressState;
+  readonly match: Index;
+  readonly next: Index;
+  /** The number of unacknowledged appends. */
+  readonly inFlight: number;
+  /** Whether a probe is unacknowledged. */
+  readonly paused: boolean;
+  /** Ticks since its last message. */
+  readonly silentTicks: number;
+  readonly stream: StreamState;
+  readonly needsSnapshot: boolean;
+  /** Whether it has responded recently, in this term, and needs no snapshot. */
+  readonly isHealthy: boolean;
+  /** Whether it has neither responded nor timed out in this term. */
+  readonly isHealthUnknown: boolean;
+  /** Whether it is healthy and has every entry that the leader had an election timeout ago. */
+  readonly isInSync: boolean;
+}
+
+export interface RaftStatus {
+  readonly id: MemberId;
+  readonly role: Role;
+  readonly term: Term;
+  readonly vote: MemberId;
+  readonly leader: MemberId;
+  readonly commit: Index;
+  readonly applying: Index;
+  readonly base: LogBase;
+  readonly lastIndex: Index;
+  readonly lastTerm: Term;
+  readonly persistedIndex: Index;
+  readonly configuration: Configuration;
+  /** Index of the entry that holds `configuration`, or the base if it was compacted. */
+  readonly configurationIndex: Index;
+  /** Names and URLs of `configuration`; undefined if its entry was compacted, and so is applied. */
+  readonly membership: Membership | undefined;
+  /** Whether this member is the leader and may propose another configuration (R15). */
+  readonly canChangeConfiguration: boolean;
+  readonly writeOutstanding: boolean;
+  readonly writeTicks: number;
+  readonly needsSnapshot: boolean;
+  readonly installing: boolean;
+  readonly leadTransferee: MemberId;
+  readonly uncommittedBytes: number;
+  /** Messages that wait for the disk. */
+  readonly pendingMessages: number;
+  /** The number of invalid messages dropped in this boot. */
+  readonly invalidMessages: number;
+  readonly lastInvalidReason: string;
+  /** Ascending by member; empty unless leading. */
+  readonly followers: readonly FollowerStatus[];
+}
+
+export function getStatus(core: Core): RaftStatus {
+  const { log, leadership } = core;
+  const syncGoal = leadership?.syncGoals[0] ?? 0;
+  const isHealthy = (progress: Progress): boolean => progress.hasResponded && canTakeOver(core, progress);
+  const followers = [...(leadership?.followers ?? [])].map(([member, progress]) => ({
+    member,
+    state: progress.state,
+    match: progress.match,
+    next: progress.next,
+    inFlight: progress.inFlight,
+    paused: progress.paused,
+    silentTicks: progress.silentTicks,
+    stream: progress.stream,
+    needsSnapshot: progress.needsSnapshot,
+    isHealthy: isHealthy(progress),
+    isHealthUnknown: !progress.hasResponded && progress.silentTicks <= core.electionTicks,
+    isInSync: isHealthy(progress) && progress.match >= syncGoal,
+  }));
+  return {
+    id: core.id,
+    role: core.role,
+    term: core.term,
+    vote: core.vote,
+    leader: core.leader,
+    commit: core.commit,
+    applying: core.applying,
+    base: log.base,
+    lastIndex: log.lastIndex,
+    lastTerm: log.lastTerm,
+    persistedIndex: log.persisted,
+    configuration: core.configuration,
+    configurationIndex: core.configurations.latestIndex,
+    membership: core.configurations.latestMembership,
+    canChangeConfiguration: canChangeConfiguration(core),
+    writeOutstanding: core.writeOutstanding,
+    writeTicks: core.writeTicks,
+    needsSnapshot: core.needsSnapshot,
+    installing: core.installing !== undefined,
+    leadTransferee: leadership?.leadTransferee ?? NO_MEMBER,
+    uncommittedBytes: leadership?.uncommittedBytes ?? 0,
+    pendingMessages: core.pendingMessageCount,
+    invalidMessages: core.invalidMessages,
+    lastInvalidReason: core.lastInvalidReason,
+    followers: followers.sort((a, b) => (a.member < b.member ? -1 : 1)),
+  };
+}

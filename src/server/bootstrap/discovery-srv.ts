@@ -1,0 +1,55 @@
+/**
+ * Discovers a new cluster's members from the SRV records of `_etcd-server._tcp.DOMAIN`, as etcd does. Until a member publishes its name, it
+ * is named after its record, so that all members derive the same list.
+ */
+import type { SrvRecord } from 'node:dns';
+import type { MemberConfig } from '../../ops/config/config.ts';
+import type { DiscoveryDomain } from '../../ops/config/discovery.ts';
+import { StartupError } from '../startup-error.ts';
+import type { InitialCluster } from './membership.ts';
+import { type HostResolver, resolveUrls } from './resolve-urls.ts';
+
+/** DNS lookups. Both reject for an unknown name. */
+export interface DnsResolver {
+  readonly resolveHost: HostResolver;
+  readonly resolveSrv: (name: string) => Promise<readonly SrvRecord[]>;
+}
+
+/** Throws a `StartupError` if there are no records, or none belongs to this member. */
+export async function discoverFromSrv(
+  { initialClusterToken, advertisePeerUrls }: MemberConfig,
+  { domain, service, secureService }: DiscoveryDomain,
+  { resolveHost, resolveSrv }: DnsResolver,
+): Promise<InitialCluster> {
+  const scheme = advertisePeerUrls.some((url) => url.startsWith('https:')) ? 'https' : 'http';
+  const [name, other] = [secureService, service].map((each) => `_${each}._tcp.${domain}`);
+  const srvName = (scheme === 'https' ? name : other) ?? '';
+  const records = await resolveSrv(srvName).catch((error: unknown) => {
+    const reason = `no SRV records for ${srvName} (${errorCode(error)})`;
+    throw new StartupError(
+      `--discovery-srv: ${reason}; they are required for ${scheme}:// in --initial-advertise-peer-urls`,
+    );
+  });
+  const targets = records.map(({ name: target, port }) => ({ host: target.toLowerCase().replace(/\.$/, ''), port }));
+  const hostsAreUnique = new Set(targets.map(({ host }) => host)).size === targets.length;
+  const members = targets
+    .map(({ host, port }) => ({
+      name: hostsAreUnique ? host : `${host}:${port}`,
+      peerUrls: [`${scheme}://${host}:${port}`],
+    }))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const ours = await resolveUrls(advertisePeerUrls, resolveHost);
+  for (const member of members) {
+    // A member whose name does not resolve is not this one.
+    const [address] = await resolveUrls(member.peerUrls, resolveHost).catch(() => []);
+    if (address !== undefined && ours.some(address.overlaps))
+      return { token: initialClusterToken, members, self: member.name };
+  }
+  const listed = members.map(({ peerUrls }) => peerUrls.join()).join(', ');
+  const message = `none of the SRV records for ${srvName} (${listed}) is for this member, which advertises ${advertisePeerUrls.join(', ')}`;
+  throw new StartupError(`--discovery-srv: ${message}; correct them, or --initial-advertise-peer-urls`);
+}
+
+function errorCode(error: unknown): string {
+  return error instanceof Error && 'code' in error ? String(error.code) : String(error);
+}

@@ -1,0 +1,55 @@
+/**
+ * Implements --force-new-cluster: the member leaves its old cluster before it accepts any connection. The flag is ignored if the previous
+ * start had it too.
+ */
+
+import type { MemberConfig } from '../../ops/config/config.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import { type ExistingMember, inspectDataDir } from '../../storage/datadir/inspect.ts';
+import { lockDataDir } from '../../storage/datadir/lock.ts';
+import { dataPaths } from '../../storage/datadir/paths.ts';
+import { makeNewCluster, wasForced } from '../../storage/force-new-cluster.ts';
+import { checkClientPorts, checkPeerPorts } from '../network/listen.ts';
+import { checkFitsInMemory } from './memory-estimate.ts';
+
+/** Takes the member stored in the data directory, and returns the member to start. */
+export async function forceNewCluster(
+  config: MemberConfig,
+  stored: ExistingMember | undefined,
+  log: Logger,
+): Promise<ExistingMember | undefined> {
+  if (!config.forceNewCluster || stored === undefined) return stored;
+  const paths = dataPaths(config.dataDir);
+  if (await wasForced(paths)) {
+    const hint = 'it takes effect again after one start without it';
+    log.warn(`--force-new-cluster: ignored, because the previous start had it too; remove it (${hint})`);
+    return stored;
+  }
+  await checkPeerPorts(config);
+  await checkClientPorts(config);
+  const lock = await lockDataDir(paths);
+  try {
+    const notice = (line: string): void => log.warn(line);
+    const result = await makeNewCluster(paths, { initial: stored.membership, checkMemory: checkFitsInMemory, notice });
+    if (result === undefined) {
+      log.info('--force-new-cluster: nothing to do, because this is the only member; remove the flag');
+      return stored;
+    }
+    const { former, clusterId, formerId, index, term } = result;
+    const names = former.map(({ id, name }) => (name === '' ? id.toString(16) : name)).join(', ');
+    const advice = 'they must not start on their old data again; add new members, and remove the flag';
+    log.warn(`--force-new-cluster: created a new one-member cluster without ${names}; ${advice}`, {
+      cluster: clusterId,
+      former: formerId,
+      index,
+      term,
+    });
+    if (!config.bumpRevisionOnStart) {
+      const risk = 'if this member lagged behind, fencing tokens repeat and watchers miss events';
+      log.warn(`--force-new-cluster: ${risk}; keep clients away, and restart it with --bump-revision-on-start too`);
+    }
+    return await inspectDataDir(paths);
+  } finally {
+    await lock.release();
+  }
+}

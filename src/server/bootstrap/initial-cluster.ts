@@ -1,0 +1,53 @@
+/** Determines the members of a new cluster from the flags, a discovery service or DNS. */
+import { resolveSrv } from 'node:dns/promises';
+import type { UrlMismatch } from '../../ops/config/cluster.ts';
+import type { MemberConfig } from '../../ops/config/config.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import { StartupError } from '../startup-error.ts';
+import { discoverFromService } from './discovery-service.ts';
+import { discoverFromSrv } from './discovery-srv.ts';
+import { type InitialCluster, initialClusterFromFlags } from './membership.ts';
+import { type HostResolver, resolveUrls, systemResolver } from './resolve-urls.ts';
+
+const retryMs = 1_000;
+/** As long as etcd waits: in Kubernetes a container may start before its DNS name exists. */
+const dnsTimeoutMs = 30_000;
+
+/** Throws a `StartupError` if there is no valid list, or the abort reason of `stop`. */
+export async function resolveInitialCluster(
+  config: MemberConfig,
+  log: Logger,
+  stop: AbortSignal,
+): Promise<InitialCluster> {
+  for (const warning of config.initialWarnings) log.warn(warning);
+  const { discovery, initialUrlMismatch } = config;
+  if (discovery?.type === 'service') return discoverFromService(config, discovery, log, stop);
+  if (discovery?.type === 'domain') {
+    return discoverFromSrv(config, discovery, { resolveHost: systemResolver, resolveSrv });
+  }
+  if (initialUrlMismatch !== undefined) await checkSameAddresses(initialUrlMismatch, systemResolver, stop);
+  return initialClusterFromFlags(config);
+}
+
+/** Throws a `StartupError` unless the listed and advertised URLs resolve to the same addresses. */
+export async function checkSameAddresses(
+  { listed, advertised, errorMessage }: UrlMismatch,
+  resolveHost: HostResolver,
+  stop: AbortSignal,
+): Promise<void> {
+  const deadlineMs = performance.now() + dnsTimeoutMs;
+  for (;;) {
+    try {
+      const [ours, theirs] = await Promise.all([
+        resolveUrls(advertised, resolveHost),
+        resolveUrls(listed, resolveHost),
+      ]);
+      if (ours.every((one) => theirs.some(one.overlaps)) && theirs.every((one) => ours.some(one.overlaps))) return;
+      throw new StartupError(errorMessage);
+    } catch (error) {
+      if (error instanceof StartupError || performance.now() > deadlineMs) throw new StartupError(errorMessage);
+      await new Promise((resolve) => setTimeout(resolve, retryMs));
+      stop.throwIfAborted();
+    }
+  }
+}

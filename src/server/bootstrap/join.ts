@@ -1,0 +1,87 @@
+/**
+ * Bootstraps a member that was added to a running cluster, by requesting its identity from the members in --initial-cluster. Only a learner
+ * may start with an empty directory. A voter has acknowledged entries, so if it loses its data it must be removed and added again (R13).
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { oldestDataFormat } from '../../base/data-format.ts';
+import { findJoinStatus } from '../../node/join.ts';
+import type { Node } from '../../node/node.ts';
+import type { MemberConfig } from '../../ops/config/config.ts';
+import { sameUrl } from '../../ops/config/urls.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import type { BootResources } from '../../storage/boot.ts';
+import { decodeMembership } from '../../storage/format/membership.ts';
+import { requestJoin } from '../../transport/peer/join.ts';
+import { defaultTimings } from '../../transport/peer/timings.ts';
+import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
+import { StartupError } from '../startup-error.ts';
+import type { NewMember } from './membership.ts';
+
+/** How long an unlisted member retries, because its addition may still be in flight. */
+const unlistedMsMax = 10_000;
+const retryMs = 500;
+/** How long a learner waits for automatic promotion before it opens its client ports anyway. */
+const promotionWaitMsMax = 10_000;
+const pollIntervalMs = 20;
+
+export async function joinCluster(
+  config: MemberConfig,
+  acceptor: TlsAcceptor | undefined,
+  log: Logger,
+  stop: AbortSignal,
+): Promise<NewMember> {
+  const { name, initialCluster, advertisePeerUrls } = config;
+  const isOurs = (url: string): boolean => advertisePeerUrls.some((own) => sameUrl(own, url));
+  const urls = initialCluster.flatMap(({ peerUrls }) => peerUrls).filter((url) => !isOurs(url));
+  if (urls.length === 0) throw new StartupError('--initial-cluster: lists no other member to join');
+  const startMs = performance.now();
+  for (let lastLogged = ''; ; await pause(retryMs, undefined, { signal: stop })) {
+    const failures: string[] = [];
+    for (const url of urls) {
+      const response = await requestJoin(url, { timings: defaultTimings, tls: acceptor }, stop);
+      stop.throwIfAborted();
+      const membership = typeof response === 'string' ? undefined : decodeMembership(response.members);
+      if (typeof response === 'string' || membership === undefined) {
+        failures.push(`${url} (${typeof response === 'string' ? response : 'an unreadable member list'})`);
+        continue;
+      }
+      const self = findJoinStatus(membership, isOurs);
+      if (self === undefined) {
+        if (performance.now() - startMs < unlistedMsMax) break;
+        const add = `etcdctl member add ${name} --peer-urls=${advertisePeerUrls.join(',')}`;
+        throw new StartupError(`--initial-cluster-state: the cluster does not list this member; add it first: ${add}`);
+      }
+      if (!self.mayStartEmpty) {
+        const problem = `member ${self.member.toString(16)} is already a voter, and ${config.dataDir} is empty`;
+        throw new StartupError(
+          `--data-dir: ${problem}; remove the member and add it again, or specify its existing directory`,
+        );
+      }
+      const { clusterId } = response;
+      return { fresh: true, joins: true, clusterId, memberId: self.member, dataFormat: oldestDataFormat, membership };
+    }
+    const text = `joining: no response yet from ${failures.join(', ')}`;
+    if (failures.length === urls.length && text !== lastLogged) log.info(text);
+    lastLogged = text;
+  }
+}
+
+/**
+ * Resolves once a joining member has applied its own addition and any automatic promotion, or when `isStopping` returns true. Its client
+ * ports stay closed until then, so that clients use the other members.
+ */
+export async function waitUntilAdded(
+  { identity, membership, needsSnapshot }: BootResources,
+  node: Pick<Node, 'machine'>,
+  isStopping: () => boolean,
+): Promise<void> {
+  if (membership.change === undefined || needsSnapshot) return;
+  const self = identity.memberId;
+  let promotionWaitMs = 0;
+  for (; !isStopping(); await pause(pollIntervalMs)) {
+    const applied = decodeMembership(node.machine.configuration);
+    if (applied?.members.some(({ id }) => id === self) !== true) continue;
+    if (applied.change?.autoPromote.includes(self) !== true || promotionWaitMs >= promotionWaitMsMax) return;
+    promotionWaitMs += pollIntervalMs;
+  }
+}

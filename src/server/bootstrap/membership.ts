@@ -1,0 +1,173 @@
+/**
+ * Determines the identity of this member and its peers. At bootstrap it comes from the flags, which must agree on all members. Later it
+ * comes from the data directory, and conflicting flags only cause warnings.
+ */
+import { oldestDataFormat } from '../../base/data-format.ts';
+import type { InitialMember } from '../../ops/config/cluster.ts';
+import type { MemberConfig } from '../../ops/config/config.ts';
+import { checkMisnamedDataDir } from '../../ops/config/preflight.ts';
+import { sameUrl, sameUrls } from '../../ops/config/urls.ts';
+import {
+  computeMemberId,
+  type InitialMembership,
+  initialMembership,
+  matchesConfiguredId,
+  validateInitialMembers,
+} from '../../raft/confchange/bootstrap.ts';
+import type { BootResult } from '../../storage/boot.ts';
+import type { MemberKey } from '../../storage/datadir/identity.ts';
+import type { ExistingMember } from '../../storage/datadir/inspect.ts';
+import type { MemberId } from '../../storage/format/entry.ts';
+import type { Membership } from '../../storage/format/membership.ts';
+import type { PeerAddress } from '../../transport/peer/address.ts';
+import { StartupError } from '../startup-error.ts';
+
+/** A new member, with an empty data directory. */
+export interface NewMember extends MemberKey {
+  readonly fresh: true;
+  /** True if the member joins a running cluster, and so starts with an empty log. */
+  readonly joins?: boolean;
+  readonly dataFormat: number;
+  readonly membership: Membership;
+}
+
+/** A member with existing data, before its state is loaded. */
+export interface RestartingMember extends MemberKey {
+  readonly fresh: false;
+  readonly dataFormat: number;
+  /** Undefined if it is stored only in the backend and the WAL. */
+  readonly membership: Membership | undefined;
+}
+
+/** The list that all members of a new cluster share. */
+export interface InitialCluster {
+  readonly token: string;
+  readonly members: readonly InitialMember[];
+  /** This member's name in the list. */
+  readonly self: string;
+}
+
+export function initialClusterFromFlags({ name, initialClusterToken, initialCluster }: MemberConfig): InitialCluster {
+  return { token: initialClusterToken, members: initialCluster, self: name };
+}
+
+/** Throws a `StartupError` if the flags cannot bootstrap a member. */
+export function checkBootstrapFlags(config: MemberConfig): void {
+  const error = config.initialError ?? checkMisnamedDataDir(config.dataDir);
+  if (error !== undefined) throw new StartupError(error);
+}
+
+/** Derives the identity of a founding member. Throws a `StartupError` if the list is invalid or lacks this member. */
+export function foundingMember({ token, members, self: name }: InitialCluster): NewMember {
+  const cluster = deriveCluster(token, members);
+  if (typeof cluster === 'string') throw new StartupError(`--initial-cluster: ${cluster}`);
+  const { clusterId, membership } = cluster;
+  // Compares names, not URLs: all members share the list, but this one may advertise another spelling of its address.
+  const self = membership.members.find((member) => member.name === name);
+  if (self === undefined) throw new StartupError(`--initial-cluster: does not include this member, ${name}`);
+  return { fresh: true, clusterId, memberId: self.id, dataFormat: oldestDataFormat, membership };
+}
+
+/** Describes a stored member. A missing member list is taken from the flags, but only if they yield the same cluster ID. */
+export function restartingMember(config: MemberConfig, { identity, membership }: ExistingMember): RestartingMember {
+  const { clusterId, memberId, dataFormat } = identity;
+  const configured = deriveCluster(config.initialClusterToken, config.initialCluster);
+  const same = typeof configured === 'string' || configured.clusterId !== clusterId ? undefined : configured.membership;
+  return { fresh: false, clusterId, memberId, dataFormat, membership: membership ?? same };
+}
+
+/**
+ * Throws if the member is not in its own member list, because it could neither lead nor follow. Release 0.1.0 created such directories,
+ * which never served requests, for single members with two spellings of their address. Also throws if the member needs a snapshot and there
+ * is no other voter to send it.
+ */
+export function checkCanParticipate(
+  root: string,
+  { identity, membership, needsSnapshot, entries, base }: BootResult,
+): void {
+  const { voters } = membership.configuration;
+  if (membership.members.some(({ id }) => id === identity.memberId)) {
+    if (!needsSnapshot || voters.length > 1) return;
+    const lost = `the backend in ${root} is lost and the WAL has been truncated`;
+    throw new StartupError(`--data-dir: ${lost}; no other member can send a snapshot: restore a backup`);
+  }
+  const unlisted = `${root} belongs to member ${identity.memberId.toString(16)}, which its own cluster does not list`;
+  const empty =
+    'it was created with mismatched peer URLs, never served requests, and has no data: remove it and start again';
+  throw new StartupError(
+    `--data-dir: ${unlisted}; ${base.index > 0 || entries.length > 1 ? 'restore a backup' : empty}`,
+  );
+}
+
+/** Derives the cluster ID and membership, or returns an error message if the list is invalid. */
+function deriveCluster(token: string, list: readonly InitialMember[]): InitialMembership | string {
+  const members = list.map(({ name, peerUrls }) => ({ id: computeMemberId(token, name, peerUrls), name, peerUrls }));
+  return validateInitialMembers(members) ?? initialMembership(token, members);
+}
+
+/** Returns the addresses at which to dial the other members. */
+export function peerAddresses(
+  config: MemberConfig,
+  {
+    memberId,
+    membership,
+  }: { readonly memberId: MemberId; readonly membership: Pick<Membership, 'members'> | undefined },
+  names: Names = new Map(),
+): readonly PeerAddress[] {
+  const others = membership?.members.filter(({ id }) => id !== memberId) ?? [];
+  return others.map(({ id, name, peerUrls: [url = '', ...more] }) => {
+    const dial = config.peerDial.get(names.get(id) ?? name) ?? config.peerDial.get(name);
+    return dial === undefined ? { member: id, url, otherUrls: more } : { member: id, url: dial, fixed: true };
+  });
+}
+
+/** Published names by member id; the membership may have older ones. */
+type Names = ReadonlyMap<MemberId, string>;
+
+export function publishedNames({ machine }: Pick<BootResult, 'machine'>): Names {
+  return new Map(machine.memberAttributes.list().map(({ id, name }) => [id, name]));
+}
+
+/** Returns a warning for each flag that conflicts with the data directory. */
+export function flagConflictWarnings(config: MemberConfig, booted: BootResult): readonly string[] {
+  const { identity, membership } = booted;
+  const lines: string[] = [];
+  const members = membership.members
+    .map(({ name, peerUrls }) => ({ name, peerUrls }))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const moved = movedWarning(config, booted);
+  const { initialFlagSources, initialClusterToken, initialCluster } = config;
+  const isSameList = !initialFlagSources.has('initial-cluster') || sameMembers(initialCluster, members);
+  const configured = deriveCluster(initialClusterToken, isSameList ? members : initialCluster);
+  const isSameToken = typeof configured !== 'string' && matchesConfiguredId(configured.clusterId, identity.clusterId);
+  if (!isSameList || (initialFlagSources.has('initial-cluster-token') && !isSameToken)) {
+    const list = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(',');
+    const hint = members.length === 1 ? '' : ' (use --peer-dial for members that have moved)';
+    const ignored = `ignored after the first start; the data directory has ${list}${hint}`;
+    lines.push(
+      `${[...initialFlagSources.values()].join(' and ')}: ${ignored}${moved === undefined ? '' : `; ${moved}`}`,
+    );
+  } else if (moved !== undefined) lines.push(`--initial-advertise-peer-urls: ${moved}`);
+  const names = new Set([...members.map(({ name }) => name), ...publishedNames(booted).values()]);
+  for (const unknown of [...config.peerDial.keys()].filter((each) => !names.has(each)))
+    lines.push(`--peer-dial: ignored for ${unknown}, which is not a member; the members are ${[...names].join(', ')}`);
+  return lines;
+}
+
+/** Both lists must be sorted by name. */
+function sameMembers(some: readonly InitialMember[], others: readonly InitialMember[]): boolean {
+  const isSame = ({ name, peerUrls }: InitialMember, i: number): boolean =>
+    others[i]?.name === name && sameUrls(others[i].peerUrls, peerUrls);
+  return some.length === others.length && some.every(isSame);
+}
+
+/** Returns a warning if the member list has a different address for this member. */
+function movedWarning(
+  { advertisePeerUrls: [advertised] }: MemberConfig,
+  { identity, membership }: BootResult,
+): string | undefined {
+  const listed = membership.members.find(({ id }) => id === identity.memberId)?.peerUrls ?? [];
+  if (membership.members.length === 1 || advertised === undefined) return undefined;
+  if (listed.some((url) => sameUrl(url, advertised))) return undefined;
+  return `the member list has this member at ${listed.join(',')} but it now advertises ${advertised}`;
+}

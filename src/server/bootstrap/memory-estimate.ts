@@ -1,0 +1,74 @@
+/**
+ * Estimates from the backend's records how much memory the state will need. Startup fails if it does not fit, instead of being killed for
+ * lack of memory during the load. Changes nothing on disk.
+ */
+
+import { readdir } from 'node:fs/promises';
+import { availableParallelism } from 'node:os';
+import { fitsInMemory } from '../../ops/memory.ts';
+import { availableMemory } from '../../platform/memory.ts';
+import { versionQuotaBytes } from '../../state/quota.ts';
+import { RecordChecker } from '../../state/schema/record-checker.ts';
+import { unpackRecords } from '../../state/schema/version-pack.ts';
+import { readVersion } from '../../state/schema/version-record.ts';
+import type { DiskBackend } from '../../storage/backend/backend.ts';
+import { visitRecords } from '../../storage/backend/load.ts';
+import { workersOnlyBytesMin } from '../../storage/backend/load-threads.ts';
+import type { BackendRecord } from '../../storage/format/backend.ts';
+import { totalFileBytes } from '../../storage/fs/file-sizes.ts';
+import { StartupError } from '../startup-error.ts';
+
+/** Upper bound on memory per byte on disk. A backend with only short, new keys reaches it. */
+const perDiskByteMax = 2;
+/** A thread costs startup time and memory, so each needs this much data to be worthwhile. */
+const backendBytesPerThread = 64 * 1024 * 1024;
+const threadBytes = 64 * 1024 * 1024;
+const threadsMax = 3;
+
+type ScannableBackend = Pick<DiskBackend, 'directory' | 'scan'> & {
+  readonly level: Pick<DiskBackend['level'], 'readTables'>;
+};
+
+/** Skips leases, which are small, and unreadable records, which the load will report. */
+export async function estimateMemory(backend: Omit<ScannableBackend, 'directory'>): Promise<number> {
+  const opener = new RecordChecker();
+  let bytes = 0;
+  const add = (record: BackendRecord): boolean => {
+    const opened = opener.verify(record);
+    const version = opened === undefined ? undefined : readVersion(opened);
+    if (version !== undefined) bytes += versionQuotaBytes + version.keyLength + version.valueLength;
+    return true;
+  };
+  if (await backend.level.readTables((all) => visitRecords(all, (piece) => unpackRecords([piece]).every(add))))
+    return bytes;
+  bytes = 0;
+  for await (const chunk of backend.scan()) chunk.forEach(add);
+  return bytes;
+}
+
+/** Throws a `StartupError` if the state does not fit in the available memory. */
+export async function checkFitsInMemory(backend: ScannableBackend, availableBytes = availableMemory()): Promise<void> {
+  const bytesOnDisk = await totalFileBytes(backend.directory, await readdir(backend.directory));
+  // This is almost always true, and avoids reading all records twice.
+  if (fitsInMemory(bytesOnDisk * perDiskByteMax, availableBytes)) return;
+  const bytes = await estimateMemory(backend);
+  // Ignore the reserve: a member that rejects writes for lack of memory must still be able to restart.
+  if (bytes <= availableBytes) return;
+  const [neededMb, availableMb] = [bytes, availableBytes].map((each) => Math.ceil(each / 1024 / 1024));
+  const remedy = 'stop other programs, or add memory to this host or container';
+  throw new StartupError(
+    `${backend.directory}: the state needs ${neededMb} MB of memory, but only ${availableMb} MB are available; ${remedy}`,
+  );
+}
+
+/** Number of worker threads for loading the backend: about one per spare core, as far as memory allows. */
+export function loaderThreadCount(
+  backendBytes: number,
+  cores = availableParallelism(),
+  availableBytes = availableMemory(),
+): number {
+  let count = Math.min(cores - 1, threadsMax, Math.floor(backendBytes / backendBytesPerThread));
+  if (count > 0 && backendBytes >= workersOnlyBytesMin) count++;
+  while (count > 0 && !fitsInMemory(backendBytes + count * threadBytes, availableBytes)) count--;
+  return count;
+}

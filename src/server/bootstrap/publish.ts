@@ -1,0 +1,44 @@
+/** Publishes this member's name and client URLs to the cluster, with retries. Warns if its name has changed. */
+import type { MemberConfig } from '../../ops/config/config.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import type { MemberId } from '../../storage/format/entry.ts';
+import type { LocalMember } from '../local-member.ts';
+
+const retryMs = 100;
+
+export interface PublishOptions {
+  readonly config: MemberConfig;
+  readonly self: MemberId;
+  readonly member: Pick<LocalMember, 'barrier' | 'members' | 'propose'>;
+  readonly log: Logger;
+}
+
+/** Returns true once the cluster has the attributes, or false if `isStopping` returned true first. */
+export async function publish(
+  { config, self, member, log }: PublishOptions,
+  isStopping: () => boolean,
+): Promise<boolean> {
+  const { name, advertiseClientUrls: clientUrls, requestTimeoutMs } = config;
+  while (!isStopping()) {
+    const context = { timeoutMs: undefined, signal: AbortSignal.timeout(requestTimeoutMs) };
+    try {
+      // After a start this member may not yet have applied its last publication.
+      await member.barrier(context);
+      const members = member.members();
+      const known = members.find(({ id }) => id === self);
+      if (known?.name === name && known.clientUrls.join() === clientUrls.join()) return true;
+      await member.propose({ type: 'publish', member: self, name, clientUrls }, context);
+      if (known !== undefined && known.name !== '' && known.name !== name) {
+        const duplicateHint = members.some((one) => one !== known && one.name === name)
+          ? ', which another member also uses; is this the right --data-dir?'
+          : '';
+        log.warn(`--name: this member was renamed from ${known.name} to ${name}${duplicateHint}`);
+      }
+      log.info('published', { name, clientUrls });
+      return true;
+    } catch {
+      await new Promise((resolve) => setTimeout(resolve, retryMs));
+    }
+  }
+  return false;
+}

@@ -1,0 +1,59 @@
+/**
+ * Moves the revision to the Unix time in microseconds before a member opens its client ports: at the first start of a restored cluster, and
+ * with --bump-revision-on-start. All restored members propose the bump, and only the first proposal takes effect. Invariants: S8.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { MemberConfig } from '../../ops/config/config.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import { bumpedRevisionMax, fixedBump } from '../../state/mvcc/bump.ts';
+import type { LocalMember } from '../local-member.ts';
+
+const attemptTimeoutMs = 2_000;
+const retryMs = 100;
+/** Another member's bump may be this far ahead of our clock without indicating a wrong clock. */
+const clockSkewUsMax = 5_000_000;
+
+type Proposer = Pick<LocalMember, 'state' | 'barrier' | 'propose'>;
+
+/** Resolves when the member may serve clients, or when `isStopping` returns true. */
+export async function bumpRevision(
+  { bumpRevisionOnStart }: Pick<MemberConfig, 'bumpRevisionOnStart'>,
+  member: Proposer,
+  log: Logger,
+  isStopping: () => boolean,
+): Promise<void> {
+  const isNeeded = (): boolean => bumpRevisionOnStart || member.state.scalars.get('bumpPending') > 0;
+  if (bumpRevisionOnStart)
+    log.warn('--bump-revision-on-start: remove this flag after the recovery; every start with it compacts all history');
+  for (let logged = ''; isNeeded() && !isStopping(); await pause(retryMs)) {
+    try {
+      if (await attempt(member, !bumpRevisionOnStart, log)) return;
+    } catch (error) {
+      if (String(error) === logged) continue;
+      logged = String(error);
+      const remedy = 'start a majority of the members, all with release 0.3.0 or later';
+      log.info(`client ports stay closed until the revision is bumped; ${remedy}`, { error });
+    }
+  }
+}
+
+/** Returns whether this member's proposal took effect. */
+async function attempt(member: Proposer, onlyIfPending: boolean, log: Logger): Promise<boolean> {
+  const { signal } = new AbortController();
+  await member.barrier({ timeoutMs: attemptTimeoutMs, signal });
+  const { revision: previous, scalars } = member.state;
+  if (onlyIfPending && scalars.get('bumpPending') === 0) return false;
+  const nowUs = Date.now() * 1_000;
+  const isClockUsable = nowUs > previous - clockSkewUsMax && nowUs <= bumpedRevisionMax / 2;
+  const revision = isClockUsable ? nowUs : previous + fixedBump;
+  if (revision > bumpedRevisionMax) throw new Error(`revision ${previous} is too high to bump; remove the flag`);
+  const outcome = await member.propose({ type: 'bump', revision, onlyIfPending }, { timeoutMs: undefined, signal });
+  if (!outcome.ok) throw new Error(`the bump was rejected: ${outcome.reason}`);
+  if (outcome.result.type !== 'done' || outcome.result.touched === 0) return false;
+  log.info('bumped the revision', { previous, revision });
+  if (!isClockUsable) {
+    const cause = `the system clock is behind the revision or far in the future, so the revision was bumped by ${fixedBump}`;
+    log.warn(`${cause}; fencing tokens of an earlier restore may repeat. Check the clock, and see docs/BACKUPS.md`);
+  }
+  return true;
+}

@@ -1,0 +1,87 @@
+/**
+ * Applies backpressure to large writes. The WAL is written faster than the backend, and entries that the backend lacks stay in memory and
+ * are replayed at startup (V6). Large writes therefore wait before they are proposed while the backend is far behind or the node has a full
+ * batch queued. Small writes never wait. Admission control limits the number of waiters.
+ */
+
+import type { HostClock } from '../api/host-clock.ts';
+import { largeBytesMin } from '../node/input-queue.ts';
+import type { Node } from '../node/node.ts';
+import { measureRewrittenBytes } from '../node/requests/quota.ts';
+import type { Command } from '../state/commands/command.ts';
+import { growthBytes } from '../state/quota.ts';
+
+/** The backend is far behind when this many bytes are waiting to be written to it. */
+export const backlogBytesMax = 16 * 1024 * 1024;
+/** Bytes released at a time. A write appears in the backlog only once it is applied, and a turn copies each batch several times. */
+export const batchBytes = 256 * 1024;
+const pollIntervalMs = 1;
+
+/** Milliseconds that a write waited, or `timedOut` if it must not be proposed. */
+export type WaitResult = number | 'timedOut';
+
+type ThrottledNode = Pick<Node, 'machine' | 'queue' | 'rejectsClients'>;
+
+interface PendingWrite {
+  readonly bytes: number;
+  readonly sinceMs: number;
+  readonly waitMsMax: number;
+  readonly signal: AbortSignal;
+  readonly resolve: (result: WaitResult) => void;
+}
+
+export class LargeWriteThrottle {
+  readonly #node: ThrottledNode;
+  readonly #clock: HostClock;
+  /** In arrival order. */
+  readonly #waiting = new Set<PendingWrite>();
+
+  constructor(node: ThrottledNode, clock: HostClock) {
+    this.#node = node;
+    this.#clock = clock;
+  }
+
+  /**
+   * Returns undefined if the command may be proposed immediately. After half its timeout, a write stops waiting for the backend, which may
+   * hang. If its RPC ends first, it is dropped, because it could overwrite the client's later writes.
+   */
+  wait(command: Command, timeoutMs: number, call: { readonly signal: AbortSignal }): Promise<WaitResult> | undefined {
+    if (this.#waiting.size === 0 && !this.#isBehind()) return undefined;
+    const bytes = growthBytes(command) + measureRewrittenBytes(command, this.#node.machine);
+    if (bytes < largeBytesMin) return undefined;
+    if (this.#waiting.size === 0) this.#schedulePoll();
+    const sinceMs = this.#clock.nowMs();
+    return new Promise((resolve) =>
+      this.#waiting.add({ bytes, sinceMs, waitMsMax: timeoutMs / 2, signal: call.signal, resolve }),
+    );
+  }
+
+  /** Returns false while the node rejects clients, so that they get the error without delay. */
+  #isBehind(): boolean {
+    const { machine, queue, rejectsClients } = this.#node;
+    return (machine.pendingBackendBytes >= backlogBytesMax || queue.largeBytes >= batchBytes) && !rejectsClients;
+  }
+
+  #schedulePoll(): void {
+    this.#clock.after(pollIntervalMs, () => this.#poll());
+  }
+
+  #poll(): void {
+    const [isBehind, nowMs] = [this.#isBehind(), this.#clock.nowMs()];
+    let releasedBytes = 0;
+    for (const write of this.#waiting) {
+      const waitedMs = nowMs - write.sinceMs;
+      if (write.signal.aborted) this.#release(write, 'timedOut');
+      else if (releasedBytes < batchBytes && (!isBehind || waitedMs >= write.waitMsMax)) {
+        releasedBytes += write.bytes;
+        this.#release(write, waitedMs);
+      }
+    }
+    if (this.#waiting.size > 0) this.#schedulePoll();
+  }
+
+  #release(write: PendingWrite, result: WaitResult): void {
+    this.#waiting.delete(write);
+    write.resolve(result);
+  }
+}

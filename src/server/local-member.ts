@@ -1,0 +1,313 @@
+/** Implements `Member`, the API services' view of the node. Turns their requests into node input and delivers the results. */
+import { randomBytes } from 'node:crypto';
+import { type HostClock, hostClock } from '../api/host-clock.ts';
+import { LeaseCallers } from '../api/lease/callers.ts';
+import { LostLeases } from '../api/lease/lost-leases.ts';
+import type {
+  Member,
+  MemberEntry,
+  MemberHeader,
+  MemberOptions,
+  MemberSnapshot,
+  MemberState,
+  MemberStatus,
+  RequestContext,
+  StateDigest,
+} from '../api/member.ts';
+import { UnavailableError } from '../api/wire/errors.ts';
+import { toPromise, type Waiter } from '../api/wire/waiter.ts';
+import type { Steps } from '../base/steps.ts';
+import { findNextToExpire } from '../lessor/primary/next-to-expire.ts';
+import type { Problem } from '../node/health/health.ts';
+import type { LeaseHistory } from '../node/lease-history.ts';
+import type { Node } from '../node/node.ts';
+import { LeaseQueryBatch } from '../node/requests/lease-query.ts';
+import type { BarrierResponse, ClientLeaseResponse, UnavailableReason } from '../node/requests/response.ts';
+import { TcpAckProbe } from '../ops/tcp-ack-probe.ts';
+import type { Command, LeaseId } from '../state/commands/command.ts';
+import type { Outcome } from '../state/commands/outcome.ts';
+import type { RaisedAlarm } from '../state/schema/alarm-record.ts';
+import type { WatchHub } from '../state/watch/hub.ts';
+import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+import { decodeMembership } from '../storage/format/membership.ts';
+import { AfterTurn } from './after-turn.ts';
+import { LargeWriteThrottle } from './large-write-throttle.ts';
+import { LeaseIdGenerator } from './lease-ids.ts';
+import type { BackendMaintenance } from './maintenance/backend.ts';
+
+export interface LocalMemberOptions extends Omit<MemberOptions, 'newLeaseId' | 'minTtlSeconds' | 'minTtlMs'> {
+  readonly clusterId: bigint;
+  /** Timeout of a request without a deadline (etcd: 5 s + 2 election timeouts). */
+  readonly requestTimeoutMs: number;
+  readonly diskDamage?: () => string | undefined;
+  readonly maintenance: Pick<BackendMaintenance, 'defragment' | 'snapshot'>;
+  /** See `Member` for both. By default they return nothing. */
+  readonly reportOf?: Member['fetchReport'];
+  readonly recentLines?: Member['recentLines'];
+  /** Defaults to the host's clock. */
+  readonly clock?: HostClock;
+  /** Initial 48-bit counter for generated lease IDs. Random by default. */
+  readonly firstLeaseNumber?: bigint;
+  /** Called for each request that ended without an outcome. */
+  onUnavailable(): void;
+}
+
+export class LocalMember implements Member {
+  readonly options: MemberOptions;
+  readonly hub: WatchHub;
+  readonly clock: HostClock;
+  readonly fetchReport: Member['fetchReport'];
+  readonly recentLines: Member['recentLines'];
+  readonly leaseHistory: LeaseHistory;
+  readonly leaseCallers = new LeaseCallers();
+  readonly lostLeases: LostLeases;
+  readonly startedMs: number;
+  isPublished = false;
+  isRemoved = false;
+  readonly #node: Node;
+  readonly #clusterId: bigint;
+  readonly #requestTimeoutMs: number;
+  readonly #diskDamage: LocalMemberOptions['diskDamage'];
+  readonly #maintenance: LocalMemberOptions['maintenance'];
+  readonly #largeWrites: LargeWriteThrottle;
+  readonly #afterTurn = new AfterTurn();
+  readonly #onUnavailable: () => void;
+  readonly #withheldListeners: (() => void)[] = [];
+
+  constructor(node: Node, options: LocalMemberOptions) {
+    this.#node = node;
+    this.#clusterId = options.clusterId;
+    this.#requestTimeoutMs = options.requestTimeoutMs;
+    this.#diskDamage = options.diskDamage;
+    this.#maintenance = options.maintenance;
+    this.#onUnavailable = () => options.onUnavailable();
+    this.hub = node.watchHub;
+    this.fetchReport = options.reportOf ?? (() => Promise.resolve(undefined));
+    this.recentLines = options.recentLines ?? (() => []);
+    node.corruptionChecker.onSuspended = () => {
+      for (const listener of this.#withheldListeners) listener();
+    };
+    this.clock = options.clock ?? hostClock;
+    this.startedMs = this.clock.nowMs();
+    this.#largeWrites = new LargeWriteThrottle(node, this.clock);
+    this.leaseHistory = node.leaseHistory;
+    const ackProbe = new TcpAckProbe();
+    this.lostLeases = new LostLeases(node.leaseHistory, this.leaseCallers, this.clock, (ports) =>
+      ackProbe.isAcknowledged(ports),
+    );
+    const firstNumber = options.firstLeaseNumber ?? BigInt(`0x${randomBytes(6).toString('hex')}`);
+    const leaseIds = new LeaseIdGenerator(node.options.member, firstNumber);
+    this.options = {
+      name: options.name,
+      maxTxnOps: options.maxTxnOps,
+      maxRequestBytes: options.maxRequestBytes,
+      electionTimeoutMs: options.electionTimeoutMs,
+      minTtlSeconds: Math.ceil((1.5 * options.electionTimeoutMs) / 1_000),
+      minTtlMs: Math.max(100, node.options.tickMs * node.options.ticksPerRaftTick),
+      newLeaseId: () => leaseIds.next(),
+    };
+  }
+
+  get isLearner(): boolean {
+    const { raft, machine } = this.#node;
+    const { learners } = raft.configuration;
+    if (learners.length === 0 || !learners.includes(raft.id)) return false;
+    const membership = raft.status().membership ?? decodeMembership(machine.configuration);
+    return membership?.change?.autoPromote.includes(raft.id) !== true;
+  }
+
+  get leadingTerm(): number | undefined {
+    const { role, term } = this.#node.raft;
+    return role === 'leader' ? term : undefined;
+  }
+
+  get suspendReason(): Member['suspendReason'] {
+    return this.#node.corruptionChecker.suspendReason;
+  }
+
+  get isCutOff(): boolean {
+    return this.#node.health.isCutOff;
+  }
+
+  problems(): readonly Problem[] {
+    return this.#node.health.problems();
+  }
+
+  onSuspended(listener: () => void): void {
+    this.#withheldListeners.push(listener);
+  }
+
+  get state(): MemberState {
+    return this.#node.machine;
+  }
+
+  async whenFullyApplied(): Promise<void> {
+    while (!this.#node.machine.isBetweenEntries) await new Promise<void>((resolve) => this.clock.after(1, resolve));
+  }
+
+  /** The configuration lists the members; their publications add names and client URLs. */
+  members(): readonly MemberEntry[] {
+    const { machine } = this.#node;
+    const published = new Map(machine.memberAttributes.list().map((record) => [record.id, record]));
+    const membership = decodeMembership(machine.configuration);
+    return (membership?.members ?? []).map(({ id, peerUrls }) => ({
+      id,
+      name: published.get(id)?.name ?? '',
+      peerUrls,
+      clientUrls: published.get(id)?.clientUrls ?? [],
+      isLearner: membership?.configuration.learners.includes(id) ?? false,
+    }));
+  }
+
+  propose(command: Command, context: RequestContext): Promise<Outcome> {
+    return toPromise((waiter) => this.proposeFor(waiter, command, context));
+  }
+
+  proposeFor(waiter: Waiter<Outcome>, command: Command, context: RequestContext): void {
+    const waiting = this.#largeWrites.wait(command, this.#timeoutMs(context), context);
+    if (waiting === undefined) this.#propose(waiter, command, context, 0);
+    else
+      void waiting.then((waited) => {
+        if (typeof waited === 'string') waiter.failed(this.#failure(waited));
+        else this.#propose(waiter, command, context, waited);
+      });
+  }
+
+  #propose(waiter: Waiter<Outcome>, command: Command, context: RequestContext, waitedMs: number): void {
+    this.#node.enqueue({
+      type: 'propose',
+      command,
+      caller: context.caller,
+      timeoutMs: this.#timeoutMs(context, waitedMs),
+      reply: (response) => {
+        if (response.type === 'outcome') this.#afterTurn.resolve(waiter, response.outcome);
+        else this.#afterTurn.reject(waiter, this.#failure(response.reason));
+      },
+    });
+  }
+
+  #failure(reason: UnavailableReason): UnavailableError {
+    this.#onUnavailable();
+    return new UnavailableError(reason);
+  }
+
+  barrier(context: RequestContext): Promise<void> {
+    return toPromise((waiter) => this.barrierFor(waiter, context));
+  }
+
+  barrierFor(waiter: Waiter<void>, context: RequestContext): void {
+    const reply = (response: BarrierResponse): void => {
+      if (response.type === 'reached') this.#afterTurn.resolve(waiter, undefined);
+      else this.#afterTurn.reject(waiter, new UnavailableError(response.reason));
+    };
+    this.#node.enqueue({ type: 'barrier', timeoutMs: this.#timeoutMs(context), reply });
+  }
+
+  get frozenLeftMs(): number {
+    return this.#node.status().frozenLeftMs;
+  }
+
+  /** Waits until the caller's deadline, as long as the sweep makes progress. */
+  async waitForSweep(revision: number, context: RequestContext): Promise<void> {
+    const deadlineMs = this.clock.nowMs() + (context.timeoutMs ?? Number.POSITIVE_INFINITY);
+    for (;;) {
+      const before = this.#node.machine.compaction.position;
+      const timeoutMs = Math.min(this.#requestTimeoutMs, deadlineMs - this.clock.nowMs());
+      const response = await new Promise<BarrierResponse>((reply) => {
+        this.#node.enqueue({ type: 'awaitCompaction', revision, timeoutMs, reply });
+      });
+      if (response.type === 'reached') return;
+      const shouldGiveUp = this.#node.machine.compaction.position === before || this.clock.nowMs() >= deadlineMs;
+      if (response.reason !== 'timedOut' || shouldGiveUp || context.signal.aborted)
+        throw new UnavailableError(response.reason);
+    }
+  }
+
+  leaseQueries(context: RequestContext): LeaseQueryBatch {
+    const leaseQueries = new LeaseQueryBatch(this.#timeoutMs(context));
+    this.#node.enqueue(leaseQueries);
+    return leaseQueries;
+  }
+
+  timeToLive(id: LeaseId, context: RequestContext): Promise<ClientLeaseResponse> {
+    return toPromise((waiter) => this.timeToLiveFor(waiter, id, context));
+  }
+
+  timeToLiveFor(waiter: Waiter<ClientLeaseResponse>, id: LeaseId, context: RequestContext): void {
+    const reply = (response: ClientLeaseResponse): void => this.#afterTurn.resolve(waiter, response);
+    this.#node.enqueue({ type: 'leaseQuery', kind: 'timeToLive', id, timeoutMs: this.#timeoutMs(context), reply });
+  }
+
+  findNextToExpire(countMax: number): Steps<readonly LeaseId[]> {
+    return findNextToExpire(this.#node.machine.lessor, this.#node, countMax);
+  }
+
+  status(): MemberStatus {
+    const { raft, machine } = this.#node;
+    return {
+      leader: raft.leader,
+      isLeader: raft.role === 'leader',
+      isLearner: this.isLearner,
+      term: raft.term,
+      commitIndex: raft.commit,
+      appliedIndex: machine.appliedIndex,
+      sizeBytes: machine.sizeBytes,
+      quotaBytes: reportedQuota(this.#node.options.quotaBytes),
+      alarms: this.#alarms(),
+      diskDamage: this.#diskDamage?.(),
+    };
+  }
+
+  /** A corrupt member cannot apply its own alarm, so it is added here. */
+  #alarms(): readonly RaisedAlarm[] {
+    const { machine, options } = this.#node;
+    const raised = machine.alarms.list();
+    const { member } = options;
+    if (this.suspendReason !== 'corrupt' || machine.alarms.hasForMember(member, 'corrupt')) return raised;
+    return [...raised, { member, kind: 'corrupt' }];
+  }
+
+  header(): MemberHeader {
+    const { raft, machine } = this.#node;
+    return { clusterId: this.#clusterId, memberId: raft.id, revision: machine.revision, term: raft.term };
+  }
+
+  digest(): StateDigest {
+    const { machine } = this.#node;
+    return { ...machine.digestAtIndex(), revision: machine.revision };
+  }
+
+  /** Starts a leadership transfer and waits until `target` leads or the attempt fails. */
+  async moveLeader(target: MemberId, context: RequestContext): Promise<boolean> {
+    const hasStarted = await new Promise<boolean>((reply) => {
+      this.#node.enqueue({ type: 'transfer', target, reply });
+    });
+    if (!hasStarted) return false;
+    const { raft } = this.#node;
+    const deadlineMs = this.clock.nowMs() + Math.min(this.#timeoutMs(context), 2 * this.options.electionTimeoutMs);
+    while (this.clock.nowMs() < deadlineMs && !context.signal.aborted) {
+      if (raft.leader !== NO_MEMBER && raft.leader !== raft.id) return target === NO_MEMBER || raft.leader === target;
+      await new Promise<void>((resolve) => this.clock.after(5, resolve));
+    }
+    return false;
+  }
+
+  defragment(context: RequestContext): Promise<void> {
+    return this.#maintenance.defragment(this.#timeoutMs(context));
+  }
+
+  async snapshot(context: RequestContext): Promise<MemberSnapshot> {
+    if (this.suspendReason !== undefined) throw new UnavailableError(this.suspendReason);
+    return this.#maintenance.snapshot(this.#timeoutMs(context));
+  }
+
+  /** `waitedMs` counts against the caller's deadline only. */
+  #timeoutMs(context: RequestContext, waitedMs = 0): number {
+    return Math.min((context.timeoutMs ?? Number.POSITIVE_INFINITY) - waitedMs, this.#requestTimeoutMs);
+  }
+}
+
+/** The quota as etcd shows it: negative for none. */
+export function reportedQuota(quotaBytes: number): number {
+  return Number.isFinite(quotaBytes) ? quotaBytes : -1;
+}

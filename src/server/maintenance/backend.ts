@@ -1,0 +1,143 @@
+/**
+ * Defragments the backend and creates snapshot files. Both first flush the applied state to the backend, without blocking the node. If the
+ * backend is damaged, the snapshot comes from memory and a repair replaces defragmentation. A snapshot includes every write acknowledged
+ * before the request, even while the WAL is still being replayed after a restart.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { MemberSnapshot } from '../../api/member.ts';
+import { type RpcError, rpcError, UnavailableError } from '../../api/wire/errors.ts';
+import type { Node } from '../../node/node.ts';
+import type { BarrierResponse } from '../../node/requests/response.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import type { BootResources } from '../../storage/boot.ts';
+import type { Index } from '../../storage/format/entry.ts';
+import type { Scrubber } from './scrubber.ts';
+import type { SelfRepair } from './self-repair.ts';
+
+/** Interval between checks of the applied index. */
+const pollIntervalMs = 20;
+
+interface Storage extends Pick<BootResources, 'storage' | 'repair'> {
+  readonly integrity: { readonly repair: SelfRepair; readonly scrubber: Scrubber };
+}
+
+export class BackendMaintenance {
+  readonly #node: Node;
+  readonly #storage: Storage;
+  readonly #log: Logger;
+  readonly #timed: (work: Promise<boolean>) => Promise<boolean>;
+  /** The log's last index and commit index at startup. Only a leader knows whether the entries between them are committed. */
+  readonly #lastAtStart: Index;
+  readonly #committedAtStart: Index;
+  #caughtUp = false;
+  #defragmentation: Promise<void> | undefined;
+
+  /** Call before the first turn of `node`. `timed` records the duration of a defragmentation. */
+  constructor(node: Node, storage: Storage, log: Logger, timed: (work: Promise<boolean>) => Promise<boolean>) {
+    this.#node = node;
+    this.#storage = storage;
+    this.#log = log;
+    this.#timed = timed;
+    this.#lastAtStart = node.raft.lastIndex;
+    this.#committedAtStart = node.raft.commit;
+  }
+
+  /** Concurrent callers share one run. `timeoutMs` limits the write of the applied state. */
+  async defragment(timeoutMs: number): Promise<void> {
+    await this.#flush(timeoutMs);
+    this.#defragmentation ??= this.#runDefragmentation();
+    await this.#defragmentation;
+  }
+
+  async snapshot(timeoutMs: number): Promise<MemberSnapshot> {
+    const deadlineMs = performance.now() + timeoutMs;
+    await this.#waitForReplay(deadlineMs);
+    await this.#flush(deadlineMs - performance.now());
+    try {
+      const { totalBytes, pieces, close } = await this.#storage.repair.openSnapshotFile();
+      return { totalBytes, pieces: this.#translateErrors(pieces()), close };
+    } catch (error) {
+      throw this.#unreadableError(error);
+    }
+  }
+
+  /**
+   * Waits until the entries found at startup are applied. If there is no leader for half of the remaining time, those known to be committed
+   * suffice, because backups matter most when the quorum is lost.
+   */
+  async #waitForReplay(deadlineMs: number): Promise<void> {
+    while (this.#node.machine.appliedIndex < this.#committedAtStart) {
+      if (performance.now() >= deadlineMs) throw rpcError('catchingUp');
+      await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
+    }
+    this.#caughtUp ||= this.#node.machine.appliedIndex >= this.#lastAtStart;
+    const leaderDeadlineMs = performance.now() + (deadlineMs - performance.now()) / 2;
+    while (!this.#caughtUp && performance.now() < leaderDeadlineMs) {
+      const response = await new Promise<BarrierResponse>((reply) => {
+        this.#node.enqueue({ type: 'barrier', timeoutMs: leaderDeadlineMs - performance.now(), reply });
+      });
+      this.#caughtUp = response.type === 'reached';
+      if (response.type === 'reached' || response.reason === 'noLeader' || response.reason === 'timedOut') continue;
+      throw new UnavailableError(response.reason);
+    }
+  }
+
+  async #runDefragmentation(): Promise<void> {
+    const startMs = performance.now();
+    try {
+      const isClean = await this.#timed(this.#compactOrRepair());
+      const fields = { tookMs: Math.round(performance.now() - startMs) };
+      const reason = 'the disk lacks space; free some space, let backups end, and try again';
+      if (isClean) this.#log.info('defragmented the backend', fields);
+      else this.#log.warn(`defragmented only part of the backend: ${reason}`, fields);
+    } catch (error) {
+      throw this.#unreadableError(error);
+    } finally {
+      this.#defragmentation = undefined;
+    }
+  }
+
+  /** Returns whether all unused space was freed. */
+  async #compactOrRepair(): Promise<boolean> {
+    const { storage, integrity } = this.#storage;
+    // Files that a scrub is reading are deleted only when it ends.
+    void integrity.scrubber.finishPass();
+    const { current } = storage;
+    try {
+      const isClean = current.damage === undefined && (await storage.compactBackend());
+      if (current.damage === undefined) return isClean;
+    } catch (error) {
+      if (current.damage === undefined) throw error;
+    }
+    await integrity.repair.attempt();
+    if (storage.current === current) throw new Error(integrity.repair.status);
+    return true;
+  }
+
+  async *#translateErrors(pieces: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+    try {
+      yield* pieces;
+    } catch (error) {
+      this.#storage.integrity.scrubber.request();
+      throw this.#unreadableError(error);
+    }
+  }
+
+  #unreadableError(error: unknown): RpcError {
+    this.#log.warn('failed to read or defragment the backend for a client', { error });
+    return rpcError('imageUnreadable');
+  }
+
+  /** Waits until the backend has all applied state, or is known to be damaged, because a repair suspends its writes. */
+  async #flush(timeoutMs: number): Promise<void> {
+    const deadlineMs = performance.now() + timeoutMs;
+    const flushed = new Promise<true>((resolve) =>
+      this.#node.enqueue({ type: 'flushBackend', reply: () => resolve(true) }),
+    );
+    while (this.#storage.storage.current.damage === undefined) {
+      if (await Promise.race([flushed, sleep(pollIntervalMs, false)])) return;
+      if (performance.now() >= deadlineMs) throw new UnavailableError('timedOut');
+    }
+  }
+}

@@ -1,0 +1,106 @@
+/** Connects scrubbing and self-repair to a running member: its state, its peers, its metrics and its shutdown. */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fetchPeerReport } from '../../api/cluster/look.ts';
+import { toNumber } from '../../api/wire/int64.ts';
+import type { Node } from '../../node/node.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import type { IntegrityStats } from '../../ops/metrics/disk.ts';
+import type { BootResources } from '../../storage/boot.ts';
+import { NO_MEMBER } from '../../storage/format/entry.ts';
+import type { Peers } from '../../transport/peer/peers.ts';
+import type { LocalMember } from '../local-member.ts';
+import { Scrubber } from './scrubber.ts';
+import { SelfRepair } from './self-repair.ts';
+
+const pollMs = 20;
+
+export interface DiskIntegrityOptions {
+  readonly booted: Pick<BootResources, 'storage' | 'repair'>;
+  readonly node: Node;
+  readonly peers: Peers;
+  readonly log: Logger;
+  readonly scrubIntervalMs: number;
+}
+
+export class DiskIntegrity {
+  readonly repair: SelfRepair;
+  readonly scrubber: Scrubber;
+  readonly #options: DiskIntegrityOptions;
+
+  constructor(options: DiskIntegrityOptions) {
+    const { booted, node, peers, log } = options;
+    const { storage, repair: disk } = booted;
+    this.#options = options;
+    this.repair = new SelfRepair(disk, log);
+    this.scrubber = new Scrubber({
+      intervalMs: options.scrubIntervalMs,
+      log,
+      scrub: (throttle) => disk.scrub(throttle),
+      sizeBytes: () => node.machine.sizeBytes + storage.current.wal.sizeBytes,
+      isUrgent: () => !storage.hasSpareSpace,
+    });
+    disk.host = {
+      state: () => (node.corruptionChecker.suspendReason === undefined ? node.machine : undefined),
+      onDamage: (damage) => {
+        this.repair.onDamage(damage);
+        this.scrubber.request();
+        void peers.reportDiskDamage();
+      },
+      onMemoryDamage: () => {
+        node.corruptionChecker.onBackendCorrupt();
+        // V4: it has no intact state to send to a follower.
+        node.enqueue({ type: 'transfer', target: NO_MEMBER, reply: () => undefined });
+      },
+    };
+    peers.onDiskDamage = (member) => {
+      log.warn('another member found damage on its disk', { member });
+      this.scrubber.request();
+    };
+  }
+
+  stats(): IntegrityStats {
+    const { status, repairs, failures } = this.repair;
+    const { scrubIntervalMs } = this.#options;
+    return {
+      isDamaged: status !== undefined,
+      repairs,
+      failures,
+      scrubbedAtMs: this.scrubber.completedAtMs,
+      scrubIntervalMs,
+    };
+  }
+
+  /** Resolves when the member may exit without losing the only intact copy of its data. */
+  async untilSafeToStop(member: LocalMember): Promise<void> {
+    if (this.scrubber.hasOpenRequest) this.#options.log.warn('shutdown waits for a scrub, because damage was found');
+    while (this.scrubber.hasOpenRequest) await sleep(pollMs);
+    let reported: Promise<void> | undefined;
+    await this.repair.untilSafe(async () => {
+      if (member.isRemoved || member.suspendReason !== undefined) return true;
+      // Makes each peer verify its files before it counts as healthy.
+      reported ??= this.#options.peers.reportDiskDamage();
+      await reported;
+      return this.#hasHealthyPeer(member);
+    });
+  }
+
+  /** Ends scrubbing and repairs, so that the disks can be closed. */
+  async stop(): Promise<void> {
+    await Promise.all([this.scrubber.stop(), this.repair.stop()]);
+  }
+
+  /** Further errors for this member's report to its peers. */
+  get reportErrors(): readonly string[] {
+    return this.scrubber.hasOpenRequest ? ['leasehold: this member is verifying its data directory'] : [];
+  }
+
+  /** Whether another member has all that is committed, and reports no error. */
+  async #hasHealthyPeer(member: LocalMember): Promise<boolean> {
+    const { id: self, commit, configuration } = this.#options.node.raft;
+    const reports = await Promise.all(
+      configuration.voters.filter((id) => id !== self).map((id) => fetchPeerReport(member, id)),
+    );
+    return reports.some((report) => report?.errors.length === 0 && toNumber(report.commitIndex) >= commit);
+  }
+}

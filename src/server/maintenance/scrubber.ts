@@ -1,0 +1,111 @@
+/** Schedules passes that verify the data directory, and limits their rate. `DiskRepair` does the reading. Invariant: S11. */
+import type { Logger } from '../../ops/log/logger.ts';
+
+const mebibyte = 1024 * 1024;
+/** A scheduled pass reads faster only if it would otherwise take more than half of the interval. */
+const slowBytesPerMs = mebibyte / 2 / 1_000;
+const fastBytesPerMs = (64 * mebibyte) / 1_000;
+/** Shorter delays are accumulated. */
+const delayMsMin = 5;
+const retryMs = 60_000;
+
+export interface ScrubberOptions {
+  /** Time between the starts of two passes; with 0, only requested passes run. */
+  readonly intervalMs: number;
+  readonly log: Pick<Logger, 'debug' | 'warn'>;
+  /** Runs one pass, and awaits `throttle` after each read. */
+  scrub(throttle: (bytes: number) => Promise<void>): Promise<void>;
+  /** Approximately how much a pass reads. */
+  sizeBytes(): number;
+  /** Whether a pass should end soon. It keeps the files that it has yet to read from being deleted. */
+  isUrgent(): boolean;
+}
+
+export class Scrubber {
+  /** Unix time at which the last pass ended. The start of the member counts as one, because it reads all data. */
+  completedAtMs = Date.now();
+  readonly #options: ScrubberOptions;
+  #timer: NodeJS.Timeout | undefined;
+  #pass: Promise<void> | undefined;
+  #isFast = false;
+  #isRequested = false;
+  #servesRequest = false;
+  #isStopped = false;
+  #delayMs = 0;
+  #resume: (() => void) | undefined;
+
+  constructor(options: ScrubberOptions) {
+    this.#options = options;
+  }
+
+  /** The first pass begins at a random time, so that members that start together do not scrub together. */
+  start(): void {
+    if (this.#pass === undefined) this.#schedule((this.#options.intervalMs * (1 + Math.random())) / 2);
+  }
+
+  /** Starts a fast pass now. One in progress is finished first, and does not count: it has read some files too early. */
+  request(): void {
+    this.#isRequested = true;
+    if (this.#pass === undefined) this.#schedule(0);
+    else void this.finishPass();
+  }
+
+  /** Whether a requested pass has yet to end. Until then, there is reason to suspect unknown damage. */
+  get hasOpenRequest(): boolean {
+    return !this.#isStopped && (this.#isRequested || this.#servesRequest);
+  }
+
+  /** Speeds up the pass in progress, if there is one, and waits for it. */
+  async finishPass(): Promise<void> {
+    this.#isFast = true;
+    this.#resume?.();
+    await this.#pass;
+  }
+
+  /** Cancels the pass in progress and all later ones. */
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+    return this.finishPass();
+  }
+
+  #schedule(delayMs: number): void {
+    clearTimeout(this.#timer);
+    if (this.#isStopped || (this.#options.intervalMs === 0 && !this.#isRequested)) return;
+    this.#timer = setTimeout(() => (this.#pass = this.#run()), this.#isRequested ? 0 : delayMs).unref();
+  }
+
+  async #run(): Promise<void> {
+    const { intervalMs, log } = this.#options;
+    const startMs = performance.now();
+    let nextInMs = Math.min(retryMs, intervalMs);
+    this.#isFast = this.#isRequested;
+    this.#servesRequest = this.#isRequested;
+    this.#isRequested = false;
+    try {
+      await this.#options.scrub((bytes) => this.#throttle(bytes));
+      const tookMs = Math.round(performance.now() - startMs);
+      this.completedAtMs = Date.now();
+      nextInMs = Math.max(0, intervalMs - tookMs);
+      log.debug('scrubbed the data directory', { tookMs });
+    } catch (error) {
+      if (!this.#isStopped) log.warn('could not scrub the data directory; will retry', { error });
+    }
+    this.#pass = undefined;
+    this.#servesRequest = false;
+    this.#schedule(nextInMs);
+  }
+
+  async #throttle(bytes: number): Promise<void> {
+    if (this.#isStopped) throw new Error('the member is stopping');
+    const { intervalMs, sizeBytes, isUrgent } = this.#options;
+    const bytesPerMs = this.#isFast || isUrgent() ? fastBytesPerMs : slowBytesPerMs;
+    this.#delayMs += bytes / Math.max(bytesPerMs, intervalMs === 0 ? 0 : (2 * sizeBytes()) / intervalMs);
+    if (this.#delayMs < delayMsMin) return;
+    await new Promise<void>((resolve) => {
+      this.#resume = resolve;
+      setTimeout(resolve, this.#delayMs).unref();
+    });
+    this.#delayMs = 0;
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * Handles damage to the data directory: the member keeps serving from memory, reports the damage, and retries a repair until it succeeds.
+ * `DiskRepair` does the writing. Invariant: S10.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Logger } from '../../ops/log/logger.ts';
+import type { DiskRepair } from '../../storage/repair.ts';
+
+const retryMsMin = 1_000;
+/** Also the interval at which a lasting failure is logged. */
+const retryMsMax = 60_000;
+const progressIntervalMs = 5_000;
+const remedy =
+  'do not restart this member, and save a snapshot from it: docs/operate/troubleshooting.md#disk-corruption';
+
+export class SelfRepair {
+  repairs = 0;
+  failures = 0;
+  readonly #disk: Pick<DiskRepair, 'damage' | 'run' | 'writtenBytes'>;
+  readonly #log: Pick<Logger, 'info' | 'warn' | 'error'>;
+  #attempt: Promise<void> | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #retryMs = retryMsMin;
+  /** Why the last attempt failed. */
+  #lastError: string | undefined;
+  #loggedAtMs = 0;
+  #isStopped = false;
+
+  constructor(disk: Pick<DiskRepair, 'damage' | 'run' | 'writtenBytes'>, log: Pick<Logger, 'info' | 'warn' | 'error'>) {
+    this.#disk = disk;
+    this.#log = log;
+  }
+
+  /** One line for health checks and status responses; undefined if no damage is known. */
+  get status(): string | undefined {
+    const { damage } = this.#disk;
+    if (damage === undefined) return undefined;
+    const state = this.#lastError === undefined ? 'a repair is in progress' : `cannot repair it: ${this.#lastError}`;
+    return `the data directory is damaged (${damage}); ${state}`;
+  }
+
+  onDamage(damage: string): void {
+    if (this.#isStopped) {
+      this.#log.error('the data directory is damaged; this was found too late in the shutdown for a repair', {
+        damage,
+      });
+      return;
+    }
+    this.#log.error('the data directory is damaged; repairing it from memory, so do not restart this member', {
+      damage,
+    });
+    void this.attempt();
+  }
+
+  /** Starts an attempt if one is needed, or joins the one in progress. Never rejects. */
+  async attempt(): Promise<void> {
+    if (this.#disk.damage === undefined) this.#lastError = undefined;
+    else if (!this.#isStopped) this.#attempt ??= this.#run();
+    await this.#attempt;
+  }
+
+  /**
+   * Resolves when the member may exit: the damage is repaired, or an attempt has failed and `isDispensable` says that its memory is not
+   * the only intact copy.
+   */
+  async untilSafe(isDispensable: () => Promise<boolean>): Promise<void> {
+    if (this.#disk.damage !== undefined) this.#log.warn('shutdown waits for the repair of the data directory');
+    await this.attempt();
+    for (let checks = 0; this.#disk.damage !== undefined && !(await isDispensable()); checks++) {
+      if (checks === 0)
+        this.#log.error(
+          'shutdown is postponed: memory may hold the only intact copy; let the repair succeed, or save a snapshot and send SIGKILL',
+        );
+      await sleep(retryMsMin);
+    }
+  }
+
+  /** Starts no more attempts, and waits for the one in progress. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+    await this.#attempt;
+  }
+
+  async #run(): Promise<void> {
+    clearTimeout(this.#timer);
+    const startMs = performance.now();
+    const logProgress = (): void =>
+      this.#log.info('repairing the data directory', { writtenBytes: this.#disk.writtenBytes });
+    const progress = setInterval(logProgress, progressIntervalMs);
+    try {
+      do await this.#disk.run();
+      while (this.#disk.damage !== undefined);
+      this.repairs++;
+      this.#lastError = undefined;
+      this.#retryMs = retryMsMin;
+      this.#log.warn('repaired the data directory; check the disk and the kernel log', {
+        tookMs: Math.round(performance.now() - startMs),
+      });
+    } catch (error) {
+      this.#onFailure(error);
+    } finally {
+      clearInterval(progress);
+      this.#attempt = undefined;
+    }
+  }
+
+  #onFailure(error: unknown): void {
+    const isFirst = this.#lastError === undefined;
+    this.failures++;
+    this.#lastError = error instanceof Error ? error.message : String(error);
+    if (isFirst || performance.now() - this.#loggedAtMs >= retryMsMax) {
+      this.#loggedAtMs = performance.now();
+      this.#log.error(`cannot repair the data directory: ${this.#lastError}; ${remedy}`);
+    }
+    // Only attempts that have written data are expensive.
+    this.#retryMs = this.#disk.writtenBytes === 0 ? retryMsMin : Math.min(2 * this.#retryMs, retryMsMax);
+    this.#timer = setTimeout(() => void this.attempt(), this.#retryMs).unref();
+  }
+}

@@ -1,0 +1,63 @@
+/** Logs a problem that the node has detected, its automatic reaction, and what the operator should do. */
+import { unreachable } from '../../base/assert.ts';
+import type { Diagnostic } from '../../node/ports.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+
+export function logFinding(log: Pick<Logger, 'error' | 'warn' | 'info'>, finding: Diagnostic): void {
+  switch (finding.type) {
+    case 'localMismatch': {
+      const { index, digest, majority } = finding;
+      const problem = 'the state of this member differs from that of the majority';
+      log.error(`${problem}: it stops serving until it has installed a snapshot; test its memory`, {
+        index,
+        digest,
+        majority,
+      });
+      return;
+    }
+    case 'peerMismatch': {
+      const { member, index, digest, majority } = finding;
+      const action = 'once it serves again, run leasectl alarm disarm';
+      log.error(`a member has diverged from the majority; raised its CORRUPT alarm; ${action}`, {
+        member,
+        index,
+        digest,
+        majority,
+      });
+      return;
+    }
+    case 'memoryCorrupt': {
+      const problem = 'the in-memory state of this member is corrupt';
+      const action = finding.stateDiscarded ? 'it stops serving until it has installed a snapshot' : 'restart it';
+      log.error(`${problem}: ${action}; test its memory`);
+      return;
+    }
+    case 'repaired':
+      log.info(
+        'this member installed a snapshot and is serving again; if it has a CORRUPT alarm, run leasectl alarm disarm',
+      );
+      return;
+    case 'disputed': {
+      const digests = [...finding.digests].map(([member, digest]) => `${member.toString(16)}: ${digest}`);
+      log.error(
+        'members have diverged, and no majority agrees on a state: see docs/operate/troubleshooting.md#diverged-state',
+        {
+          index: finding.index,
+          digests,
+        },
+      );
+      return;
+    }
+    case 'slowLeader':
+      log.warn(
+        'transferring leadership because this member is much slower than the others; check its disk, network and CPU',
+        {
+          diskMs: finding.diskMs,
+          roundTripMs: finding.linkMs,
+        },
+      );
+      return;
+    default:
+      unreachable(finding);
+  }
+}

@@ -1,0 +1,66 @@
+/** Logs the disk and link problems of this member and its peers when they begin, every minute while they last, and when they end. */
+
+import type { Member } from '../../api/member.ts';
+import type { Problem, ProblemKind } from '../../node/health/health.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+
+/** A problem is logged once it has lasted this long, and has ended once it has been absent for `clearMs`. */
+const confirmMs = 1_000;
+const clearMs = 5_000;
+const repeatMs = 60_000;
+
+const messages: Readonly<Record<ProblemKind, string>> = {
+  slow_disk: "a member's disk is slow; check its I/O load, or move its data directory to a faster disk",
+  hung_disk: "a write to a member's disk has not finished; check the device and the kernel log",
+  slow_link: 'round trips to a member are slow; check the network, and the CPU of both members',
+  one_way_link:
+    'one-way link: a member reaches this one, but does not receive its messages; check firewalls and routes',
+  unreachable: 'no messages arrive from a member; check that it runs and can reach the peer port of this one',
+  cut_off: 'this member is cut off from the cluster, and sends its clients to other members',
+};
+
+interface TrackedProblem {
+  readonly problem: Problem;
+  /** When the next warning is due. */
+  dueMs: number;
+  seenMs: number;
+  isLogged: boolean;
+}
+
+export class HealthLog {
+  readonly #log: Logger;
+  readonly #member: Pick<Member, 'problems' | 'members' | 'isPublished'>;
+  readonly #tracked = new Map<string, TrackedProblem>();
+
+  constructor(log: Logger, member: Pick<Member, 'problems' | 'members' | 'isPublished'>) {
+    this.#log = log;
+    this.#member = member;
+  }
+
+  /** Call several times a second. */
+  update(nowMs: number): void {
+    // While the cluster starts, `NoLeaderWarning` names the missing members.
+    if (!this.#member.isPublished) return;
+    for (const problem of this.#member.problems()) this.#observe(problem, nowMs);
+    for (const [key, { problem, seenMs, isLogged }] of this.#tracked) {
+      if (nowMs - seenMs < clearMs) continue;
+      this.#tracked.delete(key);
+      if (isLogged) this.#log.info('a problem with a member is resolved', this.#fields(problem));
+    }
+  }
+
+  #observe(problem: Problem, nowMs: number): void {
+    const key = `${problem.member} ${problem.kind}`;
+    const tracked = this.#tracked.get(key) ?? { problem, dueMs: nowMs + confirmMs, seenMs: nowMs, isLogged: false };
+    this.#tracked.set(key, tracked);
+    tracked.seenMs = nowMs;
+    if (nowMs < tracked.dueMs) return;
+    tracked.dueMs = nowMs + repeatMs;
+    tracked.isLogged = true;
+    this.#log.warn(messages[problem.kind], this.#fields(problem));
+  }
+
+  #fields({ member, kind }: Problem): Record<string, string | bigint> {
+    return { problem: kind, name: this.#member.members().find(({ id }) => id === member)?.name ?? '', member };
+  }
+}

@@ -1,0 +1,57 @@
+/**
+ * Logs the expiry of leases that had been renewed, which usually means that a client lost a lock. Leases that were never renewed, such as
+ * cache entries, are not logged. Beyond ten lines per second, only a count is logged.
+ */
+
+import type { ClientState, LostLease } from '../../api/lease/lost-leases.ts';
+import type { Member } from '../../api/member.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+
+const linesPerSecond = 10;
+
+const clientStateTexts: Readonly<Record<ClientState, string>> = {
+  unknown: 'unknown',
+  there: 'reachable, but stopped renewing',
+  closed: 'connection closed',
+  stopped: 'paused',
+  cut: 'unreachable',
+  silent: 'paused or unreachable',
+};
+
+/** Returns a function to call several times per second. */
+export function createLostLeaseLog(
+  member: Pick<Member, 'lostLeases' | 'state' | 'clock'>,
+  log: Pick<Logger, 'info'>,
+): () => void {
+  let [sinceMs, lines, suppressed] = [0, 0, 0];
+  return () => {
+    const { lostLeases, clock } = member;
+    lostLeases.poll();
+    const nowMs = clock.nowMs();
+    if (nowMs - sinceMs >= 1_000) {
+      if (suppressed > 0) log.info('more previously renewed leases expired', { count: suppressed });
+      [sinceMs, lines, suppressed] = [nowMs, 0, 0];
+    }
+    const { leases, omitted } = lostLeases.takeDiagnosed(linesPerSecond - lines);
+    for (const lost of leases) log.info('a previously renewed lease expired', logFields(member, lost));
+    lines += leases.length;
+    suppressed += omitted;
+  };
+}
+
+function logFields({ state }: Pick<Member, 'state'>, { end, endedMs, renewal, probe }: LostLease) {
+  const { history, compactRevision } = state;
+  const { id, grantedMs, keyCount, revision } = end;
+  const isKnown = revision >= compactRevision && history.changeCount(revision) > 0;
+  const { address, user } = renewal.caller;
+  return {
+    lease: BigInt.asUintN(64, id),
+    ttlMs: grantedMs,
+    ...(isKnown ? { key: Buffer.from(history.changeAt(revision, 0).key, 'latin1').toString().slice(0, 256) } : {}),
+    keys: keyCount,
+    renewedBy: address,
+    ...(user === '' ? {} : { user }),
+    silentMs: Math.round(endedMs - renewal.atMs),
+    client: clientStateTexts[probe.state],
+  };
+}

@@ -1,0 +1,66 @@
+/** Detects low memory, and triggers garbage collection after the state has released buffers. */
+import { requestGc } from '../../base/gc.ts';
+import { memoryReserve } from '../../ops/memory.ts';
+import { availableMemory, memoryLimit } from '../../platform/memory.ts';
+import type { Blocks } from '../../state/mvcc/memory/blocks.ts';
+import type { KeyTable } from '../../state/mvcc/memory/key-table.ts';
+
+/** Large responses raise memory use briefly, so a mild shortage must last this long before writes are rejected. */
+const shortageMsMin = 900;
+/** Released bytes that trigger a collection, which takes about 10 ms. During a shortage, any amount does. */
+const garbageBytesMax = 64 * 1024 * 1024;
+
+interface StateMemory extends Pick<KeyTable, 'roomBytes'> {
+  readonly blocks: Pick<Blocks, 'releasedBytes'>;
+}
+
+export class MemoryMonitor {
+  readonly reserveBytes: number;
+  readonly #available: () => number;
+  #availableBytes = Number.POSITIVE_INFINITY;
+  #isAtLimit = false;
+  /** Start of the current shortage. */
+  #shortSinceMs: number | undefined;
+  readonly #collect: () => void;
+  /** The allocator at the last check (a snapshot replaces it), and the bytes it had released by the last collection. */
+  #blocks: StateMemory['blocks'] | undefined;
+  #collectedBytes = 0;
+
+  constructor(available = availableMemory, limitBytes = memoryLimit(), collect = requestGc) {
+    this.reserveBytes = memoryReserve(limitBytes);
+    this.#available = available;
+    this.#collect = collect;
+  }
+
+  /** As of the last check. */
+  get availableBytes(): number {
+    return this.#availableBytes;
+  }
+
+  /** Whether the state had reached its maximum size at the last check. More memory does not help then. */
+  get isAtLimit(): boolean {
+    return this.#isAtLimit;
+  }
+
+  /** Returns true if writes that add data must be rejected. Called about once per second. */
+  check(nowMs: number, { blocks, availableBytes }: StateMemory): boolean {
+    this.#availableBytes = Math.min(this.#available(), availableBytes);
+    this.#isAtLimit = availableBytes < this.reserveBytes;
+    this.#collectIfNeeded(blocks);
+    if (this.#availableBytes >= this.reserveBytes) {
+      this.#shortSinceMs = undefined;
+      return false;
+    }
+    this.#shortSinceMs ??= nowMs;
+    return this.#availableBytes < this.reserveBytes / 2 || nowMs - this.#shortSinceMs >= shortageMsMin;
+  }
+
+  #collectIfNeeded(blocks: StateMemory['blocks']): void {
+    const isReplaced = this.#blocks !== undefined && blocks !== this.#blocks;
+    const garbageBytes = blocks.releasedBytes - (isReplaced ? 0 : this.#collectedBytes);
+    this.#blocks = blocks;
+    if (!isReplaced && garbageBytes <= (this.#availableBytes < this.reserveBytes ? 0 : garbageBytesMax)) return;
+    this.#collectedBytes = blocks.releasedBytes;
+    this.#collect();
+  }
+}

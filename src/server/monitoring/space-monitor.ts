@@ -1,0 +1,107 @@
+/**
+ * Measures free disk space and memory every second, after each backend write, and when the WAL runs out of space. Reports the results to
+ * the log, the metrics and the node, which decides which writes to reject. Invariant: S5.
+ */
+
+import type { Node } from '../../node/node.ts';
+import type { MemberConfig } from '../../ops/config/config.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import { heapStats } from '../../ops/memory.ts';
+import { type DiskSpace, isSpaceLow } from '../../storage/fs/space.ts';
+import type { MemberStorage } from '../../storage/storage.ts';
+import { formatRoughDuration, GrowthForecast } from './growth-forecast.ts';
+import { MemoryMonitor } from './memory-monitor.ts';
+import { SpaceLog } from './space-log.ts';
+
+export interface SpaceMonitorDeps {
+  readonly disks: Pick<MemberStorage, 'space'>;
+  readonly log: Logger;
+  readonly node: Pick<Node, 'enqueue' | 'machine' | 'options'>;
+  readonly config: Pick<MemberConfig, 'dataDir' | 'quotaBytes' | 'autoCompaction' | 'requestBytesMax'>;
+  readonly memory?: MemoryMonitor;
+  /** Monotonic milliseconds. */
+  readonly clock?: () => number;
+}
+
+/** Values for the metrics. */
+export interface SpaceStats {
+  readonly heapUsedBytes: number;
+  readonly heapLimitBytes: number;
+  /** Infinite without growth. */
+  readonly quotaFullInMs: number;
+}
+
+export class SpaceMonitor {
+  /** Interval of regular measurements. */
+  readonly intervalMs = 1_000;
+  readonly #deps: SpaceMonitorDeps;
+  readonly #memory: MemoryMonitor;
+  readonly #spaceLog = new SpaceLog();
+  readonly #forecast: GrowthForecast;
+  readonly #clock: () => number;
+  #reportedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: SpaceMonitorDeps) {
+    this.#deps = deps;
+    this.#memory = deps.memory ?? new MemoryMonitor();
+    this.#clock = deps.clock ?? (() => performance.now());
+    const { quotaBytes, autoCompaction } = deps.config;
+    this.#forecast = new GrowthForecast(autoCompaction?.mode === 'periodic' ? autoCompaction.periodMs : 0);
+    const effective = deps.node.options.quotaBytes;
+    if (effective < quotaBytes) {
+      const reason = 'the quota is too large for the memory of this host or container';
+      deps.log.warn(`--quota-backend-bytes: ${reason}, so a lower one applies`, { quotaBytes, counts: effective });
+    }
+  }
+
+  /** Never rejects. */
+  async measure(): Promise<void> {
+    const { disks, log, node, config } = this.#deps;
+    try {
+      const { freeBytes, reserveBytes } = await disks.space();
+      // The WAL and the backend together write a request up to four times.
+      const space = { freeBytes, reserveBytes: Math.max(reserveBytes, 4 * config.requestBytesMax) };
+      const memoryLow = this.#memory.check(this.#clock(), node.machine.lessor.keys);
+      node.enqueue({ type: 'diskSpace', ...space, memoryLow });
+      this.#report(space, memoryLow);
+    } catch (error) {
+      log.warn('failed to measure free disk space', { error });
+    }
+  }
+
+  #report(space: DiskSpace, isMemoryLow: boolean): void {
+    const nowMs = this.#clock();
+    if (nowMs - this.#reportedAtMs < this.intervalMs / 2) return;
+    this.#reportedAtMs = nowMs;
+    const { node, log, config } = this.#deps;
+    const { machine, options } = node;
+    const { sizeBytes, revision } = machine;
+    const { availableBytes, reserveBytes, isAtLimit } = this.#memory;
+    const line = this.#spaceLog.update({
+      self: options.member,
+      alarms: machine.alarms.list().flatMap(({ member, kind }) => (kind === 'noSpace' ? [member] : [])),
+      sizeBytes,
+      quotaBytes: options.quotaBytes,
+      revision,
+      diskLow: isSpaceLow(space) ? { path: config.dataDir, ...space } : undefined,
+      memoryLow: isMemoryLow ? { availableBytes, reserveBytes } : undefined,
+      isAtLimit,
+    });
+    if (line !== undefined) log[line.level](line.text, line.fields);
+    this.#forecast.record(nowMs, sizeBytes);
+    const fullInMs = this.#forecast.warning(options.quotaBytes);
+    if (fullInMs === undefined) return;
+    const remedy =
+      config.autoCompaction === undefined
+        ? 'auto-compaction is off: set --auto-compaction-retention, or have a client compact'
+        : 'keep less history (--auto-compaction-retention), or raise --quota-backend-bytes';
+    const text = `at the current growth rate the quota will be full in about ${formatRoughDuration(fullInMs)}, and writes will be rejected; ${remedy}`;
+    log.warn(text, { sizeBytes, quotaBytes: options.quotaBytes });
+  }
+
+  stats(): SpaceStats {
+    const { usedBytes, limitBytes } = heapStats();
+    const quotaFullInMs = this.#forecast.fullInMs(this.#deps.node.options.quotaBytes);
+    return { heapUsedBytes: usedBytes, heapLimitBytes: limitBytes, quotaFullInMs };
+  }
+}

@@ -1,0 +1,96 @@
+/** Creates and opens the listeners for the client, HTTP and metrics URLs. */
+
+import { Admission } from '../../api/admission/admission.ts';
+import { type ClientPortOptions, createClientListener, createMetricsListener } from '../../api/gateway/client-port.ts';
+import { registerRpcSeries } from '../../api/interceptors/metrics.ts';
+import type { MemberConfig } from '../../ops/config/config.ts';
+import type { ListenUrl } from '../../ops/config/urls.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import { runInSlices, TimeSlice } from '../../storage/time-slice.ts';
+import type { ClientListener } from '../../transport/grpc/listener/client-listener.ts';
+import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
+import { groupByAddress, type Listener, listenAt } from './listen.ts';
+
+const clientFlag = 'listen-client-urls';
+
+/** A listener with its flag and URL. */
+export interface ConfiguredListener {
+  readonly flag: string;
+  readonly url: ListenUrl;
+  readonly listener: ClientListener;
+}
+
+/** Creates the metric series for `createListeners` in advance, without blocking the event loop for long. */
+export async function prepareListeners({ metrics }: ClientPortOptions): Promise<void> {
+  const slice = new TimeSlice();
+  await slice.next();
+  await runInSlices(registerRpcSeries(metrics), slice);
+  await slice.next();
+}
+
+/** Creates the listeners without opening them. An address listed with both http and https accepts both. */
+export function createListeners(
+  config: MemberConfig,
+  options: ClientPortOptions,
+  acceptor: TlsAcceptor | undefined,
+): readonly ConfiguredListener[] {
+  const {
+    listenClientUrls,
+    listenClientHttpUrls,
+    listenMetricsUrls,
+    hostsAllowed: hosts,
+    originsAllowed: origins,
+  } = config;
+  const guard = hosts === undefined && origins === undefined ? {} : { guard: { hosts, origins } };
+  const port = {
+    ...options,
+    ...guard,
+    admission: new Admission(options.member, options.metrics.clients),
+    gateway: config.jsonGateway,
+    console: config.console,
+    certificatesNameUsers: config.certificatesNameUsers,
+  };
+  const make = (
+    flag: string,
+    urls: readonly ListenUrl[],
+    listener: (accept: Pick<ClientPortOptions, 'accept'>) => ClientListener,
+  ): readonly ConfiguredListener[] =>
+    groupByAddress(urls).map(({ url, schemes }) => {
+      const tls = acceptor === undefined || !schemes.secure ? {} : { tls: { acceptor, only: !schemes.plain } };
+      return { flag, url, listener: listener({ accept: { ...options.accept, ...tls } }) };
+    });
+  return [
+    ...make(clientFlag, listenClientUrls, (accept) =>
+      createClientListener({ ...port, ...accept, ...(listenClientHttpUrls.length === 0 ? {} : { only: 'grpc' }) }),
+    ),
+    ...make('listen-client-http-urls', listenClientHttpUrls, (accept) =>
+      createClientListener({ ...port, ...accept, only: 'http' }),
+    ),
+    ...make('listen-metrics-urls', listenMetricsUrls, (accept) => createMetricsListener({ ...options, ...accept })),
+  ];
+}
+
+/** Opens and logs all listeners. Returns the client URLs to advertise. Throws `StartupError`. */
+export async function openListeners(
+  listeners: readonly ConfiguredListener[],
+  config: MemberConfig,
+  log: Logger,
+): Promise<readonly string[]> {
+  const { advertiseClientUrls } = config;
+  const assignedUrls: string[] = [];
+  for (const { flag, url, listener } of listeners) {
+    const server: Listener = {
+      listen: async (host, port) => (await listener.listen(host, port)).port,
+      listenPath: (path) => listener.listenPath(path),
+    };
+    const addresses = await listenAt(flag, url, server, config);
+    for (const address of addresses) log.info('serving', { flag, address });
+    const scheme = url.secure ? 'https' : 'http';
+    if (flag === clientFlag && url.port === 0 && url.path === undefined)
+      assignedUrls.push(...addresses.map((address) => `${scheme}://${address}`));
+  }
+  if (advertiseClientUrls.length === 0) return assignedUrls;
+  // The system has chosen the port by this point.
+  const port = /\d+$/.exec(assignedUrls[0] ?? '')?.[0] ?? '0';
+  return advertiseClientUrls.map((url) => (/^https?:/.test(url) ? url.replace(/:0$/, `:${port}`) : url));
+}

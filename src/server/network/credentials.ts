@@ -1,0 +1,48 @@
+/** Loads the member's credentials: the TLS acceptors for clients and peers, and the JWT keys. */
+
+import type { JwtKeys } from '../../api/auth/jwt.ts';
+import type { MemberConfig } from '../../ops/config/config.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import { TlsAcceptor } from '../../transport/tls/acceptor.ts';
+import type { TlsSettings } from '../../transport/tls/settings.ts';
+import { loadTokenKeys } from './token-keys.ts';
+
+/** An acceptor is undefined if no certificate is configured for it. */
+export interface ServerCredentials {
+  readonly clientAcceptor: TlsAcceptor | undefined;
+  readonly peerAcceptor: TlsAcceptor | undefined;
+  /** Undefined for simple tokens. */
+  readonly tokenKeys: JwtKeys | undefined;
+  /** Expiry times of the certificates in use, keyed by the flag that names the file. */
+  expiryTimesMs(): Iterable<readonly [string, number]>;
+  close(): void;
+}
+
+/** A single member, or one that also accepts plain connections, can work without a usable peer certificate. */
+function needsPeerTls({ listenPeerUrls, initialCluster, initialClusterState, discovery }: MemberConfig): boolean {
+  const hasPeers = initialCluster.length > 1 || initialClusterState === 'existing' || discovery !== undefined;
+  return hasPeers && listenPeerUrls.every(({ secure }) => secure);
+}
+
+/** Throws a `TlsConfigError` or a `StartupError`. */
+export async function loadCredentials(config: MemberConfig, log: Logger): Promise<ServerCredentials> {
+  const { clientTls, peerTls, jwt } = config;
+  const tokenKeys = jwt === undefined ? undefined : await loadTokenKeys(jwt);
+  const open = async (settings: TlsSettings | undefined): Promise<TlsAcceptor | undefined> =>
+    settings === undefined ? undefined : await TlsAcceptor.open(settings, log, needsPeerTls(config));
+  const clientAcceptor = await open(clientTls);
+  const peerAcceptor = await open(peerTls).catch((error: unknown) => {
+    clientAcceptor?.close();
+    throw error;
+  });
+  return {
+    clientAcceptor,
+    peerAcceptor,
+    tokenKeys,
+    expiryTimesMs: () => [clientAcceptor, peerAcceptor].flatMap((acceptor) => [...(acceptor?.expiryTimesMs ?? [])]),
+    close: () => {
+      clientAcceptor?.close();
+      peerAcceptor?.close();
+    },
+  };
+}

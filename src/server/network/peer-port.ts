@@ -1,0 +1,140 @@
+/**
+ * The member's peer port. It opens first, so that members with empty data directories can query each other. Raft traffic starts only once
+ * the boot counter is on disk.
+ */
+import { sharedDataFormat } from '../../base/data-format.ts';
+import type { Input } from '../../node/input.ts';
+import type { MemberConfig } from '../../ops/config/config.ts';
+import type { Logger } from '../../ops/log/logger.ts';
+import type { BootResult } from '../../storage/boot.ts';
+import type { KnownBoots } from '../../storage/datadir/known-boots.ts';
+import { disownMember } from '../../storage/datadir/member.ts';
+import { dataPaths } from '../../storage/datadir/paths.ts';
+import { type Membership, membershipVersion } from '../../storage/format/membership.ts';
+import type { MemberStorage } from '../../storage/storage.ts';
+import type { PeerSecrets } from '../../transport/peer/handshake/secrets.ts';
+import { Peers } from '../../transport/peer/peers.ts';
+import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
+import { type NewMember, peerAddresses, publishedNames, type RestartingMember } from '../bootstrap/membership.ts';
+import { createSnapshotReceiver } from '../host-ports.ts';
+import { StartupError } from '../startup-error.ts';
+import { groupByAddress, type Listener, listenAt } from './listen.ts';
+
+/** What the peer port needs from the running member. */
+export interface PeerPortHost {
+  readonly disks: MemberStorage;
+  readonly knownBoots: KnownBoots;
+  /** See `PeersOptions.fresh`. */
+  readonly fresh: () => boolean;
+  /** As in `PeersOptions`. */
+  readonly membersForJoiner: () => Promise<Uint8Array | undefined>;
+  readonly listNumber: () => number;
+  readonly report: () => Promise<Uint8Array>;
+  enqueue(input: Input): void;
+  /** Called when this member was removed from its cluster. */
+  onRemoved(): void;
+  /** Called when a peer rejects this member's data. */
+  fatal(error: Error): void;
+}
+
+export interface PeerPort {
+  readonly peers: Peers;
+  /** Resolves once the peers allow a start with an empty directory. Throws `StartupError` if they do not, or the abort reason of `stop`. */
+  confirmBootstrap(membership: Membership, stop: AbortSignal): Promise<void>;
+  /** Starts Raft traffic with the stored members. The boot counter and boot token must already be on disk. */
+  start(booted: Omit<BootResult, 'entries'>, running: PeerPortHost): void;
+}
+
+export async function openPeerPort(
+  config: MemberConfig,
+  self: NewMember | RestartingMember,
+  acceptor: TlsAcceptor | undefined,
+  log: Logger,
+): Promise<PeerPort> {
+  let running: PeerPortHost | undefined;
+  let names: ReturnType<typeof publishedNames> = new Map();
+  let bootMembership: Membership | undefined;
+  let secrets: PeerSecrets | undefined;
+  const enqueue = (input: Input): void => running?.enqueue(input);
+  const peers = new Peers({
+    clusterId: self.clusterId,
+    member: self.memberId,
+    peers: peerAddresses(config, self),
+    tls: acceptor,
+    getAddresses: (members, listNumber) => {
+      // A joining member applies old member lists first, which may lack the leader.
+      const isOlder = listNumber < membershipVersion(bootMembership);
+      const ids = new Set(members.map(({ id }) => id));
+      const more = isOlder ? (bootMembership?.members ?? []).filter(({ id }) => !ids.has(id)) : [];
+      return peerAddresses(config, { memberId: self.memberId, membership: { members: [...members, ...more] } }, names);
+    },
+    steadyMs: config.steadyMs,
+    ...(config.advertisePeerUrls[0] === undefined ? {} : { url: config.advertisePeerUrls[0] }),
+    dataFormat: () => sharedDataFormat(running?.disks.identity.dataFormat ?? self.dataFormat),
+    membersForJoiner: () => running?.membersForJoiner() ?? Promise.resolve(undefined),
+    report: () => running?.report() ?? Promise.resolve(new Uint8Array()),
+    listNumber: () => running?.listNumber() ?? self.membership?.change?.number ?? 1,
+    // Before `start`, no boots are known and only bootstrap queries are served.
+    knownBoots: {
+      highestBoot: (member) => running?.knownBoots.seen(member) ?? 0,
+      check: (member, boot, token) => running?.knownBoots.check(member, boot, token) ?? 'new',
+      record: (member, boot, token) => running?.knownBoots.note(member, boot, token) ?? Promise.resolve(),
+    },
+    secrets: () => secrets,
+    fresh: () => (running === undefined ? self.fresh : running.fresh()),
+    snapshots: createSnapshotReceiver(() => running?.disks, log, enqueue),
+    events: {
+      onMessage: (message) => enqueue({ type: 'message', message }),
+      onLinkLost: (member) => enqueue({ type: 'linkLost', member }),
+      onDnsWarning: (member, text) => log.warn(text, { member }),
+      onRejected: ({ who, member, address, reason, text, fatal }) => {
+        const fields = { address, reason, ...(member === undefined ? {} : { member }) };
+        if (fatal) {
+          // Mark the rejected data so that it is not used again, unless file locks failed and another process now owns the directory.
+          let isTakenOver = false;
+          try {
+            isTakenOver = !disownMember(dataPaths(config.dataDir), text, running?.disks.identity, reason === 'removed');
+          } finally {
+            const takeoverMessage = `--data-dir: another process has taken ${config.dataDir} over, and the peers have accepted it; exiting`;
+            if (reason === 'removed' && !isTakenOver) running?.onRemoved();
+            else
+              running?.fatal(new StartupError(isTakenOver ? takeoverMessage : `a peer rejected this member: ${text}`));
+          }
+        } else if (reason === 'notReady') log.debug(text, fields);
+        else log.warn(who === 'us' ? `rejected by a peer: ${text}` : `rejected a peer: ${text}`, fields);
+      },
+    },
+  });
+  for (const { url, schemes } of groupByAddress(config.listenPeerUrls)) {
+    const listener: Listener = {
+      listen: (host, port) => peers.listen(host, port, schemes),
+      listenPath: (path) => peers.listenPath(path),
+    };
+    await listenAt('listen-peer-urls', url, listener, config);
+  }
+  return {
+    peers,
+    async confirmBootstrap(membership, stop) {
+      if (membership.members.length === 1) return;
+      log.info('empty data directory: checking with the other members before bootstrap', { name: config.name });
+      const close = (): void => void peers.close();
+      stop.addEventListener('abort', close);
+      const decision = await peers.probe((text, isWarning) => (isWarning ? log.warn(text) : log.info(text)));
+      stop.removeEventListener('abort', close);
+      stop.throwIfAborted();
+      if (decision === undefined) throw new StartupError('the peer port was closed before the other members responded');
+      if (decision.type === 'refuse') throw new StartupError(`--${decision.flag}: ${decision.text}`);
+      log.info(decision.text);
+    },
+    start(booted, runningMember) {
+      const { identity, membership } = booted;
+      running = runningMember;
+      runningMember.knownBoots.onFatalError = (error) => runningMember.fatal(error);
+      names = publishedNames(booted);
+      bootMembership = membership;
+      secrets = booted.secrets;
+      peers.setPeers(peerAddresses(config, { memberId: identity.memberId, membership }, names));
+      peers.start(identity.boot, identity.bootToken, identity.earlierTokens);
+    },
+  };
+}

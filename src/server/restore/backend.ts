@@ -1,0 +1,94 @@
+/**
+ * Builds the backend of a restored member: the source's keys, leases and users, at a higher revision. All lower revisions are compacted, so
+ * that watchers of the old cluster resynchronize. Invariants: K2, K6, D1, S8.
+ */
+
+import { Lessor } from '../../lessor/lessor.ts';
+import { authRecord } from '../../state/auth/codec.ts';
+import { createBumpMarker, markerPrefix } from '../../state/mvcc/bump.ts';
+import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
+import { createDetachedVersion } from '../../state/mvcc/memory/version-writer.ts';
+import { quotaSize } from '../../state/quota.ts';
+import { Scalars } from '../../state/scalars.ts';
+import { type BackendMeta, metaRecord } from '../../state/schema/meta-record.ts';
+import { RecordSum } from '../../state/schema/record-sum.ts';
+import { sealRecord } from '../../state/schema/records.ts';
+import { stateDigest } from '../../state/schema/state-digest.ts';
+import { WriteQueue } from '../../state/schema/write-queue.ts';
+import type { BackendOps } from '../../storage/format/backend.ts';
+import type { Contents } from './contents.ts';
+
+/** The log position of a restored backend. No such entry exists; it only serves as the base of the new logs. */
+export const restoredAt = { index: 1, term: 1 } as const;
+
+/** Bytes of records in one write. */
+const batchBytes = 4 * 1024 * 1024;
+
+export interface RestoredRevision {
+  readonly revision: number;
+  /** The cluster must bump the revision again, from a clock, before it serves. */
+  readonly bumpPending: boolean;
+}
+
+export interface RestoredCounts {
+  readonly keys: number;
+  readonly leases: number;
+  /** The size that counts toward the quota. */
+  readonly quotaBytes: number;
+}
+
+export interface RestoredState extends RestoredCounts {
+  /** Equal for equal contents at equal revisions. 32 hexadecimal digits. */
+  readonly digest: string;
+}
+
+/** Writes one atomic batch. */
+export type BatchWriter = (ops: BackendOps) => Promise<void>;
+
+/** `configuration` is the encoded membership. `onProgress` is called periodically with the number of keys written. */
+export async function buildRestoredBackend(
+  contents: Contents,
+  { revision, bumpPending }: RestoredRevision,
+  configuration: Uint8Array,
+  write: BatchWriter,
+  onProgress: (keys: number) => void,
+): Promise<RestoredState> {
+  const lessor = new Lessor();
+  const records = new WriteQueue();
+  const markerKeys = new Set<string>();
+  let [keys, quotaBytes] = [0, 0];
+  const put = (version: KeyVersion): void => {
+    records.putVersion(version);
+    quotaBytes += quotaSize(version);
+  };
+  for (const { id, grantedMs, remainingMs, withKeys } of contents.leases()) {
+    const slot = lessor.grant(id, grantedMs, withKeys);
+    if (remainingMs > 0) lessor.checkpoint(slot, remainingMs);
+    if (lessor.pendingBackendBytes >= batchBytes) await write(lessor.drainBackendOps());
+  }
+  for (const version of contents.versions()) {
+    put(version);
+    keys += 1;
+    if (version.key.startsWith(markerPrefix)) markerKeys.add(version.key);
+    if (records.pendingBytes < batchBytes) continue;
+    await write(records.drain());
+    onProgress(keys);
+  }
+  for (const record of contents.auth()) records.putRecord(authRecord(record));
+  put(createDetachedVersion(createBumpMarker(revision, (key) => markerKeys.has(key))));
+  const numbers = new Scalars();
+  numbers.set('bumpPending', Number(bumpPending));
+  const counters = {
+    revision,
+    compactRevision: revision,
+    sweep: undefined,
+    swept: new RecordSum().hex(),
+    stamps: lessor.lastStamp,
+    configuration,
+  };
+  const digest = stateDigest([lessor.sum, records.sum, numbers.records.sum], counters);
+  const meta: BackendMeta = { appliedIndex: restoredAt.index, appliedTerm: restoredAt.term, digest, ...counters };
+  await write(records.drain());
+  await write([...lessor.drainBackendOps(), ...numbers.records.drain(), sealRecord(metaRecord(meta))]);
+  return { digest, keys, leases: lessor.count, quotaBytes: quotaBytes + lessor.sizeBytes };
+}

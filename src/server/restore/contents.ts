@@ -1,0 +1,77 @@
+/**
+ * The data that a restore copies from its source: the current keys, leases and users. History, alarms and member attributes are omitted.
+ * `EtcdState` provides the same for an etcd database.
+ */
+
+import { emptyBytes } from '../../base/bytes.ts';
+import { allLeases } from '../../lessor/list.ts';
+import type { AuthRecord, Role, User } from '../../state/auth/codec.ts';
+import type { LeaseId } from '../../state/commands/command.ts';
+import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+
+export interface RestoredLease {
+  readonly id: LeaseId;
+  readonly grantedMs: number;
+  /** The remaining TTL at the last checkpoint, or 0 for the full TTL. */
+  readonly remainingMs: number;
+  /** Whether the lease is revoked with its last key. */
+  readonly withKeys: boolean;
+}
+
+export interface Contents {
+  /** The store's newest revision. */
+  readonly revision: number;
+  /** Ascending by id. */
+  leases(): Iterable<RestoredLease>;
+  /** The newest version of each key that has a value, in any order. */
+  versions(): Iterable<KeyVersion>;
+  /** Users and roles. Previously issued tokens become invalid. */
+  auth(): readonly AuthRecord[];
+}
+
+export class MachineContents implements Contents {
+  readonly #machine: StateMachine;
+
+  constructor(machine: StateMachine) {
+    this.#machine = machine;
+  }
+
+  get revision(): number {
+    return this.#machine.revision;
+  }
+
+  *leases(): Generator<RestoredLease> {
+    const { lessor } = this.#machine;
+    for (const id of allLeases(lessor)) {
+      const slot = lessor.slotOf(id);
+      const [grantedMs, remainingMs] = [lessor.grantedMsAt(slot), lessor.remainingMsAt(slot)];
+      yield { id, grantedMs, remainingMs, withKeys: lessor.isKeyBoundAt(slot) };
+    }
+  }
+
+  versions(): Iterable<KeyVersion> {
+    return this.#machine.liveVersions();
+  }
+
+  auth(): readonly AuthRecord[] {
+    const { users } = this.#machine;
+    // Before the first change there are no records.
+    if (users.settings.revision === 1) return [];
+    const type = 'auth';
+    return [
+      { type, settings: { ...users.settings, tokenKey: emptyBytes } },
+      ...users.userNames().map((name) => ({ type, user: users.user(name) as User }) as const),
+      ...users.roleNames().map((name) => ({ type, role: users.role(name) as Role }) as const),
+    ];
+  }
+}
+
+export function withoutAuth(contents: Contents): Contents {
+  return {
+    revision: contents.revision,
+    leases: () => contents.leases(),
+    versions: () => contents.versions(),
+    auth: () => [],
+  };
+}

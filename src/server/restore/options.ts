@@ -1,0 +1,102 @@
+/**
+ * Parses the command line of `leasehold restore`: a source and the flags of `etcdutl snapshot restore`. All server flags and variables are
+ * accepted too, so that a member's own command line can be reused.
+ */
+import { type FlagSpec, parseArgv, parseBool, parseInteger } from '../../base/argv.ts';
+import { type MemberConfig, memberSpecs, readConfig } from '../../ops/config/config.ts';
+
+export interface RestoreOptions {
+  readonly source: string;
+  /** Added to the source's revision. If undefined, the new cluster derives its revision from the clock. */
+  readonly bump: number | undefined;
+  readonly skipHashCheck: boolean;
+  readonly withoutUsers: boolean;
+  readonly config: MemberConfig;
+}
+
+export type RestoreArgsResult =
+  | { readonly type: 'run'; readonly options: RestoreOptions }
+  | { readonly type: 'print'; readonly text: string }
+  | { readonly type: 'refused'; readonly line: string; readonly exitCode: number };
+
+const bumpMax = 2 ** 50;
+
+const restoreSpecs: readonly FlagSpec[] = [
+  { name: 'bump-revision', kind: 'value' },
+  { name: 'mark-compacted', kind: 'switch' },
+  { name: 'skip-hash-check', kind: 'switch' },
+  { name: 'without-users', kind: 'switch' },
+  { name: 'initial-memory-map-size', kind: 'value' },
+];
+
+const help = `leasehold restore: creates the data directory for a member of a new cluster from a backup
+
+Usage:
+  leasehold restore SOURCE --data-dir=DIR [flags]
+
+SOURCE is never modified. It is one of:
+  a file from \`leasectl snapshot save\` or \`etcdctl snapshot save\`
+  the data directory of a stopped etcd
+  the data directory of a stopped leasehold member
+
+Run it once for each member, with the same source and the same --initial-cluster, then start all members.
+Keys keep their versions and leases keep their remaining TTL. Before the new cluster serves, it moves its revision to the
+Unix time in microseconds, so fencing tokens keep rising and old watchers get a compaction error and resynchronize.
+
+Flags and their defaults:
+  --data-dir                                     Directory to create the member in (<name>.leasehold)
+  --name 'default'                               This member's name
+  --initial-cluster                              All members: n1=http://host:2380,n2=… (this one alone)
+  --initial-advertise-peer-urls                  Where other members reach this one ('http://127.0.0.1:2380')
+  --initial-cluster-token 'etcd-cluster'         Distinguishes clusters that have the same members
+  --bump-revision                                Add exactly this number to the source's revision instead of using the clock
+  --mark-compacted                               Accepted for compatibility with etcdutl; always on
+  --skip-hash-check                              Accept a copy of etcd's db file, which has no trailing hash
+  --without-users                                Omit users and roles, which disables authentication
+
+The member's other flags, environment variables and configuration file are also accepted.
+`;
+
+/** Parses the arguments that follow `restore`. Never throws for user input. */
+export function parseRestoreArgs(
+  argv: readonly string[],
+  env: Readonly<Record<string, string | undefined>>,
+): RestoreArgsResult {
+  const usageError = (exitCode: number, message: string): RestoreArgsResult => {
+    return { type: 'refused', exitCode, line: `leasehold restore: ${message}` };
+  };
+  const parsed = parseArgv(argv, [...restoreSpecs, ...memberSpecs]);
+  if (parsed.type === 'unknownFlag') {
+    const hint = parsed.nearest === undefined ? '' : ` (did you mean --${parsed.nearest}?)`;
+    return usageError(2, `unknown flag --${parsed.flag}${hint}; leasehold restore --help lists all`);
+  }
+  if (parsed.type === 'missingValue') return usageError(2, `--${parsed.flag} needs a value, as in --${parsed.flag}=…`);
+  const { flags, args } = parsed;
+  if (parseBool(flags.get('help') ?? '') === true) return { type: 'print', text: help };
+  const [source, extra] = args;
+  if (source === undefined || source === '')
+    return usageError(2, 'name a snapshot file or a data directory, as in leasehold restore backup.db --data-dir=…');
+  if (extra !== undefined) return usageError(2, `takes one source, and ${JSON.stringify(extra)} is an extra argument`);
+  for (const { name, kind } of restoreSpecs)
+    if (kind === 'switch' && parseBool(flags.get(name) ?? 'false') === undefined)
+      return usageError(2, `--${name}: ${JSON.stringify(flags.get(name))} is neither true nor false`);
+  const bumpText = flags.get('bump-revision');
+  const bump = bumpText === undefined ? undefined : (parseInteger(bumpText) ?? 0);
+  if (bump !== undefined && (bump < 1 || bump > bumpMax)) {
+    return usageError(2, `--bump-revision: ${bumpText} is not a number from 1 to 2^50; omit it to use the clock`);
+  }
+  const isRestoreFlag = (name: string): boolean => restoreSpecs.some((spec) => spec.name === name);
+  const rest = [...flags].filter(([name]) => !isRestoreFlag(name)).map(([name, value]) => `--${name}=${value}`);
+  const result = readConfig(rest, env);
+  if (result.type === 'print') return result;
+  if (result.type === 'refused') return { ...result, line: result.line.replace('leasehold:', 'leasehold restore:') };
+  const isOn = (name: string): boolean => parseBool(flags.get(name) ?? '') === true;
+  const options = {
+    source,
+    bump,
+    skipHashCheck: isOn('skip-hash-check'),
+    withoutUsers: isOn('without-users'),
+    config: result.config,
+  };
+  return { type: 'run', options };
+}

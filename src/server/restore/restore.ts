@@ -1,0 +1,196 @@
+/**
+ * `leasehold restore` creates a member of a new cluster from the state of an old one. The whole source is verified before the member is
+ * written. The new IDs are derived from the state, so members restored from different sources can never form a cluster. Invariants: S1, S6,
+ * S8.
+ */
+import { realpath, rmdir } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { emptyBytes } from '../../base/bytes.ts';
+import { bumpDataFormat, oldestDataFormat, usersDataFormat } from '../../base/data-format.ts';
+import type { MemberConfig } from '../../ops/config/config.ts';
+import { checkDataDir } from '../../ops/config/preflight.ts';
+import { removePath } from '../../platform/files.ts';
+import {
+  computeMemberId,
+  type InitialMembership,
+  initialMembership,
+  restoredClusterId,
+  validateInitialMembers,
+} from '../../raft/confchange/bootstrap.ts';
+import { bumpedRevisionMax, fixedBump } from '../../state/mvcc/bump.ts';
+import type { DiskBackend } from '../../storage/backend/backend.ts';
+import { DataDirError, fileSystemError, isSyscallError } from '../../storage/datadir/error.ts';
+import { lockDataDir } from '../../storage/datadir/lock.ts';
+import { createMember, memberExists } from '../../storage/datadir/member.ts';
+import { type DataPaths, dataPaths } from '../../storage/datadir/paths.ts';
+import { NO_MEMBER } from '../../storage/format/entry.ts';
+import { encodeMembership } from '../../storage/format/membership.ts';
+import { pathExists } from '../../storage/fs/durable.ts';
+import { checkSameAddresses } from '../bootstrap/initial-cluster.ts';
+import { systemResolver } from '../bootstrap/resolve-urls.ts';
+import { StartupError } from '../startup-error.ts';
+import { type BatchWriter, buildRestoredBackend, type RestoredRevision, restoredAt } from './backend.ts';
+import { RestoreError } from './error.ts';
+import { parseRestoreArgs, type RestoreOptions } from './options.ts';
+import { Progress } from './progress.ts';
+import { holdsMember, openSource, resolveSource } from './source.ts';
+import { formatSummary } from './summary.ts';
+
+/** Higher revisions come from a clock: this is September 2001 in microseconds. */
+const clockRevisionMin = 1e15;
+
+/** Runs the command with the arguments that follow `restore`. Resolves with the exit code, and never rejects. */
+export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
+  const parsed = parseRestoreArgs(argv, env);
+  if (parsed.type === 'print') {
+    process.stdout.write(parsed.text);
+    return 0;
+  }
+  if (parsed.type === 'refused') {
+    process.stderr.write(`${parsed.line}\n`);
+    return parsed.exitCode;
+  }
+  const progress = new Progress(process.stderr);
+  try {
+    const summary = await restore(parsed.options, progress);
+    progress.show('');
+    process.stdout.write(summary);
+    return 0;
+  } catch (error) {
+    progress.show('');
+    process.stderr.write(`leasehold restore: ${formatError(error, parsed.options)}\n`);
+    return 1;
+  }
+}
+
+function formatError(error: unknown, { source }: RestoreOptions): string {
+  const known = isSyscallError(error) ? fileSystemError(source, 'be restored', error) : error;
+  if (known instanceof RestoreError || known instanceof DataDirError || known instanceof StartupError)
+    return known.message;
+  return known instanceof Error ? (known.stack ?? known.message) : String(known);
+}
+
+/** Returns the summary to print. On failure, removes everything that it created. */
+async function restore(options: RestoreOptions, progress: Progress): Promise<string> {
+  const { config } = options;
+  const paths = dataPaths(resolve(config.dataDir));
+  const sourcePath = resolveSource(options.source);
+  await checkTarget(config, paths, sourcePath);
+  const isNew = !(await pathExists(paths.root));
+  const lock = await lockDataDir(paths);
+  let isDone = false;
+  try {
+    const summary = await restoreInto(paths, sourcePath, options, progress);
+    isDone = true;
+    return summary;
+  } finally {
+    await lock.release();
+    if (!isDone) {
+      await removePath(paths.memberNew);
+      if (isNew) await removePath(paths.lock);
+      if (isNew) await rmdir(paths.root).catch(() => undefined);
+    }
+  }
+}
+
+/** Validates the target directory and the flags without changing anything. `source` must be a real path. */
+async function checkTarget(config: MemberConfig, paths: DataPaths, source: string): Promise<void> {
+  if (await memberExists(paths)) {
+    const remedy = 'name another directory, or move that one away';
+    throw new RestoreError(`--data-dir: ${paths.root} already holds a member, which is left as it is; ${remedy}`);
+  }
+  const ancestors = await listAncestors(paths.root);
+  if (ancestors.includes(source))
+    throw new RestoreError(`--data-dir: ${paths.root} lies within the source, which is only read; name another`);
+  for (const directory of ancestors)
+    if (await holdsMember(directory))
+      throw new RestoreError(`--data-dir: ${paths.root} lies within ${directory}, which holds a member; name another`);
+  const problem = checkDataDir(paths.root)?.replace('leasehold: ', '') ?? config.initialError;
+  if (problem !== undefined) throw new RestoreError(problem);
+  if (config.discovery !== undefined)
+    throw new RestoreError('discovery cannot be used with a restore; name all members with --initial-cluster');
+  if (config.initialUrlMismatch !== undefined)
+    await checkSameAddresses(config.initialUrlMismatch, systemResolver, new AbortController().signal);
+}
+
+/** Returns the real paths of the directory, if it exists, and of its ancestors. */
+async function listAncestors(path: string): Promise<readonly string[]> {
+  const real = await realpath(path).catch(() => undefined);
+  const ancestors = dirname(path) === path ? [] : await listAncestors(dirname(real ?? path));
+  return real === undefined ? ancestors : [real, ...ancestors];
+}
+
+async function restoreInto(
+  paths: DataPaths,
+  sourcePath: string,
+  options: RestoreOptions,
+  progress: Progress,
+): Promise<string> {
+  const { bump, config } = options;
+  const source = await openSource(sourcePath, { ...options, scratch: join(paths.memberNew, 'source'), progress });
+  const { contents } = source;
+  const start = restoredRevision(contents.revision, bump);
+  // A dry run detects damage, and computes the digest from which the IDs are derived.
+  const dryRun = await buildRestoredBackend(
+    contents,
+    start,
+    emptyBytes,
+    async () => undefined,
+    (keys) => progress.show(`reading: ${keys} keys`),
+  );
+  const { clusterId, membership } = newCluster(dryRun.digest, config);
+  const self = membership.members.find(({ name }) => name === config.name);
+  if (self === undefined) throw new RestoreError(`--initial-cluster: does not include this member, ${config.name}`);
+  const onProgress = progress.track('writing', dryRun.keys);
+  const contentsFormat = contents.auth().length === 0 ? oldestDataFormat : usersDataFormat;
+  await createMember(paths, {
+    identity: { clusterId, memberId: self.id },
+    membership,
+    base: restoredAt,
+    dataFormat: start.bumpPending ? bumpDataFormat : contentsFormat,
+    initial: { hardState: { term: restoredAt.term, vote: NO_MEMBER, commit: restoredAt.index }, entries: [] },
+    fill: async (backend) =>
+      void (await buildRestoredBackend(
+        contents,
+        start,
+        encodeMembership(membership),
+        createWriter(backend),
+        onProgress,
+      )),
+  });
+  return formatSummary({ options, source, sourcePath, paths, ...start, state: dryRun, clusterId, self, membership });
+}
+
+/** Does not read the clock, because members that are restored at different times must get equal backends. */
+function restoredRevision(source: number, bump: number | undefined): RestoredRevision {
+  if (bump !== undefined) {
+    if (Number.isSafeInteger(source + bump)) return { revision: source + bump, bumpPending: false };
+    throw new RestoreError(`--bump-revision: ${source} plus ${bump} exceeds 2^53; use a smaller value`);
+  }
+  if (source + 2 * fixedBump > bumpedRevisionMax)
+    throw new RestoreError(`the source's revision, ${source}, is too high for the default bump; set --bump-revision`);
+  // A revision from a clock must stay behind the clock, or two restores within 1,000 s would start at the same revision.
+  return { revision: source + (source < clockRevisionMin ? fixedBump : 1), bumpPending: true };
+}
+
+/** Derives the new cluster. The result is the same on all members that are restored from the same state with the same flags. */
+function newCluster(digest: string, { initialCluster, initialClusterToken }: MemberConfig): InitialMembership {
+  const deriveCluster = (token: string): InitialMembership => {
+    const members = initialCluster.map((member) => ({
+      ...member,
+      id: computeMemberId(token, member.name, member.peerUrls),
+    }));
+    const rejection = validateInitialMembers(members);
+    if (rejection !== undefined) throw new RestoreError(`--initial-cluster: ${rejection}`);
+    return initialMembership(token, members);
+  };
+  const own = deriveCluster(`restored ${digest} ${initialClusterToken}`);
+  return { ...own, clusterId: restoredClusterId(own.clusterId, deriveCluster(initialClusterToken).clusterId) };
+}
+
+function createWriter(backend: DiskBackend): BatchWriter {
+  return (ops) =>
+    new Promise((done, reject) => {
+      backend.write({ ops, appliedIndex: restoredAt.index }, (error) => (error === undefined ? done() : reject(error)));
+    });
+}

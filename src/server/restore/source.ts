@@ -1,0 +1,127 @@
+/**
+ * Detects the kind of a restore source and opens it read-only: a snapshot file or a stopped member's data directory, of either etcd or
+ * leasehold.
+ */
+import { randomInt } from 'node:crypto';
+import { realpathSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { lockingProcess } from '../../platform/file-locks.ts';
+import { EtcdFile, EtcdFileError, isEtcdFile } from '../../storage/bbolt/reader.ts';
+import { EtcdState } from '../../storage/bbolt/state.ts';
+import { dataPaths, memberPaths } from '../../storage/datadir/paths.ts';
+import { pathExists } from '../../storage/fs/durable.ts';
+import { hasHash, type OpenFile, openFile, verifyHash } from '../../storage/snapshot/open-file.ts';
+import { type Contents, MachineContents, withoutAuth } from './contents.ts';
+import { RestoreError } from './error.ts';
+import { type MemberState, readMember, readSnapshotFile } from './member-source.ts';
+import type { Progress } from './progress.ts';
+
+export interface Source {
+  /** The kind of source, for the summary. */
+  readonly description: string;
+  readonly contents: Contents;
+  /** Messages for the operator. */
+  readonly notes: readonly string[];
+}
+
+export interface SourceOptions {
+  /** Accepts an etcd database without a trailing hash. */
+  readonly skipHashCheck: boolean;
+  /** Omits users and roles. */
+  readonly withoutUsers: boolean;
+  /** A directory on the target disk for a temporary copy of the source member. */
+  readonly scratch: string;
+  readonly progress: Progress;
+}
+
+/** Returns the real path of a source. Throws if it does not exist. */
+export function resolveSource(path: string): string {
+  try {
+    return realpathSync(path);
+  } catch (error) {
+    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
+    throw new RestoreError(`${path}: cannot be read (${code}); name a snapshot file or a data directory`);
+  }
+}
+
+/** Whether this is the data directory of a member, of leasehold or etcd. */
+export async function holdsMember(root: string): Promise<boolean> {
+  const { member } = dataPaths(root);
+  return (await pathExists(etcdDatabasePath(member))) || (await pathExists(memberPaths(member).identity));
+}
+
+function etcdDatabasePath(member: string): string {
+  return join(member, 'snap', 'db');
+}
+
+/** `path` must come from `resolveSource`. */
+export async function openSource(path: string, options: SourceOptions): Promise<Source> {
+  const source = await openByKind(path, options);
+  if (!options.withoutUsers || source.contents.auth().length === 0) return source;
+  const notes = [...source.notes, 'users and roles are omitted: authentication is disabled'];
+  return { ...source, contents: withoutAuth(source.contents), notes };
+}
+
+async function openByKind(path: string, options: SourceOptions): Promise<Source> {
+  if (!statSync(path).isDirectory()) return openSnapshot(path, options);
+  const root = basename(path) === 'member' ? dirname(path) : path;
+  const { member } = dataPaths(root);
+  const database = etcdDatabasePath(member);
+  if (await pathExists(database)) return openDatabase(root, database, options);
+  if (await pathExists(memberPaths(member).identity)) {
+    options.progress.show('reading the member');
+    return memberSource(await readMember(dataPaths(root), options.scratch), 'a stopped member');
+  }
+  const remedy = 'name a snapshot file, or the --data-dir of a member';
+  throw new RestoreError(`${path} holds no member of leasehold or etcd; ${remedy}`);
+}
+
+function openSnapshot(path: string, options: SourceOptions): Source {
+  const { progress, skipHashCheck } = options;
+  const file = openFile(path);
+  if (file.read(0, Math.min(9, file.length)).toString('latin1') === 'leasehold')
+    return memberSource(
+      readSnapshotFile(file, progress.track('reading', file.length)),
+      'a snapshot of leasehold 0.1.0',
+    );
+  if (!isEtcdFile(file)) {
+    const remedy = 'name a file that `etcdctl snapshot save` wrote, or a data directory';
+    throw new RestoreError(`${path} is not a leasehold or etcd snapshot; ${remedy}`);
+  }
+  if (!skipHashCheck) {
+    if (!hasHash(file))
+      throw new RestoreError(
+        `${path} has no hash at its end: it is cut off, or a copy of etcd's db; for a copy add --skip-hash-check`,
+      );
+    if (!verifyHash(file, progress.track('checking', file.length)))
+      throw new RestoreError(`${path}: its SHA-256 does not match, so it is damaged; use another snapshot`);
+  }
+  return etcdSource(file, 'a snapshot', options);
+}
+
+async function openDatabase(root: string, database: string, options: SourceOptions): Promise<Source> {
+  const holder = await lockingProcess(database, 'FLOCK');
+  if (holder !== undefined)
+    throw new RestoreError(`${root} is in use by process ${holder}; stop that etcd first, or save a snapshot of it`);
+  return etcdSource(openFile(database), 'the data directory of etcd', options);
+}
+
+function etcdSource(file: OpenFile, description: string, { progress }: SourceOptions): Source {
+  progress.show('reading');
+  try {
+    const contents = new EtcdState(new EtcdFile(file), randomInt(2 ** 32));
+    contents.auth();
+    return { description, contents, notes: [] };
+  } catch (error) {
+    if (error instanceof EtcdFileError) throw new RestoreError(`${file.path} is damaged: ${error.message}`);
+    throw error;
+  }
+}
+
+function memberSource({ machine, index, term, notes }: MemberState, kind: string): Source {
+  return {
+    description: `${kind}, up to index ${index} of term ${term}`,
+    contents: new MachineContents(machine),
+    notes,
+  };
+}

@@ -1,0 +1,185 @@
+/**
+ * Dispatches each command to the part of the state that applies it, and defines error precedence: permissions, then alarms, then the
+ * command's own checks. Commands that may touch many keys return steps.
+ */
+
+import { unreachable } from '../base/assert.ts';
+import { extrasDataFormat } from '../base/data-format.ts';
+import type { Steps } from '../base/steps.ts';
+import {
+  applyCheckpoint,
+  applyClear,
+  applyExpire,
+  applyGrant,
+  applyRevoke,
+  type LeaseObserver,
+} from '../lessor/apply.ts';
+import { applyFreeze, applyFrozen, isFrozen } from '../lessor/freeze.ts';
+import type { Lessor } from '../lessor/lessor.ts';
+import { revokeEmptiedLeases, TxnLeases } from '../lessor/txn-leases.ts';
+import type { Term } from '../storage/format/entry.ts';
+import type { Alarms } from './alarms.ts';
+import type { Authorizer } from './auth/authorizer.ts';
+import type { AuthStore } from './auth/store.ts';
+import type { Bump, Command, DeleteRange, OriginatedCommand } from './commands/command.ts';
+import type { AppliedCommand, DoneResult, Outcome, Result } from './commands/outcome.ts';
+import type { MemberAttributes } from './member-attributes.ts';
+import { applyBump } from './mvcc/bump.ts';
+import { type KvStore, type Rejection, rejectWith } from './mvcc/kv-store.ts';
+import type { OpenRead } from './mvcc/open-read.ts';
+import { checkResponseSize } from './mvcc/reads.ts';
+import type { Position } from './mvcc/revision.ts';
+import { applyTxn } from './mvcc/txn.ts';
+import type { Scalars } from './scalars.ts';
+
+/** The parts of the state that commands change. */
+export interface StateParts {
+  readonly lessor: Lessor;
+  readonly kv: KvStore;
+  readonly members: MemberAttributes;
+  readonly alarms: Alarms;
+  readonly users: AuthStore;
+  readonly authorizer: Authorizer;
+  readonly scalars: Scalars;
+  readonly openReads: ReadonlySet<OpenRead<unknown>>;
+}
+
+/** Executes the commands of an entry, in order. */
+export function* applyCommands(
+  parts: StateParts,
+  commands: readonly OriginatedCommand[],
+  term: Term,
+  observer: LeaseObserver | undefined,
+): Steps<AppliedCommand[]> {
+  const { index, changesPerStep } = parts.kv;
+  const applied: AppliedCommand[] = [];
+  let pausedAt = index.work;
+  for (const proposal of commands) {
+    // Count every command, including those that touch no keys.
+    if (++index.work - pausedAt > changesPerStep) {
+      pausedAt = index.work;
+      yield true;
+    }
+    const result = applyCommand(parts, proposal, term, observer);
+    const outcome = finishCommand(parts, 'type' in result ? result : yield* result, observer);
+    applied.push({ origin: proposal.origin, command: proposal.command, outcome });
+  }
+  return applied;
+}
+
+function dispatch(
+  { lessor, kv, members, alarms, users, scalars, openReads }: StateParts,
+  command: Command,
+  term: Term,
+  observer: LeaseObserver | undefined,
+): Result | Rejection | Steps<Result | Rejection> {
+  const reason = alarms.checkCommand(command);
+  if (reason !== undefined) return rejectWith(reason);
+  switch (command.type) {
+    case 'grant':
+      return applyGrant(lessor, command, observer);
+    case 'revoke':
+      return applyRevoke(lessor, kv, command, observer);
+    case 'put':
+      if (kv.isLeaseMissing(command)) return rejectWith('leaseNotFound');
+      return kv.isKeyMissing(command) ? rejectWith('keyNotFound') : kv.put(command);
+    case 'deleteRange':
+      return applyDeleteRange(kv, command);
+    case 'txn':
+      if (command.leases === undefined) return applyTxn(kv, command);
+      raiseFormat(scalars, extrasDataFormat);
+      return applyTxn(kv, command, new TxnLeases(lessor, command.leases, observer));
+    case 'expire':
+      // The expiry was decided before the freeze but ordered after it in the log.
+      if (isFrozen(scalars)) return { type: 'done', touched: 0 };
+      return command.term === term ? applyExpire(lessor, kv, command, observer) : rejectWith('wrongTerm');
+    case 'checkpoint':
+      return command.term === term ? applyCheckpoint(lessor, command, observer) : rejectWith('wrongTerm');
+    case 'clear':
+      return command.term === term ? applyClear(lessor, command, observer) : rejectWith('wrongTerm');
+    case 'publish':
+      members.publish(command);
+      return { type: 'done', touched: 1 };
+    case 'alarm':
+      return alarms.apply(command);
+    case 'compact':
+      return kv.compact(command);
+    case 'sweep':
+      return applySweep(kv, command, openReads);
+    case 'bump':
+      return bumpRevision(kv, scalars, command, openReads);
+    case 'changeMember':
+      return { type: 'done', touched: 0 };
+    case 'authChange':
+      return users.apply(command);
+    case 'raise':
+      return { type: 'done', touched: Number(raiseFormat(scalars, command.format)) };
+    case 'freeze':
+      raiseFormat(scalars, extrasDataFormat);
+      return applyFreeze(scalars, command);
+    case 'frozen':
+      return applyFrozen(scalars, command);
+    default:
+      return unreachable(command);
+  }
+}
+
+/** Raises the state's data format to at least `format`. Returns whether it changed. */
+function raiseFormat(scalars: Scalars, format: number): boolean {
+  const isHigher = format > scalars.get('format');
+  if (isHigher) scalars.set('format', format);
+  return isHigher;
+}
+
+/** If authentication is enabled, permissions are checked first, so that an error reveals nothing about the state (A2). */
+function applyCommand(
+  parts: StateParts,
+  proposal: OriginatedCommand,
+  term: Term,
+  observer: LeaseObserver | undefined,
+): Result | Rejection | Steps<Result | Rejection> {
+  const { enabled } = parts.authorizer;
+  return enabled ? applyWithAuth(parts, proposal, term, observer) : dispatch(parts, proposal.command, term, observer);
+}
+
+function* applyWithAuth(
+  parts: StateParts,
+  { caller, command }: OriginatedCommand,
+  term: Term,
+  observer: LeaseObserver | undefined,
+): Steps<Result | Rejection> {
+  const denial = yield* parts.authorizer.checkCommand(caller, command);
+  if (denial !== undefined) return rejectWith(denial);
+  const executed = dispatch(parts, command, term, observer);
+  const result = 'type' in executed ? executed : yield* executed;
+  parts.authorizer.onApplied(caller, command);
+  return result;
+}
+
+function* applySweep(kv: KvStore, to: Position, openReads: ReadonlySet<OpenRead<unknown>>): Steps<DoneResult> {
+  for (const read of openReads) if (read.revision < kv.revisions.compacted) yield* read.drain();
+  return { type: 'done', touched: yield* kv.compaction.sweep(to) };
+}
+
+function bumpRevision(
+  kv: KvStore,
+  scalars: Scalars,
+  command: Bump,
+  openReads: StateParts['openReads'],
+): Steps<DoneResult> {
+  return applyBump(kv, scalars, command, (to) => applySweep(kv, to, openReads));
+}
+
+function* applyDeleteRange(kv: KvStore, command: DeleteRange): Steps<Result | Rejection> {
+  const reason = yield* checkResponseSize(kv, [command], 0);
+  return reason === undefined ? yield* kv.deleteRange(command) : rejectWith(reason);
+}
+
+/** Removes txn-granted leases that have no keys left, commits the revision and builds the outcome. */
+function finishCommand({ lessor, kv }: StateParts, result: Result | Rejection, observer?: LeaseObserver): Outcome {
+  revokeEmptiedLeases(lessor, observer);
+  kv.revisions.commit();
+  const revision = kv.revisions.current;
+  if (result.type === 'rejected') return { ok: false, revision, reason: result.reason };
+  return { ok: true, revision, result };
+}

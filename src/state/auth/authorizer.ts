@@ -1,0 +1,234 @@
+/**
+ * Checks a caller's permissions. Both branches of a txn are checked, including nested txns. Commands are checked at apply time, so all
+ * members agree, and reads are checked in the step that executes them. The `check` methods return undefined if access is allowed.
+ * Invariants: A1, A2.
+ */
+import { unreachable } from '../../base/assert.ts';
+import { byteString } from '../../base/bytes.ts';
+import { keysPerStep, PauseCounter, runToCompletion, type Steps } from '../../base/steps.ts';
+import type { Lessor } from '../../lessor/lessor.ts';
+import { type Keyed, listLeaseKeys } from '../../lessor/list.ts';
+import { type Command, type Compare, type LeaseId, NO_LEASE, type Range, type TxnOp } from '../commands/command.ts';
+import { toInterval } from '../mvcc/key-index.ts';
+import { type Caller, type Denial, internalCaller } from './caller.ts';
+import type { User } from './codec.ts';
+import { containsInterval, type Ranges } from './ranges.ts';
+import { type AuthStore, root } from './store.ts';
+
+/** Size of the lease permission cache, and the minimum number of keys for a lease to be cached. */
+const cachedLeasesMax = 10_000;
+const cachedLeaseKeysMin = 64;
+
+/** A range of keys in a request. */
+type RequestRange = Pick<Range, 'key' | 'rangeEnd'>;
+
+export class Authorizer {
+  readonly #users: AuthStore;
+  readonly #lessor: Lessor;
+  /** For leases with many keys, permission ranges known to cover all of them. Invalidated when another user may have attached a key. */
+  readonly #leaseCache = new Map<LeaseId, Ranges>();
+
+  constructor(users: AuthStore, lessor: Lessor) {
+    this.#users = users;
+    this.#lessor = lessor;
+  }
+
+  /** Whether authentication is enabled. */
+  get enabled(): boolean {
+    return this.#users.enabled;
+  }
+
+  /** Returns the caller to record in a proposal. With authentication disabled there is none, which keeps the older encoding. */
+  proposalCaller(caller: Caller | undefined): Caller | undefined {
+    return this.#users.enabled ? caller : undefined;
+  }
+
+  /** Checks a command that is about to be applied. Only internal commands are allowed without a caller. */
+  *checkCommand(caller: Caller | undefined, command: Command): Steps<Denial | undefined> {
+    if (caller === undefined && isInternal(command)) return undefined;
+    const user = this.resolveUser(caller);
+    if (typeof user === 'string') return user;
+    if (user === undefined || user.roles.includes(root)) return undefined;
+    return (yield* this.#allows(user, command)) ? undefined : 'permissionDenied';
+  }
+
+  /** Must be called after each applied command, which may have attached keys outside the cached ranges. */
+  onApplied(caller: Caller | undefined, command: Command): void {
+    if (this.#leaseCache.size === 0) return;
+    const user = this.resolveUser(caller);
+    this.#invalidate(command, typeof user === 'object' ? this.#users.allowed(user).write : undefined);
+  }
+
+  checkRead(caller: Caller | undefined, range: RequestRange): Denial | undefined {
+    return this.#check(caller, (user) => this.#mayRead(user, range));
+  }
+
+  /** Checks a read-only txn. */
+  checkTxn(caller: Caller | undefined, txn: TxnOp): Denial | undefined {
+    return this.#check(caller, (user) => runToCompletion(this.#allowsOp(user, txn, new PauseCounter(keysPerStep))));
+  }
+
+  /** Checks that the caller has the root role. */
+  checkRoot(caller: Caller | undefined): Denial | undefined {
+    return this.#check(caller, () => false);
+  }
+
+  /** Checks only that the caller is authenticated. */
+  checkCaller(caller: Caller | undefined): Denial | undefined {
+    return this.#check(caller, () => true);
+  }
+
+  /** Checks access to all keys of a lease. The state may change between steps. */
+  *checkLease(caller: Caller | undefined, id: LeaseId, access: 'read' | 'write'): Steps<Denial | undefined> {
+    const user = this.resolveUser(caller);
+    if (typeof user === 'string') return user;
+    if (user === undefined || user.roles.includes(root)) return undefined;
+    return (yield* this.#coversLease(this.#users.allowed(user)[access], id)) ? undefined : 'permissionDenied';
+  }
+
+  /** Checks read access to all the given keys. */
+  *checkKeys(caller: Caller | undefined, keys: Iterable<Keyed>): Steps<Denial | undefined> {
+    const user = this.resolveUser(caller);
+    if (typeof user === 'string') return user;
+    if (user === undefined || user.roles.includes(root)) return undefined;
+    return (yield* coversAll(this.#users.allowed(user).read, keys)) ? undefined : 'permissionDenied';
+  }
+
+  /** Checks read access to the keys of all the given leases. */
+  *checkLeases(caller: Caller | undefined, ids: Iterable<LeaseId>): Steps<Denial | undefined> {
+    const denial = this.checkCaller(caller);
+    if (denial !== undefined || this.checkRoot(caller) === undefined) return denial;
+    const pauses = new PauseCounter(keysPerStep);
+    for (const id of ids) {
+      const denied = yield* this.checkLease(caller, id, 'read');
+      if (denied !== undefined) return denied;
+      if (pauses.due()) yield false;
+    }
+    return undefined;
+  }
+
+  /** Returns the caller's user, or undefined if the caller is internal or authentication is disabled. */
+  resolveUser(caller: Caller | undefined): User | Denial | undefined {
+    if (!this.#users.enabled) return undefined;
+    if (caller === undefined) return 'userEmpty';
+    if (caller.user === internalCaller.user) return undefined;
+    const user = this.#users.user(caller.user);
+    return user?.since === caller.since ? user : 'authOldRevision';
+  }
+
+  #check(caller: Caller | undefined, isAllowed: (user: User) => boolean): Denial | undefined {
+    const user = this.resolveUser(caller);
+    if (typeof user === 'string') return user;
+    return user === undefined || user.roles.includes(root) || isAllowed(user) ? undefined : 'permissionDenied';
+  }
+
+  *#allows(user: User, command: Command): Steps<boolean> {
+    switch (command.type) {
+      case 'grant':
+        return true;
+      case 'revoke':
+        return yield* this.#coversLease(this.#users.allowed(user).write, command.id);
+      case 'put':
+      case 'deleteRange':
+      case 'txn':
+        return yield* this.#allowsOp(user, command, new PauseCounter(keysPerStep));
+      case 'compact':
+      case 'alarm':
+      case 'publish':
+      case 'changeMember':
+      case 'authChange':
+      case 'expire':
+      case 'checkpoint':
+      case 'clear':
+      case 'sweep':
+      case 'raise':
+      case 'bump':
+      case 'freeze':
+      case 'frozen':
+        return false;
+      default:
+        return unreachable(command);
+    }
+  }
+
+  *#allowsOp(user: User, op: TxnOp, pauses: PauseCounter): Steps<boolean> {
+    if (pauses.due()) yield true;
+    switch (op.type) {
+      case 'range':
+        return this.#mayRead(user, op);
+      case 'deleteRange':
+        return this.#mayWrite(user, op) && (!op.prevKv || this.#mayRead(user, op));
+      case 'put': {
+        const { key, lease, prevKv } = op;
+        const range = { key, rangeEnd: noEnd };
+        if (!this.#mayWrite(user, range) || (prevKv && !this.#mayRead(user, range))) return false;
+        return lease === NO_LEASE || (yield* this.#coversLease(this.#users.allowed(user).write, lease));
+      }
+      case 'txn':
+        if (!op.compares.every((compare: Compare) => this.#mayRead(user, compare))) return false;
+        for (const branch of [op.success, op.failure])
+          for (const inner of branch) if (!(yield* this.#allowsOp(user, inner, pauses))) return false;
+        return true;
+      default:
+        return unreachable(op);
+    }
+  }
+
+  #mayRead(user: User, { key, rangeEnd }: RequestRange): boolean {
+    return containsInterval(this.#users.allowed(user).read, toInterval(byteString(key), byteString(rangeEnd)));
+  }
+
+  #mayWrite(user: User, { key, rangeEnd }: RequestRange): boolean {
+    return containsInterval(this.#users.allowed(user).write, toInterval(byteString(key), byteString(rangeEnd)));
+  }
+
+  /** Whether the ranges cover all keys of the lease. An unknown lease has no keys. */
+  *#coversLease(ranges: Ranges, id: LeaseId): Steps<boolean> {
+    if (this.#leaseCache.get(id) === ranges) return true;
+    const { changeCount } = this.#lessor;
+    const keys = yield* listLeaseKeys(this.#lessor, id);
+    if (!(yield* coversAll(ranges, keys))) return false;
+    if (keys.length >= cachedLeaseKeysMin && changeCount === this.#lessor.changeCount) {
+      if (this.#leaseCache.size >= cachedLeasesMax) this.#leaseCache.clear();
+      this.#leaseCache.set(id, ranges);
+    }
+    return true;
+  }
+
+  #invalidate(command: Command | TxnOp, writeRanges: Ranges | undefined): void {
+    if (command.type === 'put') {
+      if (command.lease !== NO_LEASE && this.#leaseCache.get(command.lease) !== writeRanges)
+        this.#leaseCache.delete(command.lease);
+    } else if (command.type === 'txn') {
+      for (const branch of [command.success, command.failure])
+        for (const op of branch) this.#invalidate(op, writeRanges);
+    }
+  }
+}
+
+function* coversAll(ranges: Ranges, keys: Iterable<Keyed>): Steps<boolean> {
+  const pauses = new PauseCounter(keysPerStep);
+  for (const { key } of keys) {
+    if (!containsInterval(ranges, { from: key, to: `${key}\0` })) return false;
+    if (pauses.due()) yield true;
+  }
+  return true;
+}
+
+const noEnd = new Uint8Array(0);
+
+/** Commands that members propose on their own, never for a client. */
+const internalCommands: ReadonlySet<Command['type']> = new Set([
+  'expire',
+  'checkpoint',
+  'clear',
+  'sweep',
+  'publish',
+  'raise',
+  'bump',
+  'frozen',
+]);
+
+function isInternal({ type }: Command): boolean {
+  return internalCommands.has(type);
+}

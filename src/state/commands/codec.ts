@@ -1,0 +1,173 @@
+/**
+ * Encodes and decodes commands and entry payloads. The proposer encodes a command once, and the same bytes are forwarded, logged and
+ * applied. The encoding must be identical in every release, because the log is hashed and replayed; the tests contain golden copies.
+ * Encoding clamps client-supplied values, so every encoded command can be decoded. Invariants: D1, D2.
+ *
+ *     command  [member u64, boot, seq, kind, …fields]
+ *     entry    format u8 (`entryFormats`), then for each command its length u32 and its bytes
+ */
+import { assert } from '../../base/assert.ts';
+import { allocLongLived, asBuffer } from '../../base/bytes.ts';
+import { entryFormats } from '../../base/data-format.ts';
+import { PauseCounter, runToCompletion, type Steps } from '../../base/steps.ts';
+import type { Origin, OriginatedCommand, Txn } from './command.ts';
+import { requiredEntryFormat } from './kinds.ts';
+import { pack, text } from './msgpack.ts';
+import { Cursor, MalformedCommand, TupleReader } from './tuple-reader.ts';
+import { encodeTxnInSteps, packCommand, readCommand, readStrings } from './tuples.ts';
+
+/** Commands or txn operations processed per step. */
+const readsPerStep = 384;
+const LENGTH_BYTES = 4;
+
+/** Encodes a command. The bytes are never overwritten. */
+export function encodeCommand(command: OriginatedCommand): Uint8Array {
+  return packCommand(command);
+}
+
+/**
+ * Encodes the fields of a large txn in advance. A txn that fits in one step is left as is, because the pre-encoded bytes are an extra copy
+ * that lives until the response.
+ */
+export function* preEncodeTxn(txn: Txn): Steps<Txn> {
+  const { compares, success, failure } = txn;
+  const isShort = compares.length + success.length + failure.length <= readsPerStep;
+  if (isShort && ![...success, ...failure].some(({ type }) => type === 'txn')) return txn;
+  return yield* encodeTxnInSteps(txn, new PauseCounter(readsPerStep));
+}
+
+/** The inverse of `encodeCommand`. Returns an error for malformed input, and never throws. */
+export function decodeCommand(encoded: Uint8Array): OriginatedCommand | MalformedCommand {
+  return runToCompletion(decodeInSteps(encoded, new PauseCounter(readsPerStep)));
+}
+
+/** Decodes commands in steps; undefined for malformed ones. */
+export function* decodeForwarded(encoded: readonly Uint8Array[]): Steps<(OriginatedCommand | undefined)[]> {
+  const pauses = new PauseCounter(readsPerStep);
+  const commands: (OriginatedCommand | undefined)[] = [];
+  for (const bytes of encoded) {
+    const command = yield* decodeInSteps(bytes, pauses);
+    commands.push(command instanceof Error ? undefined : command);
+    if (pauses.due()) yield true;
+  }
+  return commands;
+}
+
+function* decodeInSteps(encoded: Uint8Array, pauses: PauseCounter): Steps<OriginatedCommand | MalformedCommand> {
+  try {
+    const decoded = readCommand(new Cursor(encoded), pauses);
+    return 'origin' in decoded ? decoded : yield* decoded;
+  } catch (error) {
+    return error instanceof MalformedCommand ? error : new MalformedCommand(String(error));
+  }
+}
+
+/** The command's origin, without decoding the rest; undefined if the bytes do not begin like a command. */
+export function peekOrigin(encoded: Uint8Array): Origin | undefined {
+  const bytes = asBuffer(encoded);
+  const first = bytes[0];
+  if (first === undefined || bytes.length < 12) return undefined;
+  const at = first >= 0x90 && first <= 0x9f ? 1 : first === 0xdc ? 3 : -1;
+  if (at < 0 || (bytes[at] !== 0xcf && bytes[at] !== 0xd3)) return undefined;
+  const boot = peekUint(bytes, at + 9);
+  const seq = boot === undefined ? undefined : peekUint(bytes, boot.end);
+  if (boot === undefined || seq === undefined) return undefined;
+  return { member: bytes.readBigUInt64BE(at + 1), boot: boot.value, seq: seq.value };
+}
+
+/** Joins encoded commands into the payload of one entry. */
+export function packCommands(encoded: readonly Uint8Array[]): Uint8Array {
+  let size = 1;
+  for (const bytes of encoded) size += LENGTH_BYTES + bytes.length;
+  // The log retains the payload for a long time.
+  const payload = allocLongLived(size);
+  payload[0] = requiredEntryFormat(encoded.reduce((max, bytes) => Math.max(max, peekFirstTag(bytes)), 0));
+  let at = 1;
+  for (const bytes of encoded) {
+    payload.writeUInt32BE(bytes.length, at);
+    payload.set(bytes, at + LENGTH_BYTES);
+    at += LENGTH_BYTES + bytes.length;
+  }
+  return payload;
+}
+
+export function unpackCommands(payload: Uint8Array): OriginatedCommand[] {
+  return runToCompletion(unpackCommandsInSteps(payload));
+}
+
+/** Decodes a committed entry. Every member validates entries on receipt with `decodePayload`, so a malformed payload here is a bug. */
+export function* unpackCommandsInSteps(payload: Uint8Array): Steps<OriginatedCommand[]> {
+  const commands = yield* decodePayload(payload);
+  if (typeof commands === 'string') assert(false, commands);
+  return commands;
+}
+
+/** Decodes an entry from a peer. Returns an error message if it is malformed, and never throws. */
+export function* decodePayload(payload: Uint8Array): Steps<OriginatedCommand[] | string> {
+  const bytes = asBuffer(payload);
+  const format = bytes[0];
+  if (format === undefined || format < entryFormats.plain || format > entryFormats.withBump)
+    return 'D4: a commands entry has a known format';
+  const commands: OriginatedCommand[] = [];
+  const cursor = new Cursor(bytes);
+  const pauses = new PauseCounter(readsPerStep);
+  for (let at = 1; at < bytes.length; ) {
+    if (at + LENGTH_BYTES > bytes.length) return 'D1: a commands entry is whole';
+    const end = at + LENGTH_BYTES + bytes.readUInt32BE(at);
+    if (end > bytes.length) return 'D1: a commands entry is whole';
+    cursor.at = at + LENGTH_BYTES;
+    cursor.end = end;
+    try {
+      const decoded = readCommand(cursor, pauses);
+      commands.push('origin' in decoded ? decoded : yield* decoded);
+    } catch (error) {
+      return `D1: every command of an entry can be read: ${error instanceof Error ? error.message : String(error)}`;
+    }
+    at = end;
+    if (pauses.due()) yield true;
+  }
+  return commands;
+}
+
+/** Returns the tag after the origin, which is a command kind or a caller tag. */
+function peekFirstTag(bytes: Uint8Array): number {
+  const boot = (bytes[0] === 0xdc ? 3 : 1) + 9;
+  const seq = boot + uintLength(bytes[boot] as number);
+  return bytes[seq + uintLength(bytes[seq] as number)] as number;
+}
+
+/** Length of a non-negative number that begins with this byte, as written by msgpackr. */
+function uintLength(first: number): number {
+  if (first < 0x80) return 1;
+  return first === 0xcc ? 2 : first === 0xcd ? 3 : first === 0xce ? 5 : 9;
+}
+
+/** Encodes a member's published attributes for its backend record. */
+export function encodeAttributes(name: string, clientUrls: readonly string[]): Uint8Array {
+  return pack([name, ...clientUrls].map(text));
+}
+
+/** Returns undefined if the bytes are malformed. */
+export function decodeAttributes(
+  bytes: Uint8Array,
+): { readonly name: string; readonly clientUrls: readonly string[] } | undefined {
+  try {
+    const cursor = new Cursor(bytes);
+    const [name, ...clientUrls] = readStrings(new TupleReader(cursor));
+    cursor.finish();
+    return name === undefined ? undefined : { name, clientUrls };
+  } catch {
+    return undefined;
+  }
+}
+
+/** A non-negative number as written by msgpackr, and the offset after it. */
+function peekUint(bytes: Buffer, at: number): { readonly value: number; readonly end: number } | undefined {
+  const first = bytes[at];
+  if (first === undefined) return undefined;
+  if (first < 0x80) return { value: first, end: at + 1 };
+  const width = first === 0xcc ? 1 : first === 0xcd ? 2 : first === 0xce ? 4 : first === 0xcb ? 8 : 0;
+  if (width === 0 || at + 1 + width > bytes.length) return undefined;
+  const value = width === 8 ? bytes.readDoubleBE(at + 1) : bytes.readUIntBE(at + 1, width);
+  return Number.isSafeInteger(value) && value >= 0 ? { value, end: at + 1 + width } : undefined;
+}

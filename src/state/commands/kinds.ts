@@ -1,0 +1,57 @@
+/**
+ * The log tag of each kind of command, and the data format that it requires. A command is never sent to a member that does not support its
+ * format. Invariants: D4, D5.
+ */
+import { changedMembersDataFormat, dataFormatOfEntry, entryFormats } from '../../base/data-format.ts';
+import type { Command } from './command.ts';
+
+/** These numbers are stored and sent to peers. Never reuse or change one. */
+export const KIND = {
+  grant: 1,
+  revoke: 2,
+  put: 3,
+  deleteRange: 4,
+  txn: 5,
+  expire: 6,
+  checkpoint: 7,
+  clear: 8,
+  publish: 9,
+  range: 10,
+  compact: 11,
+  alarm: 12,
+  sweep: 13,
+  changeMember: 14,
+  authChange: 15,
+  // 16 and 17 are the caller tags below.
+  raise: 18,
+  freeze: 19,
+  frozen: 20,
+  txnWithLeases: 21,
+  bump: 22,
+} as const;
+/**
+ * These tags are followed by a caller and then the command's kind. The second is used for kinds above 17, so that the first tag of a
+ * command always determines its entry format.
+ */
+export const CALLER_TAG = 16;
+export const CALLER_TAG_EXTRAS = 17;
+
+/** Returns the entry format that a command requires, given the first tag after its origin. */
+export function requiredEntryFormat(firstKind: number): number {
+  // A bump never has a caller.
+  if (firstKind >= KIND.bump) return entryFormats.withBump;
+  if (firstKind >= CALLER_TAG_EXTRAS) return entryFormats.withExtras;
+  return firstKind >= KIND.authChange ? entryFormats.withUsers : entryFormats.plain;
+}
+
+export function commandKind(command: Command): keyof typeof KIND {
+  return command.type === 'txn' && command.leases !== undefined ? 'txnWithLeases' : command.type;
+}
+
+/**
+ * Returns the data format that members must support for this command. `changeMember` is special because it becomes a configuration entry.
+ */
+export function dataFormatOfCommand(command: Command): number {
+  const kind = commandKind(command);
+  return kind === 'changeMember' ? changedMembersDataFormat : dataFormatOfEntry(requiredEntryFormat(KIND[kind]));
+}

@@ -1,0 +1,223 @@
+/**
+ * Builds the history, the key index and the lease attachments from loaded versions, and checks their consistency (S2, K2, L9). It processes
+ * versions in key order, so it needs no lookups and fills every leaf of the index. Steps yield work units (see `visitInSteps`).
+ */
+import { assert } from '../../base/assert.ts';
+import { NO_SLOT } from '../../base/collections/id-table.ts';
+import { visitInSteps } from '../../base/load-steps.ts';
+import type { Lessor } from '../../lessor/lessor.ts';
+import type { History } from '../mvcc/history.ts';
+import { isValidSuccessor, type KeyIndex } from '../mvcc/key-index.ts';
+import { FLAG, flagsAt, haveSameKey, keyLengthAt } from '../mvcc/memory/block.ts';
+import { deletionBytes, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
+import type { KeySlot } from '../mvcc/memory/key-version.ts';
+import { isBefore, type Position } from '../mvcc/revision.ts';
+import { KeyBatch } from './key-batch.ts';
+import { addressAt, KeyMerge } from './key-merge.ts';
+import type { LoadedVersions } from './loaded-versions.ts';
+import { runBytes, type VersionRun } from './version-run.ts';
+
+/** Work units per step, and the key bytes or versions that make up one unit. */
+const workPerStep = 100;
+const keyBytesPerRecord = 512;
+const versionsPerRecord = 2;
+/** Large enough for a step to span several `NumberQueue` chunks, which are appended in bulk. */
+const changesPerItem = 32;
+/** Used for the first run, before V8 has compiled the code. */
+const coldChangesPerItem = 4;
+const stepBytes = workPerStep * keyBytesPerRecord;
+/** The headers of this many versions fit in the L1 cache. */
+const prefetchMax = 256;
+/** If versions are less than 512 bytes apart on average, the CPU prefetches them by itself. */
+const sequentialDistanceMax = 64;
+/** Each version starts at most one key, and one key is carried over from the previous step. */
+const keysPerStepMax = workPerStep * versionsPerRecord + 1;
+
+export class KeyLoader {
+  readonly #loaded: LoadedVersions;
+  readonly #history: History;
+  readonly #index: KeyIndex;
+  readonly #lessor: Lessor;
+  /** Number of versions not yet assigned to a key. */
+  #remaining: number;
+  /** Index of the next version in the merge's current range. */
+  #at = 0;
+  /** Versions below this index have been prefetched. */
+  #prefetchedTo = 0;
+  /** Receives values that are read only to load them into the CPU cache. */
+  readonly #prefetchSink = new Int32Array(1);
+  /** Keys that are not in the index yet. The last one may have more versions. */
+  readonly #batch = new KeyBatch(keysPerStepMax);
+  #changesPerItem = coldChangesPerItem;
+
+  constructor(loaded: LoadedVersions, history: History, index: KeyIndex, lessor: Lessor) {
+    this.#loaded = loaded;
+    this.#history = history;
+    this.#index = index;
+    this.#lessor = lessor;
+    this.#remaining = loaded.count;
+  }
+
+  /** Returns false if the versions are inconsistent or a live key refers to a missing lease. `start` is the start of the history. */
+  *load(start: Position): Generator<number, boolean> {
+    const { blocks } = this.#loaded;
+    if (this.#remaining === 0) return true;
+    const runs = yield* this.#loaded.sortRuns();
+    for (const run of runs) {
+      blocks.releasedBytes += runBytes(run);
+      if (!(yield* this.#addToHistory(run, start))) return false;
+    }
+    const merge = new KeyMerge(blocks);
+    for (const run of runs) merge.add(run);
+    while (this.#remaining > 0) {
+      const work = this.#step(merge, start.revision);
+      if (work === undefined) return false;
+      yield work;
+    }
+    this.#index.finishRestore();
+    return true;
+  }
+
+  /** Adds a run to the history. Versions before `start` have gaps and are skipped. */
+  *#addToHistory(run: VersionRun, start: Position): Generator<number, boolean> {
+    const { addresses, base } = run;
+    const first = this.#firstFrom(run, start);
+    if (first === addresses.length) return true;
+    const address = ((addresses[first] as VersionAddress) + base) >>> 0;
+    const change = this.#loaded.blocks.at(address);
+    if (run.contiguousFrom > first || !this.#history.isNext(change)) return false;
+    this.#history.append(change, address);
+    yield* visitInSteps(
+      first + 1,
+      addresses.length,
+      (from, to) => this.#history.restore(run, from, to),
+      this.#changesPerItem,
+    );
+    this.#changesPerItem = changesPerItem;
+    return true;
+  }
+
+  /** Index of a run's first version that is not before `start`. */
+  #firstFrom({ addresses, base }: VersionRun, start: Position): number {
+    let [low, high] = [0, addresses.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const { modRevision: revision, sub } = this.#loaded.blocks.at(
+        ((addresses[middle] as VersionAddress) + base) >>> 0,
+      );
+      if (isBefore({ revision, sub }, start)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Assigns some versions to keys and indexes the finished keys. Returns the work done, or undefined on an inconsistency. */
+  #step(merge: KeyMerge, firstRevision: number): number | undefined {
+    let bytes = 0;
+    while (bytes < stepBytes && this.#remaining > 0) {
+      if (this.#at === merge.to) {
+        merge.next(keysPerStepMax);
+        this.#at = merge.from;
+        this.#prefetchedTo = merge.from;
+      }
+      const added = this.#addVersions(merge, firstRevision, stepBytes - bytes);
+      if (added === undefined) return undefined;
+      bytes += added;
+    }
+    const batch = this.#batch;
+    assert(batch.count <= keysPerStepMax, 'K2: the index gets every key of a step');
+    if (this.#remaining === 0) batch.endKey();
+    this.#index.restore(batch, this.#remaining === 0 ? batch.count : batch.count - 1);
+    if (!this.#attach(batch.leased)) return undefined;
+    batch.keepLast();
+    return bytes / keyBytesPerRecord;
+  }
+
+  /** Assigns the next merged versions to their keys. Returns the work in key bytes, or undefined if a version is inconsistent. */
+  #addVersions(merge: KeyMerge, firstRevision: number, bytesMax: number): number | undefined {
+    if (this.#at >= this.#prefetchedTo) this.#prefetch(merge);
+    const { list } = merge;
+    const to = this.#prefetchedTo;
+    const { keys } = this.#index;
+    const { blocks } = keys;
+    const batch = this.#batch;
+    const { first, newest } = batch;
+    let last = batch.count - 1;
+    let at = this.#at;
+    let bytes = 0;
+    let deletions = 0;
+    for (; at < to && bytes < bytesMax; at++) {
+      const address = addressAt(list, at);
+      const { words } = blocks.blockAt(address);
+      const word = wordOffset(address);
+      const flags = flagsAt(words, word);
+      const keyLength = keyLengthAt(words, word);
+      const before = last >= 0 ? this.#ifSameKey((newest[last] as number) >>> 0, address) : 0;
+      // A key's first put is always valid.
+      const isFirstPut = before === 0 && (flags & (FLAG.counters | FLAG.deletion)) === 0;
+      if (!isFirstPut && !this.#isConsistent(address, before, firstRevision)) return undefined;
+      if (before === 0) {
+        batch.endKey();
+        last = batch.count++;
+        deletions += deletionBytes(keyLength);
+      } else keys.addOlder(first + last, before);
+      words[word] = first + last;
+      newest[last] = address;
+      batch.lastFlags = flags;
+      bytes += keyBytesPerRecord / versionsPerRecord + keyLength;
+    }
+    this.#advance(at, deletions);
+    return bytes;
+  }
+
+  /** Records progress up to index `at`. `deletions` is the total `deletionBytes` of the new keys. */
+  #advance(at: number, deletions: number): void {
+    this.#index.keys.reserveDeletionBytes(deletions);
+    this.#remaining -= at - this.#at;
+    this.#at = at;
+  }
+
+  /** Reads the headers of the next versions, so that their cache misses overlap. */
+  #prefetch(merge: KeyMerge): void {
+    const { blocks } = this.#loaded;
+    const { list } = merge;
+    const from = this.#at;
+    const to = Math.min(merge.to, from + prefetchMax);
+    const isSequential = (addressAt(list, to - 1) - addressAt(list, from)) >>> 0 < (to - from) * sequentialDistanceMax;
+    let sum = 0;
+    for (let at = isSequential ? to : from + 1; at < to; at++) {
+      const address = addressAt(list, at);
+      sum ^= blocks.blockAt(address).words[wordOffset(address)] as number;
+    }
+    this.#prefetchSink[0] = sum;
+    this.#prefetchedTo = to;
+  }
+
+  /** Returns `before` if both versions have the same key, or else 0. */
+  #ifSameKey(before: VersionAddress, address: VersionAddress): VersionAddress {
+    const { blocks } = this.#loaded;
+    return haveSameKey(blocks.blockAt(before), wordOffset(before), blocks.blockAt(address), wordOffset(address))
+      ? before
+      : 0;
+  }
+
+  /** `before` is the key's newest version so far, or 0. */
+  #isConsistent(address: VersionAddress, before: VersionAddress, firstRevision: number): boolean {
+    const { blocks } = this.#loaded;
+    const version = blocks.at(address);
+    if (!isValidSuccessor(before === 0 ? undefined : blocks.at(before), version, this.#history.compactRevision))
+      return false;
+    // A deletion of an otherwise unknown key is valid only where watchers can still see it, until the next sweep.
+    return before !== 0 || version.version > 0 || version.modRevision >= firstRevision;
+  }
+
+  /** Attaches keys to their leases. Returns false if a lease does not exist. */
+  #attach(leased: readonly KeySlot[]): boolean {
+    for (const key of leased) {
+      const slot = this.#lessor.slotOf(this.#index.keys.newest(key).lease);
+      if (slot === NO_SLOT) return false;
+      this.#lessor.attach(key, slot);
+    }
+    return true;
+  }
+}

@@ -1,0 +1,206 @@
+/**
+ * A stable k-way merge of version lists that are sorted by key. It returns a range of one list at a time, so sequential keys are rarely
+ * compared. Otherwise the lists' next keys are compared by rank (see `KeyRanks`), with a pivot that advances with the merge.
+ */
+import { compareKeysAt, keyLengthAt } from '../mvcc/memory/block.ts';
+import { type Blocks, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
+import { KeyRanks } from './key-rank.ts';
+
+export interface SortedAddresses {
+  readonly sorted: Uint32Array;
+  /** Added to each address, because blocks are renumbered when they are adopted from another thread. */
+  readonly base: VersionAddress;
+}
+
+/** Keys prefetched per list, so that their cache misses overlap. */
+const prefetchKeys = 32;
+/** When comparing against a longer key, versions are taken one at a time, because a search would make the step too long. */
+const searchedKeyBytesMax = 4_096;
+/** Re-ranking more lists than this would make the step too long. */
+const rankedListsMax = 1_024;
+/** The lists are re-ranked only after this many ties per list, because some keys tie for every pivot. */
+const tiesPerList = 4;
+
+/** A read position in one list. */
+class ListCursor implements SortedAddresses {
+  readonly list: SortedAddresses;
+  readonly sorted: Uint32Array;
+  readonly base: VersionAddress;
+  at = 0;
+  /** The rank of the key at `at`. */
+  rank = 0;
+  readonly #blocks: Blocks;
+  readonly #number: number;
+  /** Keys below this index have been prefetched. */
+  #prefetchedTo = 0;
+
+  constructor(blocks: Blocks, list: SortedAddresses, number: number) {
+    this.list = list;
+    this.sorted = list.sorted;
+    this.base = list.base;
+    this.#blocks = blocks;
+    this.#number = number;
+  }
+
+  get keyLength(): number {
+    const address = addressAt(this, this.at);
+    return keyLengthAt(this.#blocks.blockAt(address).words, wordOffset(address));
+  }
+
+  rankBy(ranks: KeyRanks): void {
+    const address = addressAt(this, this.at);
+    this.rank = ranks.rank(this.#blocks.blockAt(address), wordOffset(address));
+  }
+
+  /** Whether the version at `index` sorts before the next version of `other`. */
+  isBefore(index: number, other: ListCursor): boolean {
+    const blocks = this.#blocks;
+    const [address, otherAddress] = [addressAt(this, index), addressAt(other, other.at)];
+    const order = compareKeysAt(
+      blocks.blockAt(address),
+      wordOffset(address),
+      blocks.blockAt(otherAddress),
+      wordOffset(otherAddress),
+    );
+    return (order || this.#number - other.#number) < 0;
+  }
+
+  /**
+   * Returns the first index in [at, end) that does not sort before `other`, or `end`. Tries the last index, then searches exponentially.
+   */
+  endBefore(other: ListCursor, end: number): number {
+    if (this.isBefore(end - 1, other)) return end;
+    let low = this.at;
+    let high = low;
+    for (let step = 1; high < end && this.isBefore(high, other); step *= 2) {
+      low = high + 1;
+      high += step;
+    }
+    for (high = Math.min(high, end); low < high; ) {
+      const middle = (low + high) >>> 1;
+      if (this.isBefore(middle, other)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Prefetches the headers of the next versions, and the cache line in which a typical key ends. */
+  prefetch(sink: Uint8Array): void {
+    if (this.at + 1 < this.#prefetchedTo) return;
+    this.#prefetchedTo = Math.min(this.at + prefetchKeys, this.sorted.length);
+    for (let i = this.at; i < this.#prefetchedTo; i++) {
+      const address = addressAt(this, i);
+      const { bytes } = this.#blocks.blockAt(address);
+      const start = 4 * wordOffset(address);
+      sink[0] = (bytes[start] as number) + (bytes[Math.min(start + 63, bytes.length - 1)] as number);
+    }
+  }
+}
+
+export class KeyMerge {
+  /** The result of `next`: the range [from, to) of this list. */
+  list!: SortedAddresses;
+  from = 0;
+  to = 0;
+  readonly #blocks: Blocks;
+  /** A min-heap ordered by each list's next version. */
+  readonly #heap: ListCursor[] = [];
+  #listCount = 0;
+  readonly #prefetchSink = new Uint8Array(1);
+  readonly #ranks = new KeyRanks();
+  /** Comparisons that ranks could not decide since the pivot was last set. */
+  #ties = 0;
+
+  constructor(blocks: Blocks) {
+    this.#blocks = blocks;
+  }
+
+  /** Adds a non-empty list. Lists must be added in revision order and before the first `next`, because no key may be below the pivot. */
+  add(list: SortedAddresses): void {
+    const heap = this.#heap;
+    const cursor = new ListCursor(this.#blocks, list, this.#listCount++);
+    cursor.rankBy(this.#ranks);
+    let at = heap.length;
+    for (; at > 0 && this.#isBefore(cursor, heap[(at - 1) >>> 1] as ListCursor); at = (at - 1) >>> 1)
+      heap[at] = heap[(at - 1) >>> 1] as ListCursor;
+    heap[at] = cursor;
+  }
+
+  /** Selects the next range of at most `countMax` versions. Returns false when all lists are exhausted. */
+  next(countMax: number): boolean {
+    const heap = this.#heap;
+    if (heap.length === 0) return false;
+    if (this.#ties > tiesPerList * heap.length && heap.length <= rankedListsMax) this.#rankAll();
+    const lowest = heap[0] as ListCursor;
+    this.list = lowest.list;
+    this.from = lowest.at;
+    if (this.#moveTo(lowest, lowest.at + 1)) {
+      const second = this.#lowerChild(0);
+      if (second >= 0 && !this.#isBefore(lowest, heap[second] as ListCursor)) {
+        lowest.prefetch(this.#prefetchSink);
+        heap[0] = heap[second] as ListCursor;
+        this.#siftDown(lowest, second);
+      } else if (this.#moveTo(lowest, this.#rangeEnd(second, countMax))) this.#siftDown(lowest, 0);
+    }
+    this.to = lowest.at;
+    return true;
+  }
+
+  /** Returns the end of the range to take from the lowest list. `second` is the heap index of the second lowest, or -1. */
+  #rangeEnd(second: number, countMax: number): number {
+    const lowest = this.#heap[0] as ListCursor;
+    const end = Math.min(lowest.sorted.length, this.from + countMax);
+    if (second < 0) return end;
+    const other = this.#heap[second] as ListCursor;
+    return other.keyLength > searchedKeyBytesMax ? lowest.at : lowest.endBefore(other, end);
+  }
+
+  /** Advances the lowest list to `at`. If that exhausts it, removes it from the heap and returns false. */
+  #moveTo(lowest: ListCursor, at: number): boolean {
+    lowest.at = at;
+    if (at < lowest.sorted.length) lowest.rankBy(this.#ranks);
+    else {
+      const last = this.#heap.pop() as ListCursor;
+      if (last !== lowest) this.#siftDown(last, 0);
+    }
+    return at < lowest.sorted.length;
+  }
+
+  /** Makes the lowest key the pivot of the ranks. */
+  #rankAll(): void {
+    const lowest = this.#heap[0] as ListCursor;
+    const address = addressAt(lowest, lowest.at);
+    this.#ranks.setPivot(this.#blocks.blockAt(address), wordOffset(address));
+    for (const cursor of this.#heap) cursor.rankBy(this.#ranks);
+    this.#ties = 0;
+  }
+
+  #isBefore(cursor: ListCursor, other: ListCursor): boolean {
+    if (cursor.rank !== other.rank) return cursor.rank < other.rank;
+    this.#ties++;
+    return cursor.isBefore(cursor.at, other);
+  }
+
+  #siftDown(cursor: ListCursor, from: number): void {
+    const heap = this.#heap;
+    let at = from;
+    for (let child = this.#lowerChild(at); child >= 0; child = this.#lowerChild(at)) {
+      if (this.#isBefore(cursor, heap[child] as ListCursor)) break;
+      heap[at] = heap[child] as ListCursor;
+      at = child;
+    }
+    heap[at] = cursor;
+  }
+
+  /** Returns the index of the smaller child, or -1 for a leaf. */
+  #lowerChild(parent: number): number {
+    const heap = this.#heap;
+    const left = 2 * parent + 1;
+    if (left + 1 >= heap.length) return left < heap.length ? left : -1;
+    return this.#isBefore(heap[left + 1] as ListCursor, heap[left] as ListCursor) ? left + 1 : left;
+  }
+}
+
+export function addressAt({ sorted, base }: SortedAddresses, index: number): VersionAddress {
+  return ((sorted[index] as VersionAddress) + base) >>> 0;
+}

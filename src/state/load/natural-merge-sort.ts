@@ -1,0 +1,92 @@
+/**
+ * A natural merge sort for versions whose keys mostly ascend, as with imports, timestamps or counters. It finds the ascending segments and
+ * merges them. It aborts early if the segments are so short that `KeySort` is faster. Steps yield work units (see `visitInSteps`).
+ */
+import { itemsPerRecord, itemsPerStep, numbersPerItem } from '../../base/load-steps.ts';
+import { compareKeysAt, keyLengthAt } from '../mvcc/memory/block.ts';
+import { type Blocks, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
+import { KeyMerge } from './key-merge.ts';
+
+/** The minimum average segment length, both when scanning and when merging, and the number of extra segments tolerated. */
+const segmentLengthMin = 16;
+const shortSegmentsMax = 16;
+/** The heap operations for one segment cost as much as this many versions. */
+const segmentCost = 32;
+/** Comparing longer keys would make a step too long. */
+const shortKeyBytesMax = 255;
+
+export class NaturalMergeSort {
+  readonly #blocks: Blocks;
+  readonly #addresses: Uint32Array;
+  readonly #merge: KeyMerge;
+  #segmentCount = 0;
+  /** Start index of the current segment. */
+  #start = 0;
+
+  /** `addresses` must be non-empty and in revision order. */
+  constructor(blocks: Blocks, addresses: Uint32Array) {
+    this.#blocks = blocks;
+    this.#addresses = addresses;
+    this.#merge = new KeyMerge(blocks);
+  }
+
+  /** Fills `sorted`. Returns false if it aborted. */
+  *sort(sorted: Uint32Array): Generator<number, boolean> {
+    const { length } = sorted;
+    for (let at = 0; at < length; ) {
+      at = this.#findSegments(at);
+      if (at < 0) return false;
+      yield itemsPerStep / itemsPerRecord;
+    }
+    this.#endSegment(length);
+    this.#segmentCount = 0;
+    for (let at = 0; at < length; ) {
+      at = this.#mergeStep(sorted, at);
+      if (this.#isTooFragmented(at)) return false;
+      yield itemsPerStep / itemsPerRecord;
+    }
+    return true;
+  }
+
+  /** Scans one step's versions for segment boundaries, starting at `from`. Returns the next index, or -1 to abort. */
+  #findSegments(from: number): number {
+    const blocks = this.#blocks;
+    let at = from;
+    for (let budget = itemsPerStep; budget > 0 && at < this.#addresses.length; at++, budget--) {
+      const address = this.#addresses[at] as VersionAddress;
+      const before = this.#addresses[Math.max(0, at - 1)] as VersionAddress;
+      const block = blocks.blockAt(address);
+      if (keyLengthAt(block.words, wordOffset(address)) > shortKeyBytesMax) return -1;
+      if (compareKeysAt(block, wordOffset(address), blocks.blockAt(before), wordOffset(before)) < 0) {
+        this.#endSegment(at);
+        if (this.#isTooFragmented(at)) return -1;
+        budget -= segmentCost;
+      }
+    }
+    return at;
+  }
+
+  #endSegment(end: number): void {
+    this.#merge.add({ sorted: this.#addresses.subarray(this.#start, end), base: 0 });
+    this.#start = end;
+    this.#segmentCount++;
+  }
+
+  /** Merges one step's versions into `sorted`, starting at `from`. Returns the next index. */
+  #mergeStep(sorted: Uint32Array, from: number): number {
+    const merge = this.#merge;
+    let at = from;
+    for (let budget = itemsPerStep; budget > 0 && merge.next(budget * numbersPerItem); this.#segmentCount++) {
+      const count = merge.to - merge.from;
+      sorted.set(merge.list.sorted.subarray(merge.from, merge.to), at);
+      at += count;
+      budget -= segmentCost + Math.ceil(count / numbersPerItem);
+    }
+    return at;
+  }
+
+  /** Whether there are too many segments for `versionCount` versions. */
+  #isTooFragmented(versionCount: number): boolean {
+    return this.#segmentCount > shortSegmentsMax + versionCount / segmentLengthMin;
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * Loads a range of version records independently of `StateLoader`, so that it can run on a worker thread. It applies the same checks (S2).
+ */
+
+import { LastKey } from '../../base/binary/key-order.ts';
+import type { RecordOrPack } from '../../storage/format/backend.ts';
+import { RecordPack } from '../../storage/format/record-pack.ts';
+import { Blocks } from '../mvcc/memory/blocks.ts';
+import { CRC_BYTES } from '../schema/fields.ts';
+import { RecordChecker } from '../schema/record-checker.ts';
+import { RecordSum } from '../schema/record-sum.ts';
+import { addPackToSum } from '../schema/version-pack.ts';
+import { readVersion } from '../schema/version-record.ts';
+import { LoadedVersions, type TransferableVersions } from './loaded-versions.ts';
+
+/** Plain data that can be passed to another thread. */
+export interface VersionPart {
+  readonly versions: TransferableVersions;
+  /** The `RecordSum` of the versions, in hexadecimal. */
+  readonly sum: string;
+}
+
+export class VersionPartLoader {
+  readonly #checker = new RecordChecker();
+  readonly #sum = new RecordSum();
+  readonly #versions = new LoadedVersions(new Blocks(true));
+  readonly #lastKey = new LastKey();
+
+  /** Adds the next record or pack, in key order. Returns false unless it contains only valid versions. */
+  add(item: RecordOrPack): boolean {
+    if (item instanceof RecordPack) return addPackToSum(item, this.#sum, this.#lastKey) && this.#versions.addPack(item);
+    const verified = this.#checker.verify(item);
+    const version = verified === undefined ? undefined : readVersion(verified);
+    if (verified === undefined || version === undefined) return false;
+    if (!this.#lastKey.advanceTo(verified.buffer.view, verified.start, verified.keyLength)) return false;
+    this.#sum.add(verified.buffer.bytes, verified.start, verified.end - CRC_BYTES, verified.buffer.view);
+    return this.#versions.add(version);
+  }
+
+  *finishInSteps(): Generator<number, VersionPart> {
+    return { versions: yield* this.#versions.toTransferable(), sum: this.#sum.hex() };
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * Observes an election, like etcd's concurrency.Election.Observe. It reports the current leader and then every value of every leader, in
+ * revision order. It watches the leader's key. When that key is deleted, it finds the oldest key as of that revision, so a slow reader
+ * misses no leader (F5). If that revision has been compacted, it skips to the current leader.
+ */
+import { compareBytes, emptyBytes } from '../../base/bytes.ts';
+import { runToCompletion } from '../../base/steps.ts';
+import type { Range } from '../commands/command.ts';
+import type { KeyValue, RangeResult } from '../commands/outcome.ts';
+import { toEventViews } from '../mvcc/events.ts';
+import type { Rejection } from '../mvcc/kv-store.ts';
+import type { OpenRead } from '../mvcc/open-read.ts';
+import type { WatchHub } from '../watch/hub.ts';
+import type { Watcher, WatchSpec } from '../watch/watcher.ts';
+import { oldestKeyRange, prefixEnd, queueWatchSpec } from './queue.ts';
+
+/** A leader's key with one of its values, as of `revision`. */
+export interface LeaderUpdate {
+  readonly kv: KeyValue;
+  readonly revision: number;
+}
+
+export interface ObserveResult {
+  readonly updates: readonly LeaderUpdate[];
+  /** If true, pull again. Otherwise wait for `wake`. */
+  readonly more: boolean;
+  /** Set after one step of scanning a long queue. The caller should yield before the next pull. */
+  readonly shouldYield?: true;
+}
+
+/** The applied state. Pass the current one at every pull, as a snapshot replaces it. */
+export interface ElectionState {
+  readonly revision: number;
+  openRange(range: Range): OpenRead<RangeResult | Rejection>;
+}
+
+/** The search for the leader as of revision `at`. */
+interface Search {
+  readonly state: ElectionState;
+  readonly at: number;
+  readonly read: OpenRead<RangeResult | Rejection>;
+}
+
+export class ElectionObserver {
+  readonly #hub: WatchHub;
+  readonly #prefix: Uint8Array;
+  readonly #wake: () => void;
+  #watcher: Watcher | undefined;
+  /** True if `#watcher` follows a leader's key, false if it waits for a leader. */
+  #hasLeader = false;
+  /** Revision at which to find the leader; 0 for the current one. */
+  #from = 0;
+  #search: Search | undefined;
+  #lastSeen: KeyValue | undefined;
+
+  /** `wake` is called inside a turn and may only set a flag. */
+  constructor(hub: WatchHub, prefix: Uint8Array, wake: () => void) {
+    this.#hub = hub;
+    this.#prefix = prefix;
+    this.#wake = wake;
+  }
+
+  /** Returns about `bytesMax` of updates. The first call must follow a read barrier, and returns the current leader. */
+  pull(state: ElectionState, bytesMax: number): ObserveResult {
+    if (this.#watcher === undefined) return this.#findLeader(state);
+    const result = this.#hub.pull(this.#watcher, bytesMax);
+    if (result.type === 'compacted') return this.#restart(0, []);
+    const updates: LeaderUpdate[] = [];
+    const events = result.type === 'large' ? toEventViews(runToCompletion(result.steps)) : result.events;
+    for (const { type, kv } of events) {
+      if (!this.#hasLeader || type === 'delete') return this.#restart(kv.modRevision, updates);
+      updates.push({ kv, revision: kv.modRevision });
+      this.#lastSeen = kv;
+    }
+    return { updates, more: !this.#hub.isSynced(this.#watcher) };
+  }
+
+  /** Cancels the watcher and the search. Idempotent. */
+  close(): void {
+    if (this.#watcher !== undefined) this.#hub.cancel(this.#watcher);
+    this.#watcher = undefined;
+    this.#search?.read.close();
+    this.#search = undefined;
+  }
+
+  /** Finds the leader again, as of `from`. */
+  #restart(from: number, updates: readonly LeaderUpdate[]): ObserveResult {
+    this.close();
+    this.#from = from;
+    return { updates, more: true };
+  }
+
+  /** Runs one step of the search. The search restarts if the state has been replaced. */
+  #stepSearch(state: ElectionState): Search {
+    if (this.#search?.state === state) this.#search.read.step();
+    else {
+      this.close();
+      const at = this.#from === 0 ? state.revision : this.#from;
+      this.#search = { state, at, read: state.openRange(oldestKeyRange(this.#prefix, at)) };
+    }
+    return this.#search;
+  }
+
+  #findLeader(state: ElectionState): ObserveResult {
+    const { at, read } = this.#stepSearch(state);
+    const found = read.result?.value;
+    if (found === undefined) return { updates: [], more: true, shouldYield: true };
+    this.#search = undefined;
+    if (found.type === 'rejected') return this.#restart(0, []);
+    const [kv] = found.kvs;
+    this.#hasLeader = kv !== undefined;
+    const watcher = this.#hub.watch(this.#nextWatchSpec(kv, at + 1), this.#wake);
+    if ('type' in watcher) return this.#restart(0, []);
+    this.#watcher = watcher;
+    const more = !this.#hub.isSynced(watcher);
+    if (kv === undefined || this.#wasSeen(kv)) return { updates: [], more };
+    this.#lastSeen = kv;
+    return { updates: [{ kv, revision: at }], more };
+  }
+
+  /** Whether this value was delivered already, as may happen after a compaction. */
+  #wasSeen({ key, modRevision }: KeyValue): boolean {
+    const last = this.#lastSeen;
+    return last !== undefined && last.modRevision === modRevision && compareBytes(last.key, key) === 0;
+  }
+
+  /** Returns the watch for the leader's key, or for the whole prefix if there is no leader. */
+  #nextWatchSpec(leader: KeyValue | undefined, start: number): WatchSpec {
+    return leader === undefined
+      ? queueWatchSpec(this.#prefix, prefixEnd(this.#prefix), start, false)
+      : queueWatchSpec(leader.key, emptyBytes, start, false);
+  }
+}

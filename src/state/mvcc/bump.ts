@@ -1,0 +1,55 @@
+/**
+ * Applies the `bump` command, which moves the store to a higher revision and compacts everything below it (decision 0053).
+ * Invariants: K2, K6, D1, S8.
+ */
+import { emptyBytes, toBytes } from '../../base/bytes.ts';
+import { runToCompletion, type Steps } from '../../base/steps.ts';
+import { type Bump, NO_LEASE } from '../commands/command.ts';
+import type { DoneResult } from '../commands/outcome.ts';
+import type { Scalars } from '../scalars.ts';
+import type { KvStore } from './kv-store.ts';
+import type { VersionContent } from './memory/key-version.ts';
+import type { Position } from './revision.ts';
+
+/** The distance of a bump that cannot use the clock: more revisions than a cluster is expected to write between backups. */
+export const fixedBump = 1_000_000_000;
+/** Leaves 10^15 revisions below 2^53. */
+export const bumpedRevisionMax = 8e15;
+export const markerPrefix = 'leasehold/restored';
+
+type SweepFn = (to: Position) => Steps<unknown>;
+
+/** Builds a tombstone for a key that does not exist, because the history needs a change at the compacted revision. */
+export function createBumpMarker(revision: number, exists: (key: string) => boolean): VersionContent {
+  let key = markerPrefix;
+  while (exists(key)) key += '.';
+  const deletion = { createRevision: 0, version: 0, value: emptyBytes, lease: NO_LEASE };
+  return { key: toBytes(key), modRevision: revision, sub: 0, ...deletion };
+}
+
+export function* applyBump(kv: KvStore, scalars: Scalars, command: Bump, sweep: SweepFn): Steps<DoneResult> {
+  const { revision, onlyIfPending } = command;
+  const { current } = kv.revisions;
+  const shouldBump = !onlyIfPending || scalars.get('bumpPending') > 0;
+  if (!shouldBump || revision <= current || revision > bumpedRevisionMax) return { type: 'done', touched: 0 };
+  yield* compactAll(kv, sweep);
+  // No pauses from here on: the history has a gap until the marker is added.
+  kv.revisions.skipTo(revision);
+  kv.compaction.compact(revision);
+  runToCompletion(sweep({ revision: current + 1, sub: 0 }));
+  kv.compaction.skipGap();
+  kv.addMarker(createBumpMarker(revision, (key) => kv.index.live(toBytes(key)) !== undefined));
+  scalars.set('bumpPending', 0);
+  return { type: 'done', touched: 1 };
+}
+
+/** Compacts at the current revision, unless that is done already, and completes the sweep. */
+function* compactAll({ compaction, revisions, changesPerStep }: KvStore, sweep: SweepFn): Steps<void> {
+  compaction.compact(revisions.current);
+  for (;;) {
+    const to = compaction.next(changesPerStep, Number.POSITIVE_INFINITY);
+    if (to === undefined) return;
+    yield* sweep(to);
+    yield true;
+  }
+}

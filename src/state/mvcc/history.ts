@@ -1,0 +1,180 @@
+/**
+ * Indexes changes by revision, for watchers and historical hashes. Watchers are cursors over this index, so nothing is queued per watcher.
+ * Changes below the compacted revision are hidden, but remain until they are swept. Invariants: W3, W9.
+ */
+import { assert } from '../../base/assert.ts';
+import { NumberQueue } from '../../base/collections/number-queue.ts';
+import type { Sequence } from '../../base/collections/paged-list.ts';
+import type { VersionRun } from '../load/version-run.ts';
+import { Changes, type KvEvent, type RevisionChanges, VersionEvent } from './events.ts';
+import type { VersionAddress } from './memory/blocks.ts';
+import type { KeyTable } from './memory/key-table.ts';
+import type { KeyVersion, VersionContent } from './memory/key-version.ts';
+import { VersionSlice } from './memory/version-list.ts';
+import { isBefore, type Position, type Revisions } from './revision.ts';
+
+/** Size limit of the event cache. */
+const EVENT_CACHE_BYTES_MAX = 4 * 1024 * 1024;
+/** Overhead charged per cached event, which limits the cache to about 2,000 events. */
+const eventWeightBytes = 2_048;
+
+/** Up to this many changes are returned as a plain array. */
+const arrayChangesMax = 64;
+
+type Change = Pick<VersionContent, 'modRevision' | 'sub'>;
+
+export class History {
+  readonly keys: KeyTable;
+  readonly revisions: Revisions;
+  /** The addresses of all changes, in (revision, sub) order. */
+  readonly #addresses = new NumberQueue();
+  /** For each revision from `#origin` on, the index of its first change, modulo 2^32. */
+  readonly #starts = new NumberQueue();
+  #origin = 2;
+  /** The oldest revision held. */
+  #first = 2;
+  /** The `sub` of the first retained change of `#first`. It is nonzero if the state was loaded in the middle of a sweep. */
+  #firstSub = 0;
+  /** Recently created events: many watchers read the same revisions at about the same time. */
+  #eventCache = new Map<number, readonly KvEvent[]>();
+  #eventCacheBytes = 0;
+
+  constructor(keys: KeyTable, revisions: Revisions) {
+    this.keys = keys;
+    this.revisions = revisions;
+  }
+
+  /** Sets the start of an empty history, before loading or after a bump. */
+  restart(start: Position): void {
+    assert(this.#starts.end === this.#starts.start, 'D3: only an empty history restarts');
+    this.#origin = start.revision - this.#starts.end;
+    this.#first = start.revision;
+    this.#firstSub = start.sub;
+  }
+
+  /** The newest revision. */
+  get revision(): number {
+    return this.revisions.current;
+  }
+
+  /** Older events are gone; this revision's events remain, as clients resume at it. -1: never compacted. */
+  get compactRevision(): number {
+    return this.revisions.compacted;
+  }
+
+  /** Whether the change directly follows the last one, without a gap. */
+  isNext({ modRevision, sub }: Change): boolean {
+    const newest = this.#newest();
+    if (modRevision === newest + 1) return sub === (newest < this.#first ? this.#firstSub : 0);
+    return modRevision === newest && sub === this.firstSubAt(newest) + this.changeCount(newest);
+  }
+
+  #start(): Position {
+    return { revision: this.#first, sub: this.#firstSub };
+  }
+
+  /** The newest revision held; the one before `#first` if none is. */
+  #newest(): number {
+    return this.#origin + this.#starts.end - 1;
+  }
+
+  /** Whether history holds every revision up to the current one, and none above. */
+  get isComplete(): boolean {
+    return this.#newest() === Math.max(this.revision, this.#first - 1);
+  }
+
+  /** Adds the next change, in order of (revision, sub). */
+  append(change: Change, address: VersionAddress): void {
+    assert(this.isNext(change), 'W1, W3: changes come in order, without a gap');
+    if (change.modRevision > this.#newest()) this.#starts.push(this.#addresses.end);
+    this.#addresses.push(address);
+  }
+
+  /** Appends the changes [from, to) of a loaded run. They must follow the last change without a gap. */
+  restore({ addresses, startsRevision, base }: VersionRun, from: number, to: number): void {
+    const indexOfFirst = this.#addresses.end - from;
+    for (let at = from; at < to; at++) if (startsRevision[at] === 1) this.#starts.push(indexOfFirst + at);
+    this.#addresses.pushAll(addresses, from, to, base);
+  }
+
+  /** Updates the address of a version that has been moved. */
+  onMoved({ modRevision: revision, sub }: KeyVersion, address: VersionAddress): void {
+    if (!isBefore({ revision, sub }, this.#start()))
+      this.#addresses.set(this.#indexOf(revision) + sub - this.firstSubAt(revision), address);
+  }
+
+  /** Index of the first change of a revision that is held, or of the one after the newest. */
+  #indexOf(revision: number): number {
+    const { start, end } = this.#addresses;
+    return revision > this.#newest() ? end : start + ((this.#starts.at(revision - this.#origin) - start) >>> 0);
+  }
+
+  /** Returns the `sub` of a revision's first retained change. See `#firstSub`. */
+  firstSubAt(revision: number): number {
+    return revision === this.#first ? this.#firstSub : 0;
+  }
+
+  /** Number of changes of a revision: 0 for a future or swept one, and for 1 and below. */
+  changeCount(revision: number): number {
+    if (revision < this.#first || revision > this.#newest()) return 0;
+    return this.#indexOf(revision + 1) - this.#indexOf(revision);
+  }
+
+  /** Number of the changes after a revision that is not compacted. */
+  countAfter(revision: number): number {
+    return this.#addresses.end - this.#indexOf(revision + 1);
+  }
+
+  changeAt(revision: number, index: number): KeyVersion {
+    return this.keys.blocks.at(this.#addresses.at(this.#indexOf(revision) + index));
+  }
+
+  /** Returns the versions written in a revision, in `sub` order. They remain readable after a sweep. */
+  versionsAt(revision: number): Sequence<KeyVersion> {
+    const count = this.changeCount(revision);
+    if (count === 1) return [this.changeAt(revision, 0)];
+    if (count <= arrayChangesMax) return Array.from({ length: count }, (_, index) => this.changeAt(revision, index));
+    const from = this.#indexOf(revision);
+    return new VersionSlice(this.keys.blocks.all(), this.#addresses.slice(from, from + count));
+  }
+
+  /** Drops revisions below `revision`, which are swept. */
+  dropBelow(revision: number): void {
+    if (revision <= this.#first) return;
+    this.#addresses.dropBelow(this.#indexOf(revision));
+    this.#starts.dropBelow(revision - this.#origin);
+    this.#first = revision;
+    this.#firstSub = 0;
+  }
+
+  /** Evicts cached events up to and including the compacted revision, whose previous values must now be hidden. */
+  onCompacted(): void {
+    for (const revision of this.#eventCache.keys())
+      if (revision <= this.compactRevision) this.#eventCache.delete(revision);
+  }
+
+  /** Clearing the cache early keeps events from being promoted to V8's old generation. */
+  clearEventCache(): void {
+    if (this.#eventCache.size > 0) this.#eventCache = new Map();
+    this.#eventCacheBytes = 0;
+  }
+
+  changesAt(revision: number): RevisionChanges {
+    return new Changes(this.versionsAt(revision), this);
+  }
+
+  /** All events of a revision, in order of sub (W4). Empty for a future, unfinished or compacted one (W9). */
+  eventsAt(revision: number): readonly KvEvent[] {
+    if (revision > this.revision || revision < this.compactRevision) return [];
+    const cached = this.#eventCache.get(revision);
+    if (cached !== undefined) return cached;
+    const changes = this.versionsAt(revision);
+    if (changes.length === 0) return [];
+    const events = [...changes].map((version) => new VersionEvent(version, this));
+    for (const { keyLength, valueLength } of changes)
+      this.#eventCacheBytes += eventWeightBytes + keyLength + valueLength;
+    if (this.#eventCacheBytes > EVENT_CACHE_BYTES_MAX) this.clearEventCache();
+    this.#eventCache.set(revision, events);
+    return events;
+  }
+}

@@ -1,0 +1,236 @@
+/**
+ * The ordered index of keys, like etcd's treeIndex. A key is live if its newest version is a value, and dead if it is a tombstone. Live and
+ * dead keys are in separate trees, so reads at the current revision never scan deleted keys.
+ */
+import { assert } from '../../base/assert.ts';
+import { type ByteString, byteString } from '../../base/bytes.ts';
+import { SlotTree } from '../../base/collections/slot-tree.ts';
+import { valueCost } from '../../base/steps.ts';
+import type { KeyBatch } from '../load/key-batch.ts';
+import { KeyLookup } from './key-lookup.ts';
+import type { VersionAddress } from './memory/blocks.ts';
+import type { KeyTable } from './memory/key-table.ts';
+import type { KeySlot, KeyVersion, VersionContent } from './memory/key-version.ts';
+import { QueueCache } from './queue-cache.ts';
+
+/** Keys in [from, to); without `to`, up to the end. */
+export interface Interval {
+  readonly from: ByteString;
+  readonly to: ByteString | undefined;
+}
+
+/** Converts a request's range. An empty `rangeEnd` selects only `key`, and a single zero byte selects all keys from `key` on. */
+export function toInterval(key: ByteString, rangeEnd: ByteString): Interval {
+  if (rangeEnd === '') return { from: key, to: `${key}\0` };
+  return { from: key, to: rangeEnd === '\0' ? undefined : rangeEnd };
+}
+
+export function covers(interval: Interval, key: ByteString): boolean {
+  return key >= interval.from && (interval.to === undefined || key < interval.to);
+}
+
+/** One change costs about as much as this many reads. */
+const readsPerChange = 16;
+/** Page size for full scans. */
+const pageKeys = 512;
+
+/** A page of versions in key order, and the unread rest of the interval. */
+export interface Page {
+  readonly versions: readonly KeyVersion[];
+  readonly rest: Interval | undefined;
+}
+
+/** Valid until the key changes. */
+export interface SeekResult {
+  readonly hash: number;
+  readonly newest: KeyVersion | undefined;
+}
+
+export class KeyIndex {
+  readonly keys: KeyTable;
+  readonly #lookup: KeyLookup;
+  readonly #live: SlotTree;
+  readonly #dead: SlotTree;
+  readonly queues = new QueueCache();
+  /** A running count of work, used to decide when to yield. A small change adds 1 and a read adds less. */
+  work = 0;
+
+  /** `seed` is the hash seed (see `SlotHashTable`). */
+  constructor(keys: KeyTable, seed = 0) {
+    this.keys = keys;
+    this.#live = new SlotTree(keys);
+    this.#dead = new SlotTree(keys);
+    this.#lookup = new KeyLookup(keys, this.#live, this.#dead, seed);
+  }
+
+  get liveCount(): number {
+    return this.#live.size;
+  }
+
+  /** The newest version of a key, unless that is a tombstone. */
+  live(key: Uint8Array): KeyVersion | undefined {
+    const newest = this.newest(key);
+    return newest === undefined || newest.version === 0 ? undefined : newest;
+  }
+
+  /** The newest version of a key, if it has any. */
+  newest(key: Uint8Array): KeyVersion | undefined {
+    return this.seek(key).newest;
+  }
+
+  /** Like `newest`, but also returns the key's hash for a following `append`. */
+  seek(key: Uint8Array): SeekResult {
+    const hash = this.#lookup.hash(key);
+    const slot = this.#lookup.find(key, hash);
+    return { hash, newest: slot < 0 ? undefined : this.keys.newest(slot) };
+  }
+
+  /** Adds a version to a key. `before` is its current newest version, if any. `hash` may be passed from `seek`. */
+  append(before: KeyVersion | undefined, content: VersionContent, compacted: number, hash?: number): VersionAddress {
+    this.work += valueCost(content.value.length);
+    assert(
+      isValidSuccessor(before, content, compacted),
+      'K2: versions of a key come in order, each one more, and only a live key is deleted',
+    );
+    const isLive = content.version > 0;
+    const wasLive = before !== undefined && before.version > 0;
+    const slot = before === undefined ? this.keys.newSlot() : before.slot;
+    const address = this.keys.add(slot, content);
+    if (before !== undefined && wasLive === isLive) return address;
+    const key = byteString(content.key);
+    if (before === undefined) this.#lookup.add(slot, hash ?? this.#lookup.hash(content.key));
+    else (wasLive ? this.#live : this.#dead).delete(key, slot);
+    (isLive ? this.#live : this.#dead).add(key, slot);
+    if (isLive) this.queues.onCreated(key, slot, content.createRevision);
+    else if (wasLive) this.queues.onDeleted(key, before.createRevision);
+    return address;
+  }
+
+  /**
+   * Adds the first `count` keys of a loaded batch. Keys must ascend, with slots consecutive from 0. Lookups work only after
+   * `finishRestore`.
+   */
+  restore({ first, newest, dead }: KeyBatch, count: number): void {
+    this.keys.restore(first, newest, count);
+    let next = first;
+    for (const slot of dead) {
+      this.#live.append(next, slot);
+      next = slot + 1;
+      this.#dead.append(slot, next);
+    }
+    this.#live.append(next, first + count);
+  }
+
+  finishRestore(): void {
+    this.#lookup.finishRestore();
+  }
+
+  /** See `KeyLookup.hashMore`. */
+  hashMore(keysMax: number): boolean {
+    return this.#lookup.hashMore(keysMax);
+  }
+
+  /** Removes the oldest `count` versions of a key; a dead key disappears with its last one. */
+  removeOldest(slot: KeySlot, count: number): void {
+    const newest = this.keys.newest(slot);
+    const removesKey = count === this.keys.count(slot);
+    assert(!removesKey || newest.version === 0, 'K6: a live key keeps its newest version');
+    if (removesKey) {
+      this.#dead.delete(newest.key, slot);
+      this.#lookup.delete(slot);
+    }
+    this.keys.removeOldest(slot, count);
+  }
+
+  /** The newest versions of the first `count` keys from `from` on, live and dead, ascending. */
+  newestFrom(from: ByteString, count: number): KeyVersion[] {
+    const versions: KeyVersion[] = [];
+    for (const slots of [this.#live, this.#dead]) {
+      const end = versions.length + count;
+      slots.scan(from, undefined, (slot) => versions.push(this.keys.newest(slot)) < end);
+    }
+    return sortedByKey(versions).slice(0, count);
+  }
+
+  countLive(interval: Interval): number {
+    return this.#live.count(interval.from, interval.to);
+  }
+
+  /** The newest values of the interval's first `keysMax` live keys. */
+  livePage({ from, to }: Interval, keysMax: number): Page {
+    const versions: KeyVersion[] = [];
+    this.#live.scan(from, to, (slot) => versions.push(this.keys.newest(slot)) < keysMax);
+    this.work += versions.length / readsPerChange;
+    const last = versions.length < keysMax ? undefined : versions[versions.length - 1];
+    return { versions, rest: last === undefined ? undefined : { from: `${last.key}\0`, to } };
+  }
+
+  /** Yields all live keys in order. They are read a page at a time, and may change between pages. */
+  *liveVersions(): Generator<KeyVersion> {
+    let rest: Interval | undefined = { from: '', to: undefined };
+    while (rest !== undefined) {
+      const page: Page = this.livePage(rest, pageKeys);
+      yield* page.versions;
+      rest = page.rest;
+    }
+  }
+
+  /** Reads a page of about `keysMax` keys as of `revision`. */
+  pageAt({ from, to }: Interval, revision: number, keysMax: number): Page {
+    const { keys } = this;
+    const [live, dead] = [this.#live, this.#dead].map((tree) => {
+      const slots: KeySlot[] = [];
+      tree.scan(from, to, (slot) => slots.push(slot) < keysMax);
+      return slots;
+    }) as [KeySlot[], KeySlot[]];
+    // If a list was cut off, the page is complete only up to its last key.
+    const ends = [live, dead].flatMap(({ [keysMax - 1]: last }) => (last === undefined ? [] : keys.keyAt(last)));
+    const end = ends.sort()[0];
+    const readValues = (slots: readonly KeySlot[]): KeyVersion[] => {
+      const versions: KeyVersion[] = [];
+      for (const slot of slots) {
+        const version = end !== undefined && keys.compare(slot, end, 0) > 0 ? undefined : keys.valueAt(slot, revision);
+        if (version !== undefined) versions.push(version);
+      }
+      return versions;
+    };
+    const versions = mergeByKey(readValues(live), readValues(dead));
+    this.work += (live.length + dead.length) / readsPerChange;
+    return { versions, rest: end === undefined ? undefined : { from: `${end}\0`, to } };
+  }
+
+  /** The value that a key had at the end of `revision`, if any. */
+  valueAt(key: Uint8Array, revision: number): KeyVersion | undefined {
+    const newest = this.newest(key);
+    return newest === undefined ? undefined : this.keys.valueAt(newest.slot, revision);
+  }
+}
+
+/**
+ * Whether `next` may follow `before` in a key's history. It must be later, and either have the next version number or be a tombstone after
+ * a value. A key's oldest retained version must be its first put, unless it is at or below the compacted revision.
+ */
+export function isValidSuccessor(
+  before: KeyVersion | undefined,
+  next: Pick<VersionContent, 'modRevision' | 'sub' | 'version'>,
+  compacted: number,
+): boolean {
+  if (before === undefined) return next.modRevision <= compacted || next.version === 1;
+  const { modRevision, version } = before;
+  const isLater = modRevision < next.modRevision || (modRevision === next.modRevision && before.sub < next.sub);
+  const expected = version > 0 && next.version > 0 ? version + 1 : 1;
+  return isLater && (next.version === 0 ? version > 0 : next.version === expected);
+}
+
+/** Merges two sorted lists that have no key in common. */
+function mergeByKey(a: readonly KeyVersion[], b: readonly KeyVersion[]): readonly KeyVersion[] {
+  if (b.length === 0) return a;
+  return sortedByKey([...a, ...b]);
+}
+
+function sortedByKey(versions: readonly KeyVersion[]): KeyVersion[] {
+  return versions
+    .map((version) => ({ key: version.key, version }))
+    .sort((x, y) => (x.key < y.key ? -1 : 1))
+    .map(({ version }) => version);
+}

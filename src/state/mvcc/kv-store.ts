@@ -1,0 +1,244 @@
+/**
+ * The multi-version key-value store, the counterpart of etcd's server/storage/mvcc.
+ *
+ * Every put or delete appends an immutable version, identified by (revision, sub). A delete appends a tombstone. Unlike in etcd, all
+ * retained versions are in memory, so reads never touch the disk:
+ *
+ * - `Blocks` stores the versions off-heap and gives each a 32-bit address.
+ * - `KeyTable` gives each key a slot (a small integer) and lists the addresses of its versions.
+ * - `KeyIndex` maps keys to slots, by hash for point lookups and by B+tree for ranges.
+ * - `History` lists the addresses in revision order, for watchers.
+ * - `Compaction` decides which old versions to remove.
+ *
+ * All writes go through `KvStore`, which updates these structures, attaches keys to leases and queues the backend records. Callers must
+ * validate a request first. An invalid one fails an assertion before anything changes. Invariants: K2, K6, L5, L9.
+ */
+import { assert } from '../../base/assert.ts';
+import { byteString, emptyBytes } from '../../base/bytes.ts';
+import { NO_SLOT } from '../../base/collections/id-table.ts';
+import { appendToList, type GrowingList } from '../../base/collections/paged-list.ts';
+import { extrasDataFormat } from '../../base/data-format.ts';
+import { changesPerStep, keysPerStep, PauseCounter, type Steps } from '../../base/steps.ts';
+import type { Lessor } from '../../lessor/lessor.ts';
+import { type Compact, type DeleteRange, type LeaseId, NO_LEASE, type Put } from '../commands/command.ts';
+import type { DeleteRangeResult, DoneResult, PutResult, RejectionReason, VersionRefs } from '../commands/outcome.ts';
+import { KeyLoader } from '../load/key-loader.ts';
+import type { LoadedVersions } from '../load/loaded-versions.ts';
+import { chargedVersionBytes, versionQuotaBytes } from '../quota.ts';
+import type { Scalars } from '../scalars.ts';
+import { RecordSum } from '../schema/record-sum.ts';
+import { WriteQueue } from '../schema/write-queue.ts';
+import { Compaction } from './compaction.ts';
+import { type DeleteCause, deleteCauses } from './delete-cause.ts';
+import { History } from './history.ts';
+import { type Interval, KeyIndex, type Page, toInterval } from './key-index.ts';
+import { wordsAt } from './memory/block.ts';
+import type { KeySlot, KeyVersion, VersionContent } from './memory/key-version.ts';
+import { newVersionList } from './memory/version-list.ts';
+import type { MemoryCheck } from './memory-check.ts';
+import { isSmallResult, toKeyValue, toKeyValues, withLazyKvs } from './results.ts';
+import type { Revisions } from './revision.ts';
+
+/** A deterministic error from the state machine. It becomes a failed `Outcome`. */
+export interface Rejection {
+  readonly type: 'rejected';
+  readonly reason: RejectionReason;
+}
+
+export function rejectWith(reason: RejectionReason): Rejection {
+  return { type: 'rejected', reason };
+}
+
+/** Moving this many versions costs as much as one change. */
+const movesPerChange = 8;
+/** A deletion costs more because the key moves between trees and is detached from its lease. */
+const changesPerDeletion = 2;
+
+export class KvStore {
+  readonly revisions: Revisions;
+  readonly index: KeyIndex;
+  readonly history: History;
+  /** Pending backend writes, and the digest sum of all retained versions. */
+  readonly records = new WriteQueue();
+  /** The digest sum of all versions removed by sweeps. */
+  readonly swept = new RecordSum();
+  readonly compaction: Compaction;
+  /** The current or most recent memory check. */
+  memoryCheck: MemoryCheck | undefined;
+  /** Step sizes for reads and writes. Tests lower them. */
+  keysPerStep = keysPerStep;
+  changesPerStep = changesPerStep;
+  readonly #lessor: Lessor;
+  readonly #scalars: Scalars;
+  #contentBytes = 0;
+  #versionCount = 0;
+
+  constructor(revisions: Revisions, lessor: Lessor, scalars: Scalars, seed?: number) {
+    this.revisions = revisions;
+    this.index = new KeyIndex(lessor.keys, seed);
+    this.history = new History(lessor.keys, revisions);
+    this.compaction = new Compaction(this);
+    this.#lessor = lessor;
+    this.#scalars = scalars;
+  }
+
+  /** Quota bytes of keys, values and their history. */
+  get sizeBytes(): number {
+    return this.#contentBytes + this.#versionCount * versionQuotaBytes;
+  }
+
+  /** The total `responseSize` of all versions, which is an upper bound for any range. */
+  get responseBytes(): number {
+    return this.#contentBytes + this.#versionCount * chargedVersionBytes;
+  }
+
+  /** Returns the length of a key's value, or 0 if the key does not exist. */
+  valueBytes(key: Uint8Array): number {
+    return this.index.live(key)?.valueLength ?? 0;
+  }
+
+  // ── checks ───────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** Whether the put refers to a lease that does not exist. */
+  isLeaseMissing(put: Put): boolean {
+    return put.lease !== NO_LEASE && this.#lessor.slotOf(put.lease) === NO_SLOT;
+  }
+
+  /** Whether a put requires an existing key (`ignore_value`, `ignore_lease`). */
+  needsKey(put: Put): boolean {
+    return put.ignoreValue || put.ignoreLease;
+  }
+
+  /** Whether a put requires an existing key, and the key is missing. */
+  isKeyMissing(put: Put): boolean {
+    return this.needsKey(put) && this.index.live(put.key) === undefined;
+  }
+
+  // ── effects ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** Applies a validated put: its lease must exist, and so must its key if required. */
+  put(put: Put, { newest, hash } = this.index.seek(put.key)): PutResult {
+    const before = newest !== undefined && newest.version > 0 ? newest : undefined;
+    assert(before !== undefined || !this.needsKey(put), 'K6: a put that keeps value or lease was checked');
+    const lease = put.ignoreLease && before !== undefined ? before.lease : put.lease;
+    const slot = lease === NO_LEASE ? NO_SLOT : this.#lessor.slotOf(lease);
+    assert(lease === NO_LEASE || slot !== NO_SLOT, 'L9: a key is attached only to a live lease');
+    const modRevision = this.revisions.pending;
+    const content: VersionContent = {
+      key: put.key,
+      modRevision,
+      sub: this.revisions.nextSub(),
+      createRevision: before === undefined ? modRevision : before.createRevision,
+      version: before === undefined ? 1 : before.version + 1,
+      value: put.ignoreValue && before !== undefined ? before.valueBytes : put.value,
+      lease,
+    };
+    const version = this.#add(newest, content, hash);
+    this.#lessor.attach(version.slot, slot);
+    this.#queueWrite(version);
+    if (!put.prevKv || before === undefined) return { type: 'put', prevKv: undefined };
+    if (isSmallResult([before])) return { type: 'put', prevKv: toKeyValue(before) };
+    return withLazyKvs({ type: 'put' }, 'prevKv', { versions: [before], withValues: true });
+  }
+
+  /** Deletes the keys of the request's range, in byte order. */
+  *deleteRange(request: DeleteRange): Steps<DeleteRangeResult> {
+    let before: KeyVersion[] | GrowingList<KeyVersion> = [];
+    let deleted = 0;
+    let rest: Interval | undefined = toInterval(byteString(request.key), byteString(request.rangeEnd));
+    while (rest !== undefined) {
+      const page: Page = this.index.livePage(rest, Math.ceil(this.changesPerStep / changesPerDeletion));
+      for (const version of page.versions) {
+        if (request.prevKv) before = appendToList(before, version, newVersionList);
+        this.delete(version);
+      }
+      deleted += page.versions.length;
+      rest = page.rest;
+      if (rest !== undefined) yield true;
+    }
+    const found: VersionRefs = { versions: before, withValues: true };
+    if (isSmallResult(before)) return { type: 'deleteRange', deleted, prevKvs: toKeyValues(found) };
+    return withLazyKvs({ type: 'deleteRange', deleted }, 'prevKvs', found);
+  }
+
+  /** Deletes a live key, given its newest version. The cause is recorded only if the state's data format supports it. */
+  delete(newest: KeyVersion, cause: DeleteCause = deleteCauses.deleted, lease: LeaseId = NO_LEASE): void {
+    const recordsCause = this.#scalars.get('format') >= extrasDataFormat;
+    const content: VersionContent = {
+      key: newest.keyBytes,
+      modRevision: this.revisions.pending,
+      sub: this.revisions.nextSub(),
+      createRevision: recordsCause ? cause : deleteCauses.unknown,
+      version: 0,
+      value: emptyBytes,
+      lease: recordsCause ? lease : NO_LEASE,
+    };
+    this.#lessor.attach(newest.slot, NO_SLOT);
+    this.#queueWrite(this.#add(newest, content));
+  }
+
+  /** Adds the only change of the revision that a bump has moved to. */
+  addMarker(marker: VersionContent): void {
+    this.#queueWrite(this.#add(undefined, marker));
+  }
+
+  /** Removes the oldest `count` versions of a key from memory and from the backend. */
+  removeOldest(slot: KeySlot, count: number): void {
+    for (let i = 0; i < count; i++) {
+      const version = this.index.keys.versionAt(slot, i);
+      this.memoryCheck?.onSwept(version);
+      this.records.removeVersion(version, this.swept);
+      this.#contentBytes -= version.keyLength + version.valueLength;
+    }
+    this.#versionCount -= count;
+    this.index.removeOldest(slot, count);
+  }
+
+  /** Moves the remaining versions out of sparse blocks, and releases those blocks. */
+  *defragment(): Steps<void> {
+    const { keys } = this.index;
+    const pauses = new PauseCounter(this.changesPerStep * movesPerChange);
+    for (let block = keys.blocks.nextSparse(); block !== undefined; block = keys.blocks.nextSparse()) {
+      for (const from of keys.blocks.addressesIn(block)) {
+        const to = keys.blocks.move(from);
+        const version = keys.blocks.at(to);
+        keys.onMoved(version.slot, from, to);
+        this.history.onMoved(version, to);
+        // Each KiB copied counts as one more version.
+        if (pauses.due(1 + (wordsAt(version.block, version.at) >>> 8))) yield true;
+      }
+      keys.blocks.drop(block);
+    }
+  }
+
+  /** Advances the compacted revision. Sweeps remove the versions later. */
+  compact({ revision }: Compact): DoneResult | Rejection {
+    const reason = this.compaction.compact(revision);
+    return reason === undefined ? { type: 'done', touched: 1 } : rejectWith(reason);
+  }
+
+  #queueWrite(version: KeyVersion): void {
+    this.records.putVersion(version);
+  }
+
+  /** Adds a version to a key. `before` is its current newest version, if any. */
+  #add(before: KeyVersion | undefined, content: VersionContent, hash?: number): KeyVersion {
+    const address = this.index.append(before, content, this.revisions.compacted, hash);
+    this.history.append(content, address);
+    const version = this.index.keys.blocks.at(address);
+    this.#contentBytes += content.key.length + content.value.length;
+    this.#versionCount += 1;
+    return version;
+  }
+
+  /** Adopts loaded versions and their digest sum. Returns false if they are inconsistent. Yields work units. */
+  *restore(loaded: LoadedVersions, sum: RecordSum): Generator<number, boolean> {
+    const loader = new KeyLoader(loaded, this.history, this.index, this.#lessor);
+    if (!(yield* loader.load(this.compaction.start))) return false;
+    this.#contentBytes = loaded.contentBytes;
+    this.#versionCount = loaded.count;
+    this.records.sum.addSum(sum);
+    if (!this.history.isComplete) return false;
+    return this.compaction.isPositionValid;
+  }
+}

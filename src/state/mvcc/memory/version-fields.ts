@@ -1,0 +1,49 @@
+/**
+ * Decodes all fields of a version at once into a reusable object. The getters of `KeyVersion` decode the flags for every field, which would
+ * dominate the cost of a large range response. See `block.ts` for the layout.
+ */
+import { FLAG, HEADER_WORDS, keyLengthAt, keyStartAt, valueLengthAt } from './block.ts';
+import type { KeyVersion } from './key-version.ts';
+
+const HIGH = 2 ** 32;
+
+export class VersionFields {
+  createRevision = 0;
+  modRevision = 0;
+  version = 0;
+  /** Both 0 without a lease, and for a deletion. */
+  leaseHigh = 0;
+  leaseLow = 0;
+  keyLength = 0;
+  valueLength = 0;
+  /** Byte offset of the key in the block. The value follows it, unless it is stored out of line. */
+  keyStart = 0;
+
+  read({ block, at }: KeyVersion): this {
+    const { words } = block;
+    const flagsWord = words[at + 2] as number;
+    const flags = flagsWord >>> 24;
+    const isPut = (flags & FLAG.deletion) === 0;
+    const leaseAt = at + HEADER_WORDS;
+    const countersAt = leaseAt + (flags & FLAG.lease);
+    const hasLease = isPut && (flags & FLAG.lease) !== 0;
+    this.modRevision = fromHalves(words[at + 1] as number, flagsWord & 0xff_ffff);
+    this.keyLength = keyLengthAt(words, at);
+    this.valueLength = valueLengthAt(words, at);
+    this.leaseLow = hasLease ? (words[leaseAt] as number) | 0 : 0;
+    this.leaseHigh = hasLease ? (words[leaseAt + 1] as number) | 0 : 0;
+    if ((flags & FLAG.counters) === 0) {
+      this.createRevision = isPut ? this.modRevision : 0;
+      this.version = isPut ? 1 : 0;
+    } else {
+      this.createRevision = fromHalves(words[countersAt] as number, words[countersAt + 1] as number);
+      this.version = fromHalves(words[countersAt + 2] as number, words[countersAt + 3] as number);
+    }
+    this.keyStart = keyStartAt(block, at);
+    return this;
+  }
+}
+
+function fromHalves(low: number, high: number): number {
+  return high === 0 ? low : high * HIGH + low;
+}

@@ -1,0 +1,62 @@
+/**
+ * A client read that runs in steps while entries are being applied. It sees a single revision, because versions are immutable and a sweep
+ * first runs any open read that still needs the versions it removes. Invariants: K4, K6.
+ */
+import type { Steps } from '../../base/steps.ts';
+import type { Range, Txn } from '../commands/command.ts';
+
+export class OpenRead<T> {
+  /** The oldest revision that it reads. */
+  readonly revision: number;
+  readonly #openReads: Set<OpenRead<unknown>>;
+  readonly #steps: Steps<T>;
+  #result: { readonly value: T } | undefined;
+
+  /** Runs the first step, which fixes the revision. `openReads` is the store's set of open reads, and `current` is its revision. */
+  constructor(openReads: Set<OpenRead<unknown>>, read: Range | Txn, current: number, steps: Steps<T>) {
+    this.revision = oldestRevision(read, current);
+    this.#openReads = openReads;
+    this.#steps = steps;
+    this.#step();
+  }
+
+  /** Undefined until the read has finished. */
+  get result(): { readonly value: T } | undefined {
+    return this.#result;
+  }
+
+  /** Runs the next step, if any. */
+  step(): void {
+    this.#step();
+  }
+
+  /** Runs the read until it no longer needs the store or is closed. */
+  *drain(): Steps<void> {
+    while (this.#openReads.has(this) && this.#step()) yield true;
+  }
+
+  /** Ends the read, finished or not. */
+  close(): void {
+    this.#openReads.delete(this);
+  }
+
+  /** Returns whether the remaining steps still read the store. */
+  #step(): boolean {
+    if (this.#result !== undefined) return false;
+    const step = this.#steps.next();
+    if (step.done === true) {
+      this.#result = { value: step.value };
+      this.close();
+      return false;
+    }
+    this.#openReads.add(this);
+    return step.value;
+  }
+}
+
+function oldestRevision(read: Range | Txn, current: number): number {
+  const ranges = read.type === 'range' ? [read] : [...read.success, ...read.failure];
+  let oldest = current;
+  for (const op of ranges) if (op.type === 'range' && op.revision > 0) oldest = Math.min(oldest, op.revision);
+  return oldest;
+}

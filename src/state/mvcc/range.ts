@@ -1,0 +1,272 @@
+/**
+ * Selects and sorts the keys of a RangeRequest, as etcd does. Filters apply first, then sorting, then the limit. The count covers all keys
+ * in the range. Ties are broken by key, so every member returns the same result.
+ */
+import { unreachable } from '../../base/assert.ts';
+import { byteString, compareByteStrings, emptyBytes } from '../../base/bytes.ts';
+import { appendToList, type GrowingList, type Sequence } from '../../base/collections/paged-list.ts';
+import { PauseCounter, type Steps, sortInSteps } from '../../base/steps.ts';
+import type { Range } from '../commands/command.ts';
+import { type CountSource, countAtRevision } from './count-at.ts';
+import { type Interval, type Page, toInterval } from './key-index.ts';
+import type { KeyVersion } from './memory/key-version.ts';
+import { newVersionList, VersionList } from './memory/version-list.ts';
+import { isQueuePrefix, Queue } from './queue-cache.ts';
+import type { Revisions } from './revision.ts';
+
+/** The selected versions, before they are copied into a response. */
+export interface Selection {
+  readonly versions: Sequence<KeyVersion>;
+  readonly more: boolean;
+  readonly count: number;
+}
+
+/** Builds a request with default options for one key, or for [key, rangeEnd). */
+export function defaultRange(key: Uint8Array, rangeEnd: Uint8Array = emptyBytes): Range {
+  return {
+    type: 'range',
+    key,
+    rangeEnd,
+    limit: 0,
+    revision: 0,
+    sortOrder: 'none',
+    sortTarget: 'key',
+    keysOnly: false,
+    countOnly: false,
+    minModRevision: 0,
+    maxModRevision: 0,
+    minCreateRevision: 0,
+    maxCreateRevision: 0,
+  };
+}
+
+/** Lock queues up to this length are scanned rather than cached. */
+const shortQueueKeys = 16;
+const versionsMovedPerStep = 4_096;
+/** Comparing this many value bytes costs as much as one ordinary comparison. */
+const valueBytesPerCompare = 512;
+/** Up to this limit, the top versions are selected in one pass instead of by a full sort. */
+const topLimitMax = 16;
+
+export interface RangeSource extends CountSource {
+  readonly revisions: Revisions;
+}
+
+/**
+ * Selects the range at `revision`, which must be neither compacted nor in the future. 0 means the latest state, including the changes of
+ * the command being applied. Any other revision is stable between steps until it is swept.
+ */
+export function* selectRange(source: RangeSource, range: Range, revision = range.revision): Steps<Selection> {
+  const { index, revisions, keysPerStep } = source;
+  const isCurrent = (): boolean => revision <= 0 || (revision === revisions.current && !revisions.hasPendingChanges);
+  const interval = toInterval(byteString(range.key), byteString(range.rangeEnd));
+  const countLive = isCurrent() ? index.countLive(interval) : undefined;
+  if (countLive === 0 || (range.countOnly && countLive !== undefined))
+    return { versions: [], more: false, count: countLive };
+  if (countLive !== undefined && countLive > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval)) {
+    if (index.queues.get(interval) === undefined && countLive <= index.queues.keysMax) {
+      // Always yield true: even while the queue is only being sorted, later steps may read the store.
+      for (const steps = buildQueue(source, range, interval, revision); steps.next().done !== true; ) yield true;
+    }
+    // The cache reflects the current revision, which may have advanced during the previous steps.
+    const queue = isCurrent() ? index.queues.get(interval) : undefined;
+    if (queue !== undefined) {
+      const { version, more } = range.sortOrder === 'ascend' ? queue.first() : queue.lastUpTo(range.maxCreateRevision);
+      return { versions: version === undefined ? [] : [version], more, count: countLive };
+    }
+  }
+  let rest: Interval | undefined = interval;
+  const collector = createCollector(range);
+  const mayEndEarly = range.countOnly || collector.remaining < Number.POSITIVE_INFINITY;
+  const knownCount = countLive ?? (mayEndEarly ? yield* countAtRevision(source, interval, revision) : undefined);
+  if (range.countOnly && knownCount !== undefined) return { versions: [], more: false, count: knownCount };
+  const hasFilters = isFiltered(range);
+  let counted = 0;
+  while (rest !== undefined) {
+    const page: Page = isCurrent()
+      ? index.livePage(rest, Math.min(keysPerStep, collector.remaining))
+      : index.pageAt(rest, revision, keysPerStep);
+    counted += page.versions.length;
+    for (const version of page.versions) if (!hasFilters || passesFilters(range, version)) collector.add(version);
+    rest = page.rest;
+    if (knownCount !== undefined && collector.remaining <= 0) break;
+    if (rest !== undefined) yield true;
+  }
+  const count = knownCount ?? counted;
+  if (range.countOnly) return { versions: [], more: false, count };
+  const ordered = collector.ordered();
+  const sorted = 'next' in ordered ? yield* ordered : ordered;
+  const more = range.limit > 0 && collector.count > range.limit;
+  return { versions: more && sorted.length > range.limit ? takeFirst(sorted, range.limit) : sorted, more, count };
+}
+
+/** Caches the interval's live keys in create revision order, unless the store changes in the meantime. */
+function* buildQueue(source: RangeSource, range: Range, interval: Interval, revision: number): Steps<void> {
+  const { index, revisions } = source;
+  const all: Range = { ...range, limit: 0, sortOrder: 'ascend', maxCreateRevision: 0 };
+  const { versions } = yield* selectRange(source, all, revision);
+  const queue = new Queue(index.keys);
+  const pauses = new PauseCounter(versionsMovedPerStep);
+  for (const version of versions) {
+    queue.push(version);
+    if (pauses.due()) yield false;
+  }
+  if (revision <= 0 || (revision === revisions.current && !revisions.hasPendingChanges))
+    index.queues.set(interval, queue);
+}
+
+/** Like `selectRange` for a single key, which needs no steps, sorting or limit. */
+export function selectKey({ index, revisions }: RangeSource, range: Range, revision: number): Selection {
+  const { key } = range;
+  const isCurrent = revision <= 0 || (revision === revisions.current && !revisions.hasPendingChanges);
+  const version = isCurrent ? index.live(key) : index.valueAt(key, revision);
+  if (version === undefined) return { versions: [], more: false, count: 0 };
+  const isIncluded = !range.countOnly && passesFilters(range, version);
+  return { versions: isIncluded ? [version] : [], more: false, count: 1 };
+}
+
+function* reverseInSteps(versions: Sequence<KeyVersion>): Steps<Sequence<KeyVersion>> {
+  const pauses = new PauseCounter(versionsMovedPerStep);
+  const reversed = newVersionList();
+  for (let at = versions.length - 1; at >= 0; at--) {
+    reversed.push(versions.at(at) as KeyVersion);
+    if (pauses.due()) yield false;
+  }
+  return reversed;
+}
+
+function takeFirst(versions: Sequence<KeyVersion>, count: number): Sequence<KeyVersion> {
+  if (versions instanceof VersionList) versions.truncate(count);
+  return Array.isArray(versions) ? versions.slice(0, count) : versions;
+}
+
+/** Whether this is a lock query for the oldest key or for a key's predecessor. */
+function isQueueQuery(range: Range): boolean {
+  const { limit, sortTarget, sortOrder, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = range;
+  if (limit !== 1 || sortTarget !== 'create' || minModRevision || maxModRevision || minCreateRevision) return false;
+  return sortOrder === 'ascend' ? maxCreateRevision === 0 : sortOrder === 'descend' && maxCreateRevision > 0;
+}
+
+function isFiltered(range: Range): boolean {
+  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = range;
+  return minModRevision !== 0 || maxModRevision !== 0 || minCreateRevision !== 0 || maxCreateRevision !== 0;
+}
+
+function passesFilters(range: Range, { modRevision, createRevision }: KeyVersion): boolean {
+  return (
+    modRevision >= range.minModRevision &&
+    (range.maxModRevision === 0 || modRevision <= range.maxModRevision) &&
+    createRevision >= range.minCreateRevision &&
+    (range.maxCreateRevision === 0 || createRevision <= range.maxCreateRevision)
+  );
+}
+
+/** Receives the versions that pass the filters, in key order. */
+interface Collector {
+  /** Number of versions received. */
+  readonly count: number;
+  /** Number of further versions needed, or infinity. */
+  readonly remaining: number;
+  add(version: KeyVersion): void;
+  /** Returns the versions in the requested order, in steps if necessary. */
+  ordered(): Sequence<KeyVersion> | Steps<Sequence<KeyVersion>>;
+}
+
+function createCollector(range: Range): Collector {
+  const byKey = range.sortTarget === 'key';
+  // Without order and filter, etcd reads only the limit plus one in key order, and sorts only those.
+  const usesKeyOrder = range.sortOrder === 'none' || (range.sortOrder === 'ascend' && byKey);
+  if (!usesKeyOrder && !byKey && range.limit > 0 && range.limit <= topLimitMax) return new TopCollector(range);
+  const readMax = usesKeyOrder && !isFiltered(range) && range.limit > 0 ? range.limit + 1 : Number.POSITIVE_INFINITY;
+  return new ListCollector(range, readMax);
+}
+
+class ListCollector implements Collector {
+  readonly #range: Range;
+  readonly #readMax: number;
+  #versions: KeyVersion[] | GrowingList<KeyVersion> = [];
+  count = 0;
+  /** Length of the longest value, if sorting by value. */
+  #longest = 0;
+
+  constructor(range: Range, readMax: number) {
+    this.#range = range;
+    this.#readMax = readMax;
+  }
+
+  get remaining(): number {
+    return this.#readMax - this.count;
+  }
+
+  add(version: KeyVersion): void {
+    if (this.remaining <= 0) return;
+    this.#versions = appendToList(this.#versions, version, newVersionList);
+    if (this.#range.sortTarget === 'value') this.#longest = Math.max(this.#longest, version.valueLength);
+    this.count++;
+  }
+
+  ordered(): Sequence<KeyVersion> | Steps<Sequence<KeyVersion>> {
+    const versions = this.#versions;
+    if (this.#range.sortTarget !== 'key')
+      return sortInSteps(
+        versions,
+        createComparator(this.#range),
+        newVersionList,
+        1 + this.#longest / valueBytesPerCompare,
+      );
+    if (this.#range.sortOrder !== 'descend') return versions;
+    return Array.isArray(versions) ? versions.reverse() : reverseInSteps(versions);
+  }
+}
+
+/** Keeps only the first `limit` versions in sort order. This finds a lock's next owner among thousands of keys without sorting them. */
+class TopCollector implements Collector {
+  readonly remaining = Number.POSITIVE_INFINITY;
+  readonly #limit: number;
+  readonly #compare: (a: KeyVersion, b: KeyVersion) => number;
+  readonly #versions: KeyVersion[] = [];
+  count = 0;
+
+  constructor(range: Range) {
+    this.#limit = range.limit;
+    this.#compare = createComparator(range);
+  }
+
+  add(version: KeyVersion): void {
+    this.count++;
+    const top = this.#versions;
+    let at = top.length;
+    // Equal versions stay in byte order.
+    while (at > 0 && this.#compare(version, top[at - 1] as KeyVersion) < 0) at--;
+    if (at === this.#limit) return;
+    if (top.length === this.#limit) top.pop();
+    top.splice(at, 0, version);
+  }
+
+  ordered(): Sequence<KeyVersion> {
+    return this.#versions;
+  }
+}
+
+/** The sort is stable, so ties stay in key order. As in etcd, a sort target without an order means ascending. */
+function createComparator({ sortOrder, sortTarget }: Range): (a: KeyVersion, b: KeyVersion) => number {
+  const ascending = ascendingBy(sortTarget);
+  return sortOrder === 'descend' ? (a, b) => ascending(b, a) : ascending;
+}
+
+function ascendingBy(target: Range['sortTarget']): (a: KeyVersion, b: KeyVersion) => number {
+  switch (target) {
+    case 'key':
+      return (a, b) => compareByteStrings(a.key, b.key);
+    case 'version':
+      return (a, b) => a.version - b.version;
+    case 'create':
+      return (a, b) => a.createRevision - b.createRevision;
+    case 'mod':
+      return (a, b) => a.modRevision - b.modRevision;
+    case 'value':
+      return (a, b) => a.compareValue(b);
+    default:
+      return unreachable(target);
+  }
+}

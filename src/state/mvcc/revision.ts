@@ -1,0 +1,81 @@
+/**
+ * The store's revision (K2): grows by one with every command that changes a key, and otherwise only by a bump. Changes of one command
+ * share a main revision and are numbered within it by `sub` from 0.
+ */
+import { assert } from '../../base/assert.ts';
+
+/** Position of one change in history. */
+export interface Position {
+  readonly revision: number;
+  readonly sub: number;
+}
+
+/** Whether `a` comes before `b`. */
+export function isBefore(a: Position, b: Position): boolean {
+  return a.revision < b.revision || (a.revision === b.revision && a.sub < b.sub);
+}
+
+/** Returns the same number as a V8 small integer if possible. The result of floating-point arithmetic would be boxed in 16 bytes. */
+export function toSmi(number: number): number {
+  const short = number | 0;
+  return short === number ? short : number;
+}
+
+export class Revisions {
+  /** A new store starts at 1, as in etcd. */
+  #current = 1;
+  #compacted = -1;
+  #sub = 0;
+
+  /** The newest complete revision. */
+  get current(): number {
+    return this.#current;
+  }
+
+  /** Lower revisions cannot be read. -1 if never compacted; as in etcd, compacting at 0 is valid. */
+  get compacted(): number {
+    return this.#compacted;
+  }
+
+  /** Whether the command being applied has changed a key. */
+  get hasPendingChanges(): boolean {
+    return this.#sub > 0;
+  }
+
+  /** The revision being written. */
+  get pending(): number {
+    return this.#current + 1;
+  }
+
+  /** Number of the next change within the revision being written. */
+  nextSub(): number {
+    return this.#sub++;
+  }
+
+  /** Ends a command: its changes, if any, become the current revision. */
+  commit(): void {
+    if (this.#sub === 0) return;
+    this.#current += 1;
+    this.#sub = 0;
+  }
+
+  skipTo(revision: number): void {
+    assert(revision > this.#current && !this.hasPendingChanges, 'K2: a bump raises the revision between commands');
+    this.#current = revision;
+  }
+
+  compact(revision: number): void {
+    assert(revision > this.#compacted && revision <= this.#current, 'K6: compaction goes forward, up to the present');
+    this.#compacted = revision;
+  }
+
+  /** Restores the revisions from the backend. */
+  restore(current: number, compacted: number): void {
+    assert(
+      current >= 1 && compacted >= -1 && compacted <= current && !this.hasPendingChanges,
+      'K2: revisions start at 1',
+    );
+    this.#current = toSmi(current);
+    this.#compacted = compacted;
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * Named integers in the replicated state. Only nonzero values have a backend record, so a state without them has the same digest as in
+ * older releases (D1). Those releases never see such a record, because the commands that create one require a newer data format.
+ */
+
+import { bumpDataFormat, extrasDataFormat } from '../base/data-format.ts';
+import { isSumOf } from './mvcc/memory-check.ts';
+import type { RawRecord } from './schema/fields.ts';
+import { scalarRecord } from './schema/records.ts';
+import { WriteQueue } from './schema/write-queue.ts';
+
+/** These ids are stored in the backend. Never reuse one. */
+const ids = {
+  /** The state's data format, or 0 if it is below `extrasDataFormat`. */
+  format: 1,
+  /** The remaining time of a freeze as of its last checkpoint, or 0 if there is none. */
+  frozenMs: 2,
+  /** 1 from a restore until the revision is bumped. */
+  bumpPending: 3,
+} as const;
+
+/** Returns the data format required to store the scalar with this id. */
+export function dataFormatOfScalar(id: number): number {
+  return id === ids.bumpPending ? bumpDataFormat : extrasDataFormat;
+}
+
+export class Scalars {
+  readonly #values = new Map<number, number>();
+  /** Pending backend writes. */
+  readonly records = new WriteQueue();
+
+  /** 0 if it was never set. */
+  get(name: keyof typeof ids): number {
+    return this.#values.get(ids[name]) ?? 0;
+  }
+
+  set(name: keyof typeof ids, value: number): void {
+    const id = ids[name];
+    const before = this.#values.get(id);
+    if (value === (before ?? 0)) return;
+    if (value === 0) {
+      this.#values.delete(id);
+      this.records.removeRecord(scalarRecord(id, before ?? 0));
+      return;
+    }
+    if (before !== undefined) this.records.subtractFromSum(scalarRecord(id, before));
+    this.#values.set(id, value);
+    this.records.putRecord(scalarRecord(id, value));
+  }
+
+  /** Whether the values in memory still match their running digest. */
+  get matchesDigest(): boolean {
+    return isSumOf(this.records.sum, this.allRecords());
+  }
+
+  allRecords(): RawRecord[] {
+    return Array.from(this.#values, ([id, value]) => scalarRecord(id, value));
+  }
+
+  /** Restores a record from the backend. */
+  restore({ id, value }: { readonly id: number; readonly value: number }): void {
+    this.#values.set(id, value);
+    this.records.addToSum(scalarRecord(id, value));
+  }
+}

@@ -1,0 +1,36 @@
+/** Encodes the active alarms for the backend. Each takes 9 bytes: the member id (u64) and etcd's AlarmType. The layout must not change. */
+import type { MemberId } from '../../storage/format/entry.ts';
+import type { AlarmKind } from '../commands/command.ts';
+
+export interface RaisedAlarm {
+  readonly member: MemberId;
+  readonly kind: AlarmKind;
+}
+
+const ALARM_BYTES = 9;
+const numbers: Readonly<Record<AlarmKind, number>> = { noSpace: 1, corrupt: 2 };
+const kinds: ReadonlyMap<number, AlarmKind> = new Map([
+  [1, 'noSpace'],
+  [2, 'corrupt'],
+]);
+
+export function encodeAlarms(raised: readonly RaisedAlarm[]): Uint8Array {
+  const bytes = Buffer.alloc(raised.length * ALARM_BYTES);
+  raised.forEach(({ member, kind }, i) => {
+    bytes.writeBigUInt64BE(member, i * ALARM_BYTES);
+    bytes[i * ALARM_BYTES + 8] = numbers[kind];
+  });
+  return bytes;
+}
+
+/** Returns undefined if the bytes are malformed. */
+export function decodeAlarms(bytes: Buffer): readonly RaisedAlarm[] | undefined {
+  if (bytes.length % ALARM_BYTES !== 0) return undefined;
+  const raised: RaisedAlarm[] = [];
+  for (let at = 0; at < bytes.length; at += ALARM_BYTES) {
+    const kind = kinds.get(bytes[at + 8] as number);
+    if (kind === undefined) return undefined;
+    raised.push({ member: bytes.readBigUInt64BE(at), kind });
+  }
+  return raised;
+}

@@ -1,0 +1,20 @@
+/**
+ * A marker record that exists only while a large batch is being written to the backend in parts. It holds the key of the first record
+ * written ahead of the commit. Release 0.1.0 treats a backend with this marker as corrupt.
+ */
+import type { BackendRecord } from '../../storage/format/backend.ts';
+import { CRC_BYTES } from './fields.ts';
+import { RecordChecker } from './record-checker.ts';
+import { PARTIAL_WRITE_FAMILY, sealRecord } from './records.ts';
+
+export const partialWriteKey = Uint8Array.of(PARTIAL_WRITE_FAMILY);
+
+export function encodePartialWrite(from: Uint8Array): BackendRecord {
+  return sealRecord({ bytes: Buffer.concat([partialWriteKey, from, Buffer.alloc(CRC_BYTES)]), keyLength: 1 });
+}
+
+/** Returns the key stored in the marker, or undefined if the record is corrupt. */
+export function decodePartialWrite(record: BackendRecord): Uint8Array | undefined {
+  const verified = new RecordChecker().verify(record);
+  return verified === undefined ? undefined : Uint8Array.from(verified.bytes.subarray(1, -CRC_BYTES));
+}

@@ -1,0 +1,292 @@
+/**
+ * Delivers applied revisions to watchers. `advance` runs after each apply and only wakes them. `pull` then reads events from the in-memory
+ * history at the reader's pace, so a slow reader neither delays apply nor causes buffering (W12). Streams, encoding and progress timers
+ * belong to the API layer.
+ *
+ * Events are ordered (W1), unique (W2), gapless (W3), atomic per revision (W4) and resumable (W5). Filters and ranges (W7) and prev_kv (W8)
+ * are honoured, and compaction is reported (W9). Only applied events at or after the start revision are delivered (W10), and only watchers
+ * whose range matches are woken (W11).
+ */
+
+import { assert } from '../../base/assert.ts';
+import { AscendingMap } from '../../base/collections/ascending-map.ts';
+import { watchCachedBatchBytesMax, watchRevisionsPerPullMax } from '../../base/limits.ts';
+import { PauseCounter, runToCompletion, type Steps } from '../../base/steps.ts';
+import type { EventView, KvEvent, LargeRevisionEvents } from '../mvcc/events.ts';
+import { readLargeRevision, scansPerStep } from './large-revision.ts';
+import { RangeIndex } from './range-index.ts';
+import { type EventBatch, ReadCache } from './read-cache.ts';
+import { type EventHistory, toKeyRange, Watcher, type WatchSpec } from './watcher.ts';
+
+/** Why a watch was rejected. `compacted` means that its start revision is below the compact revision (W9). */
+export type WatchRejection =
+  | { readonly type: 'compacted'; readonly compacted: number }
+  /** `key` is not below `rangeEnd`: no key can match. */
+  | { readonly type: 'emptyRange' };
+
+export type PullResult =
+  /**
+   * The events of complete revisions up to and including `revision`, in order. `events` may be empty. Pull again while the watcher is
+   * unsynced and the stream has capacity.
+   */
+  | { readonly type: 'events'; readonly revision: number; readonly events: readonly EventView[] }
+  /** A single large revision, which must be read in steps. It may contain no matching events. */
+  | { readonly type: 'large'; readonly revision: number; readonly steps: Steps<LargeRevisionEvents> }
+  /** The watcher's next revision has been compacted. The caller must cancel it. */
+  | { readonly type: 'compacted'; readonly compacted: number };
+
+/** A pull starts no further revision once it has this many events, because each must be copied and encoded. */
+export const eventsPerPullMax = 512;
+
+/** All watchers of one member. */
+export class WatchHub {
+  #history: EventHistory;
+  /** Every synced watcher has received all its events up to this revision. */
+  #revision: number;
+  readonly #ranges = new RangeIndex<Watcher>();
+  readonly #watchers = new AscendingMap<Watcher>();
+  #lastId = 0;
+  readonly #readCache = new ReadCache();
+  /** Events delivered since this hub was created. */
+  delivered = 0;
+  /** Number of watchers with events to pull. */
+  unsyncedCount = 0;
+  /** True while unsynced watchers remain to be woken. Until then, a stream cannot assume that its watchers are synced. */
+  waking = false;
+  /** Changes scanned per step. A revision with more changes is read in steps. Tests lower it. */
+  scansPerStep = scansPerStep;
+  /** The target revision while `advanceInSteps` is matching watchers. */
+  #advancingTo: number | undefined;
+
+  constructor(history: EventHistory) {
+    this.#history = history;
+    this.#revision = history.revision;
+  }
+
+  get count(): number {
+    return this.#watchers.size;
+  }
+
+  /** The last revision for which watchers were woken. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /**
+   * Registers a watcher. If it starts at a past revision, it is unsynced and the caller must pull without waiting for `wake`. `wake` is
+   * called inside a turn and may only set a flag. It may be called again once a pull has synced the watcher.
+   */
+  watch(spec: WatchSpec, wake: (watcher: Watcher) => void): Watcher | WatchRejection {
+    const range = toKeyRange(spec);
+    if (range === undefined) return { type: 'emptyRange' };
+    const start = spec.startRevision;
+    const { compactRevision, revision } = this.#history;
+    if (start !== 0 && start < compactRevision) return { type: 'compacted', compacted: compactRevision };
+    const next = start === 0 ? revision + 1 : start;
+    const watcher = new Watcher(spec, range, wake, next, this.#advancingTo ?? this.#revision);
+    watcher.id = ++this.#lastId;
+    this.#watchers.add(watcher.id, watcher);
+    this.#ranges.add(range, watcher);
+    if (watcher.isUnsynced) this.unsyncedCount++;
+    return watcher;
+  }
+
+  /** Removes a watcher. Idempotent. */
+  cancel(watcher: Watcher): void {
+    if (!this.#watchers.delete(watcher.id)) return;
+    watcher.cancelled = true;
+    if (watcher.isUnsynced) this.unsyncedCount--;
+    this.#ranges.remove(watcher.range, watcher);
+  }
+
+  /** Whether the watcher has pulled all its events up to the hub's revision (only then may progress be reported, W6). */
+  isSynced(watcher: Watcher): boolean {
+    return !watcher.isUnsynced;
+  }
+
+  /** Runs `advanceInSteps` to completion. */
+  advance(): void {
+    runToCompletion(this.advanceInSteps());
+  }
+
+  /**
+   * Wakes the synced watchers that match the new revisions. Call it after each applied entry, because a later entry may compact those
+   * revisions. Watchers may be added, cancelled and pulled between steps.
+   */
+  *advanceInSteps(): Steps<void> {
+    const from = this.#revision + 1;
+    const to = this.#history.revision;
+    assert(to >= this.#revision, 'W2: the revision decreased');
+    if (this.#watchers.size === 0) {
+      this.#revision = to;
+      return;
+    }
+    if (from < this.#history.compactRevision) {
+      // One entry both wrote and compacted these revisions. Their events are gone, so watchers must be notified (W9).
+      this.#revision = to;
+      this.#markUnsynced(from);
+      return;
+    }
+    if (this.unsyncedCount === 0) this.#history.clearEventCache();
+    const matches: Watcher[] = [];
+    const pauses = new PauseCounter(this.scansPerStep);
+    this.#advancingTo = to;
+    for (let revision = from; revision <= to; revision++) {
+      const changes = this.#history.changesAt(revision);
+      for (let at = 0; at < changes.count; at++) {
+        const { key, version } = changes.changeAt(at);
+        const type = version > 0 ? 'put' : 'delete';
+        this.#ranges.forEach(key, (watcher) => {
+          if (revision < watcher.nextRevision || !watcher.admits(type)) return;
+          if (watcher.firstMatch === 0) {
+            watcher.firstMatch = revision;
+            watcher.matchFrom = at;
+            matches.push(watcher);
+          }
+          if (watcher.firstMatch === revision) watcher.matchTo = at + 1;
+          watcher.lastMatch = revision;
+        });
+        if (pauses.due()) yield true;
+      }
+    }
+    // Do not yield here: once the revision is updated, a synced watcher counts as up to date with `to` (W6).
+    this.#advancingTo = undefined;
+    this.#revision = to;
+    const woken = matches.filter((watcher) => watcher.commitMatches());
+    this.unsyncedCount += woken.length;
+    this.waking = true;
+    // Wake last, because the callbacks may cancel or add watchers.
+    for (const watcher of woken) {
+      if (!watcher.cancelled) watcher.wake(watcher);
+      if (pauses.due()) yield true;
+    }
+    this.waking = false;
+  }
+
+  /**
+   * The next events, about `bytesMax` of them but at least one whole revision (W4). Reads at most `watchRevisionsPerPullMax` revisions, so
+   * that one long history does not delay other watchers.
+   */
+  pull(watcher: Watcher, bytesMax: number): PullResult {
+    assert(!watcher.cancelled, 'W10: pulls a cancelled watcher');
+    if (!watcher.isUnsynced) return { type: 'events', revision: this.#revision, events: [] };
+    const { compactRevision } = this.#history;
+    if (watcher.nextRevision < compactRevision) return { type: 'compacted', compacted: compactRevision };
+    const first = watcher.nextRevision;
+    const largeRead = this.#isLarge(watcher, first) ? this.#readLarge(watcher, first) : undefined;
+    const { events, next } =
+      largeRead === undefined ? this.#read(watcher, bytesMax, compactRevision) : noEvents(first + 1);
+    watcher.nextRevision = next;
+    if (watcher.nextRevision > watcher.lastRevision) {
+      // No later revision matches, so skip ahead. The watcher may be ahead of the hub if an advance is in progress.
+      watcher.nextRevision = Math.max(next, this.#revision + 1);
+      watcher.isUnsynced = false;
+      this.unsyncedCount--;
+    }
+    if (largeRead !== undefined) return { type: 'large', revision: first, steps: largeRead };
+    this.delivered += events.length;
+    return { type: 'events', revision: watcher.nextRevision - 1, events };
+  }
+
+  /** Captures the changes immediately, because a sweep may remove them from the history before they are read. */
+  #readLarge(watcher: Watcher, revision: number): Steps<LargeRevisionEvents> {
+    const changes = this.#history.changesAt(revision);
+    const span = watcher.matchSpan(revision, changes.count);
+    return this.#countDelivered(readLargeRevision(watcher, changes, span, this.scansPerStep));
+  }
+
+  *#countDelivered(steps: Steps<LargeRevisionEvents>): Steps<LargeRevisionEvents> {
+    const events = yield* steps;
+    this.delivered += events.changes.length;
+    return events;
+  }
+
+  /** Whether scanning a revision for this watcher takes more than one step. */
+  #isLarge(watcher: Watcher, revision: number): boolean {
+    const count = this.#history.changeCount(revision);
+    if (count <= this.scansPerStep) return false;
+    const [from, to] = watcher.matchSpan(revision, count);
+    return to - from > this.scansPerStep;
+  }
+
+  /** Returns the events of a revision that may match the watcher. They must fit in one step. */
+  #eventsFor(watcher: Watcher, revision: number): readonly KvEvent[] {
+    const count = this.#history.changeCount(revision);
+    if (count <= this.scansPerStep) return this.#history.eventsAt(revision);
+    const changes = this.#history.changesAt(revision);
+    const [from, to] = watcher.matchSpan(revision, count);
+    return Array.from({ length: to - from }, (_, at) => changes.eventAt(from + at));
+  }
+
+  /** Reads the events for a watcher's next pull. */
+  #read(watcher: Watcher, bytesMax: number, compactRevision: number): EventBatch {
+    const last = Math.min(watcher.lastRevision, watcher.nextRevision + watchRevisionsPerPullMax - 1);
+    const cached = this.#readCache.get(watcher, last, bytesMax, compactRevision);
+    if (cached !== undefined) return cached;
+    const events: EventView[] = [];
+    let bytes = 0;
+    let next = watcher.nextRevision;
+    let scanned = 0;
+    for (
+      ;
+      next <= last && bytes < bytesMax && events.length < eventsPerPullMax && scanned < watchRevisionsPerPullMax;
+      next++
+    ) {
+      if (next > watcher.nextRevision && this.#isLarge(watcher, next)) break;
+      const candidates = this.#eventsFor(watcher, next);
+      scanned += candidates.length;
+      for (const event of candidates) {
+        if (!watcher.admits(event.type) || !watcher.covers(event.key)) continue;
+        const view = event.view(watcher.spec.prevKv);
+        events.push(view);
+        bytes += eventBytes(view);
+      }
+    }
+    const read = { events, next };
+    if (bytes <= watchCachedBatchBytesMax) this.#readCache.set(watcher, last, bytesMax, compactRevision, read);
+    else this.#readCache.clear();
+    return read;
+  }
+
+  /**
+   * Switches to the history of an installed snapshot, and wakes the watchers that may have missed events. They resume at their position, or
+   * get `compacted` on their next pull. If the old state was corrupt, the revision may decrease, and every watcher is woken because the
+   * events it received are invalid.
+   */
+  replaceHistory(history: EventHistory, wasCorrupt = false): void {
+    if (wasCorrupt) this.#revision = Math.min(this.#revision, history.revision);
+    assert(history.revision >= this.#revision, 'W2: a snapshot older than the state was installed');
+    const from = this.#revision + 1;
+    this.#history = history;
+    this.#readCache.clear();
+    this.#revision = history.revision;
+    this.#markUnsynced(from);
+    if (wasCorrupt) for (const watcher of this.#watchers.values()) if (!watcher.cancelled) watcher.wake(watcher);
+  }
+
+  /** Makes every synced watcher read from `from` on, unless it starts at a later revision. */
+  #markUnsynced(from: number): void {
+    const woken: Watcher[] = [];
+    for (const watcher of this.#watchers.values()) {
+      watcher.clearSpan();
+      if (watcher.isUnsynced) {
+        watcher.lastRevision = this.#revision;
+        continue;
+      }
+      watcher.nextRevision = Math.max(watcher.nextRevision, from);
+      watcher.isUnsynced = watcher.nextRevision <= this.#revision;
+      watcher.lastRevision = this.#revision;
+      if (watcher.isUnsynced) woken.push(watcher);
+    }
+    this.unsyncedCount += woken.length;
+    for (const watcher of woken) if (!watcher.cancelled) watcher.wake(watcher);
+  }
+}
+
+const noEvents = (next: number): EventBatch => ({ events: [], next });
+
+/** Approximate size of an event on the wire; only used to bound a pull. */
+export function eventBytes({ kv, prevKv }: EventView): number {
+  const prevBytes = prevKv === undefined ? 0 : prevKv.key.length + prevKv.value.length + 32;
+  return kv.key.length + kv.value.length + 48 + prevBytes;
+}

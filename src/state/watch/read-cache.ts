@@ -1,0 +1,49 @@
+/**
+ * Caches the last read from the history. When many clients watch the same prefix, they share one scan and one event list, which the encoder
+ * recognizes by identity. A hit requires the same range, filters and prev_kv option (W7, W8). Compaction invalidates the cache because it
+ * may hide previous values (W9). The hub caches only small batches (W12).
+ */
+import type { EventView } from '../mvcc/events.ts';
+import type { Watcher } from './watcher.ts';
+
+/** The result of one read: events of whole revisions, and the first revision not read. */
+export interface EventBatch {
+  readonly events: readonly EventView[];
+  readonly next: number;
+}
+
+export class ReadCache {
+  #watcher: Watcher | undefined;
+  #from = 0;
+  #last = 0;
+  #bytesMax = 0;
+  #compactRevision = 0;
+  #read: EventBatch | undefined;
+
+  /** Returns the cached batch if the last read had the same parameters. */
+  get(watcher: Watcher, last: number, bytesMax: number, compactRevision: number): EventBatch | undefined {
+    const other = this.#watcher;
+    const same =
+      other !== undefined &&
+      watcher.nextRevision === this.#from &&
+      last === this.#last &&
+      bytesMax === this.#bytesMax &&
+      compactRevision === this.#compactRevision &&
+      watcher.hasSameQuery(other);
+    return same ? this.#read : undefined;
+  }
+
+  set(watcher: Watcher, last: number, bytesMax: number, compactRevision: number, read: EventBatch): void {
+    this.#watcher = watcher;
+    this.#from = watcher.nextRevision;
+    this.#last = last;
+    this.#bytesMax = bytesMax;
+    this.#compactRevision = compactRevision;
+    this.#read = read;
+  }
+
+  clear(): void {
+    this.#watcher = undefined;
+    this.#read = undefined;
+  }
+}

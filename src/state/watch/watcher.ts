@@ -1,0 +1,141 @@
+/**
+ * A watcher's request and read position. A watcher is a cursor over the history rather than a queue, so a slow reader uses no extra memory.
+ * `WatchHub` delivers its events. Invariants: W7, W8.
+ */
+import { type ByteString, byteString } from '../../base/bytes.ts';
+import type { KvEvent, RevisionChanges } from '../mvcc/events.ts';
+
+/** All events since the compact revision. `History` implements it. */
+export interface EventHistory {
+  /** The newest revision; may grow between two calls of the hub. */
+  readonly revision: number;
+  /** Older revisions cannot be watched; this revision's events remain, as clients resume at it (etcd). */
+  readonly compactRevision: number;
+  /** The events of one revision in sub order; empty if it has none. */
+  eventsAt(revision: number): readonly KvEvent[];
+  /** Called when no watcher needs the cached events. */
+  clearEventCache(): void;
+  /** Returns the number of changes in a revision. */
+  changeCount(revision: number): number;
+  /** Returns the changes of a revision, in the same order as its events. */
+  changesAt(revision: number): RevisionChanges;
+}
+
+/** A client's request. An empty `rangeEnd` selects that key alone; the single byte 0, all from `key` on; others, [key, rangeEnd). */
+export interface WatchSpec {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+  /** The first revision to deliver, which may be in the future. 0 means the next revision. */
+  readonly startRevision: number;
+  readonly noPut: boolean;
+  readonly noDelete: boolean;
+  /** Include the previous version in each event. */
+  readonly prevKv: boolean;
+}
+
+/** The keys in [low, high). An undefined `high` means no upper bound. */
+export interface KeyRange {
+  readonly low: ByteString;
+  readonly high: ByteString | undefined;
+}
+
+/** The range of a spec, or undefined if it can contain no key (etcd: an empty watcher range). */
+export function toKeyRange(spec: WatchSpec): KeyRange | undefined {
+  const low = byteString(spec.key);
+  if (spec.rangeEnd.length === 0) return { low, high: `${low}\0` };
+  const high = byteString(spec.rangeEnd);
+  if (high === '\0') return { low, high: undefined };
+  return low < high ? { low, high } : undefined;
+}
+
+/** The index range within a revision that contains all of a watcher's events. */
+interface MatchSpan {
+  readonly revision: number;
+  readonly from: number;
+  readonly to: number;
+}
+const noSpan: MatchSpan = { revision: 0, from: 0, to: 0 };
+
+/**
+ * A registered watch. Only `WatchHub` creates watchers and modifies their fields.
+ *
+ * A synced watcher has pulled all its events up to the hub's revision, and `nextRevision` is only a lower bound for future events. For an
+ * unsynced watcher, `nextRevision` is the first unread revision, and its owner must pull.
+ */
+export class Watcher {
+  readonly spec: WatchSpec;
+  readonly range: KeyRange;
+  /** Called when a synced watcher has events to pull; not called again until it has synced. */
+  readonly wake: (watcher: Watcher) => void;
+  nextRevision: number;
+  /** The last revision that may match an unsynced watcher. */
+  lastRevision: number;
+  isUnsynced: boolean;
+  cancelled = false;
+  id = 0;
+  /** Set while the hub advances: the first and last matching revision, and the index range of the matches in the first. */
+  firstMatch = 0;
+  lastMatch = 0;
+  matchFrom = 0;
+  matchTo = 0;
+  /** The matches in the revision that made the watcher unsynced. */
+  #span = noSpan;
+
+  constructor(
+    spec: WatchSpec,
+    range: KeyRange,
+    wake: (watcher: Watcher) => void,
+    nextRevision: number,
+    hubRevision: number,
+  ) {
+    this.spec = spec;
+    this.range = range;
+    this.wake = wake;
+    this.nextRevision = nextRevision;
+    this.lastRevision = hubRevision;
+    this.isUnsynced = nextRevision <= hubRevision;
+  }
+
+  /** Applies the matches that the hub has found. Returns whether the watcher must be woken. */
+  commitMatches(): boolean {
+    const { firstMatch, lastMatch } = this;
+    this.firstMatch = 0;
+    // It may have read them already.
+    if (this.cancelled || lastMatch < this.nextRevision) return false;
+    this.lastRevision = lastMatch;
+    if (this.isUnsynced) return false;
+    this.isUnsynced = true;
+    this.nextRevision = firstMatch;
+    this.#span = { revision: firstMatch, from: this.matchFrom, to: this.matchTo };
+    return true;
+  }
+
+  /** Returns the index range that may contain matches, for a revision with `count` changes. */
+  matchSpan(revision: number, count: number): readonly [number, number] {
+    const { from, to } = this.#span;
+    return revision === this.#span.revision ? [from, to] : [0, count];
+  }
+
+  /** Called when the history is replaced, because the new one may index its changes differently. */
+  clearSpan(): void {
+    this.#span = noSpan;
+  }
+
+  /** Whether the filters admit this type of event. */
+  admits(type: KvEvent['type']): boolean {
+    return type === 'put' ? !this.spec.noPut : !this.spec.noDelete;
+  }
+
+  /** Whether both watchers receive the same events in the same form. */
+  hasSameQuery(other: Watcher): boolean {
+    const { noPut, noDelete, prevKv } = this.spec;
+    const { spec, range } = other;
+    if (noPut !== spec.noPut || noDelete !== spec.noDelete || prevKv !== spec.prevKv) return false;
+    return this.range.low === range.low && this.range.high === range.high;
+  }
+
+  /** True if `key` lies in the range. */
+  covers(key: ByteString): boolean {
+    return this.range.low <= key && (this.range.high === undefined || key < this.range.high);
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * The on-disk backend: a LevelDB database, plus the files that hold key versions (decision 0041). Readers see a single ordered sequence of
+ * records. Writes and merges are serialized. Invariants: S1, S4 (the first error is final), D3.
+ */
+
+import { assert } from '../../base/assert.ts';
+import { unpackRecords } from '../../state/schema/version-pack.ts';
+import type { Backend, BackendBatch, BackendRecord, RecordOrPack } from '../format/backend.ts';
+import type { WriteCallback } from '../format/wal.ts';
+import type { ReadFile } from '../fs/durable.ts';
+import { type BackendSnapshot, LevelStore } from './leveldb/store.ts';
+import { withVersions } from './version-files/read.ts';
+import { RetiredFiles } from './version-files/retired.ts';
+import { type BackendOwner, VersionFiles } from './version-files/version-files.ts';
+
+export class DiskBackend implements Backend {
+  readonly level: LevelStore;
+  /**
+   * Whether new versions go to version files. Set it if IDENTITY records their data format. A backend that has such files always uses them.
+   */
+  mayUseFiles = false;
+  owner: BackendOwner = { guard: () => Promise.resolve(), damaged: () => undefined };
+  readonly #fileBytes: number | undefined;
+  readonly #retired: RetiredFiles;
+  /** Opened on the first change. */
+  #files: VersionFiles | undefined;
+  /** Serializes writes and merges. Never rejects. */
+  #queue: Promise<unknown> = Promise.resolve();
+  #failure: Error | undefined;
+  #isWriting = false;
+  #isMergeQueued = false;
+  #isClosing = false;
+
+  /** `fileBytes` lets tests use small version files, of at least 16 KiB. */
+  constructor(level: LevelStore, fileBytes?: number) {
+    this.level = level;
+    this.#fileBytes = fileBytes;
+    this.#retired = new RetiredFiles(level.directory, () => this.owner.guard());
+  }
+
+  /** See `LevelStore.create`. */
+  static async create(directory: string): Promise<DiskBackend> {
+    return new DiskBackend(await LevelStore.create(directory));
+  }
+
+  /** See `LevelStore.open`. No version file changes before the first write. */
+  static async open(directory: string): Promise<DiskBackend> {
+    return new DiskBackend(await LevelStore.open(directory));
+  }
+
+  get directory(): string {
+    return this.level.directory;
+  }
+
+  get isOpen(): boolean {
+    return this.level.isOpen;
+  }
+
+  get hasReaders(): boolean {
+    return this.#retired.isHeld;
+  }
+
+  /** Makes all later writes and merges fail. */
+  rejectWrites(cause: Error): void {
+    this.#failure ??= cause;
+  }
+
+  /** Runs `work` while no write or merge is in progress. */
+  betweenWrites<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#queue.then(work);
+    this.#queue = result.catch(() => undefined);
+    return result;
+  }
+
+  write(batch: BackendBatch, done: WriteCallback): void {
+    assert(!this.#isWriting, 'backend: at most one write outstanding');
+    this.#isWriting = true;
+    const finish = (error?: Error): void => {
+      this.#isWriting = false;
+      this.#queueMerge();
+      done(this.#failure ?? error);
+    };
+    this.#enqueueChange((files) =>
+      this.mayUseFiles || !files.isEmpty ? files.write(batch.ops) : this.level.commit(batch),
+    ).then(() => finish(), finish);
+  }
+
+  /** Reads all current records in key order, in chunks of limited size. */
+  async *pieces(): AsyncIterable<RecordOrPack[]> {
+    const snapshot = this.snapshot();
+    try {
+      yield* snapshot.chunks();
+    } finally {
+      await snapshot.close();
+    }
+  }
+
+  /** Like `pieces`, but expands packs into single records. */
+  async *scan(): AsyncIterable<BackendRecord[]> {
+    for await (const chunk of this.pieces()) yield unpackRecords(chunk);
+  }
+
+  /** Like `LevelStore.snapshot`, but includes the version files. `read` overrides how those are read. */
+  snapshot(read?: ReadFile): BackendSnapshot<RecordOrPack> {
+    const snapshot = this.level.snapshot();
+    const hold = this.#retired.hold(this.#files?.lastNumber);
+    return {
+      chunks: () => withVersions(this.directory, snapshot.chunks(), read),
+      close: () => snapshot.close().finally(() => this.#retired.release(hold)),
+    };
+  }
+
+  /**
+   * Reclaims the space of deleted and replaced records while reads and writes continue. Returns false if damage or a full disk prevents it.
+   */
+  async compact(): Promise<boolean> {
+    if (this.#isClosing) return true;
+    await this.#enqueueChange((files) => files.requestCleanup());
+    let isClean = false;
+    // Stop once the existing files are clean. Under continuous sweeps there may always be more to merge.
+    for (let hasMerged = true; hasMerged && !isClean && !this.#isClosing; )
+      [hasMerged, isClean] = await this.#enqueueChange(
+        async (files) => [await files.merge(this.owner), files.isClean] as const,
+      );
+    await this.#retired.settled();
+    await this.level.compact();
+    return isClean || this.#isClosing;
+  }
+
+  /** Waits for pending changes, then closes the backend and releases LevelDB's lock. */
+  async close(): Promise<void> {
+    this.#isClosing = true;
+    await this.#queue;
+    await this.#files?.endFile();
+    await this.#retired.close();
+    await this.level.close();
+  }
+
+  /** Queues one merge, so that merges alternate with writes. If it fails, the next write reports the error. */
+  #queueMerge(): void {
+    if (this.#isMergeQueued || this.#isClosing) return;
+    this.#isMergeQueued = true;
+    this.#enqueueChange(async (files) => {
+      this.#isMergeQueued = false;
+      if (!this.#isClosing && (await files.merge(this.owner))) this.#queueMerge();
+    }).catch(() => undefined);
+  }
+
+  #enqueueChange<T>(work: (files: VersionFiles) => Promise<T>): Promise<T> {
+    if (this.#isClosing) return Promise.reject(new Error(`${this.directory}: the backend is closed`));
+    return this.betweenWrites(async () => {
+      if (this.#failure !== undefined) throw this.#failure;
+      try {
+        this.#files ??= await VersionFiles.open(this.level, this.#retired, this.#fileBytes);
+        return await work(this.#files);
+      } catch (error) {
+        this.#failure = error instanceof Error ? error : new Error(String(error));
+        throw error;
+      }
+    });
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * Chooses the backend that a member starts with. The current one is used if it is intact and matches the WAL. Otherwise, if the WAL is
+ * trimmed and cannot rebuild it, the quarantined ones are tried. An unusable backend is quarantined, never deleted, and an empty one is
+ * reused instead of replaced. Invariants: S3, S7.
+ */
+import { randomInt } from 'node:crypto';
+import { StateMachine } from '../../state/state-machine.ts';
+import { DataDirError } from '../datadir/error.ts';
+import type { Identity } from '../datadir/identity.ts';
+import type { Index } from '../format/entry.ts';
+import type { LoadedLog } from '../format/wal.ts';
+import type { WalIdentity } from '../format/wal-segment.ts';
+import { pathExists } from '../fs/durable.ts';
+import { DiskBackend } from './backend.ts';
+import {
+  type BackendReadResult,
+  createBackend,
+  type IntactBackend,
+  type LostBackend,
+  type MemoryCheck,
+  readBackend,
+} from './open.ts';
+import type { BackendQuarantine } from './quarantine.ts';
+
+/** A decision that `activateBackend` has yet to apply to the disk. */
+export type BackendChoice =
+  /** The current backend, open. It may be empty if the log has everything. */
+  | IntactBackend
+  /** An intact quarantined backend in `directory`. It is closed. */
+  | {
+      readonly type: 'quarantined';
+      readonly directory: string;
+      readonly machine: StateMachine;
+      readonly format: number;
+    }
+  /** The current backend is open but empty, and the WAL is trimmed, so the member must wait for a snapshot. */
+  | { readonly type: 'waiting'; readonly backend: DiskBackend; readonly reason: string }
+  | LostBackend;
+
+/** `found` is the result of reading the current backend. */
+export async function chooseBackend(
+  found: BackendReadResult,
+  log: LoadedLog,
+  identity: WalIdentity,
+  quarantine: BackendQuarantine,
+  checkMemory?: MemoryCheck,
+): Promise<BackendChoice> {
+  const reason = found.type === 'lost' ? found.reason : findLogMismatch(found.machine, log);
+  if (found.type === 'good' && reason === undefined) return found;
+  if (log.base.index > 0) {
+    for (const directory of quarantine.directories) {
+      const other = await readBackend(directory, identity, checkMemory).catch((error: unknown) => {
+        if (error instanceof DataDirError && (error.kind === 'format' || error.kind === 'fileSystem')) return;
+        throw error;
+      });
+      if (other?.type !== 'good') continue;
+      await other.backend.close();
+      const { machine, format } = other;
+      if (findLogMismatch(machine, log) !== undefined) continue;
+      if (found.type === 'good') await found.backend.close();
+      return { type: 'quarantined', directory, machine, format };
+    }
+  }
+  if (found.type === 'lost') return found;
+  if (found.machine.appliedIndex === 0) return { type: 'waiting', backend: found.backend, reason: reason ?? '' };
+  await found.backend.close();
+  return { type: 'lost', reason: reason ?? '', isDiskFailure: false };
+}
+
+/** The backend that the member starts with. */
+export interface ActiveBackend {
+  readonly backend: DiskBackend;
+  readonly machine: StateMachine;
+  /** A message for the operator, unless the current backend was usable. */
+  readonly line: string | undefined;
+}
+
+/** Applies the choice, so that the chosen backend is open in `directory`. `identity` must include the new boot. */
+export async function activateBackend(
+  choice: BackendChoice,
+  directory: string,
+  identity: Identity,
+  log: LoadedLog,
+  quarantine: BackendQuarantine,
+): Promise<ActiveBackend> {
+  const { base, entries } = log;
+  const from = base.index > 0 ? 'from another member' : `from the log (${entries.length} entries)`;
+  const lostMessage = (reason: string): string =>
+    `${directory}: the backend is lost (${reason}); it is rebuilt ${from}`;
+  switch (choice.type) {
+    case 'good':
+      return { backend: choice.backend, machine: choice.machine, line: undefined };
+    case 'waiting':
+      return {
+        backend: choice.backend,
+        machine: new StateMachine(randomInt(2 ** 32)),
+        line: lostMessage(choice.reason),
+      };
+    case 'quarantined': {
+      if (await pathExists(directory)) await quarantine.add(identity.boot);
+      await quarantine.restore(choice.directory);
+      const line = `${directory}: restored from ${choice.directory}, which is intact and matches the WAL`;
+      return { backend: await DiskBackend.open(directory), machine: choice.machine, line };
+    }
+    case 'lost': {
+      const quarantinePath = (await pathExists(directory)) ? await quarantine.add(identity.boot) : undefined;
+      const where =
+        quarantinePath === undefined
+          ? ''
+          : `; the old files are kept in ${quarantinePath} until the new backend has caught up`;
+      const backend = await createBackend(directory, identity);
+      return { backend, machine: new StateMachine(randomInt(2 ** 32)), line: `${lostMessage(choice.reason)}${where}` };
+    }
+  }
+}
+
+/**
+ * Explains why the backend does not match the log, if so. One that ends before the log's base, or in a different term, is a stale or
+ * foreign copy.
+ */
+function findLogMismatch({ appliedIndex, appliedTerm }: StateMachine, log: LoadedLog): string | undefined {
+  const term = termAt(log, appliedIndex);
+  if (term === appliedTerm) return undefined;
+  return term === undefined
+    ? `it ends at index ${appliedIndex} and the log begins after ${log.base.index}`
+    : `its index ${appliedIndex} is of term ${appliedTerm}, the log has term ${term} there`;
+}
+
+/** Term of the log's entry at `index`; undefined below the base and beyond the end. */
+function termAt(log: LoadedLog, index: Index): number | undefined {
+  if (index < log.base.index) return undefined;
+  return index === log.base.index ? log.base.term : log.entries[index - log.base.index - 1]?.term;
+}

@@ -1,0 +1,39 @@
+/** Classifies backend errors, using the codes and messages of LevelDB. */
+
+import { isEnvironmentError } from '../../platform/files.ts';
+
+/** A version file or the catalog is missing or corrupt. The message names it. */
+export class VersionFileError extends Error {
+  override readonly name = 'VersionFileError';
+}
+
+/**
+ * - `locked`: another process has the database open.
+ * - `fileSystem`: an environment error (permissions, space, open files). The data may be intact.
+ * - `damaged`: the data is unreadable or a file is missing.
+ * - `other`: not from LevelDB, and therefore a bug. It must never count as damage, which would discard the backend.
+ */
+export type BackendErrorKind = 'locked' | 'fileSystem' | 'damaged' | 'other';
+
+/** Classifies an error of LevelDB and returns its innermost text. */
+export function classifyBackendError(error: unknown): { readonly kind: BackendErrorKind; readonly text: string } {
+  if (error instanceof VersionFileError) return { kind: 'damaged', text: error.message };
+  const codes: string[] = [];
+  let inner: unknown = error;
+  for (; inner instanceof Error; inner = inner.cause) {
+    if ('code' in inner) codes.push(String(inner.code));
+    if (!(inner.cause instanceof Error)) break;
+  }
+  const text = inner instanceof Error ? inner.message : String(inner);
+  if (codes.includes('LEVEL_LOCKED')) return { kind: 'locked', text };
+  if (codes.some((code) => /^E[A-Z]+$/.test(code))) return { kind: 'fileSystem', text };
+  if (!codes.some((code) => code.startsWith('LEVEL_'))) return { kind: 'other', text };
+  return { kind: isEnvironmentError(text) ? 'fileSystem' : 'damaged', text };
+}
+
+/** Whether a write failed because existing files are missing or corrupt, and not because the disk rejected it. */
+export function isCausedByDamage(error: unknown): boolean {
+  const { kind, text } = classifyBackendError(error);
+  if (error instanceof VersionFileError) return true;
+  return kind !== 'other' && /^corruption|no such file|cannot find/i.test(text);
+}

@@ -1,0 +1,136 @@
+/**
+ * Writes a batch to LevelDB. A large batch is split, and its new records are written ahead of the rest: LevelDB builds a batch in one
+ * growing string, so a single write of a million records blocks the event loop for 60 ms and needs three times their size in memory.
+ *
+ * A marker record identifies the range written ahead until the final write deletes it. After a crash in between, the next start deletes
+ * that range. Release 0.1.0 does not know the marker and treats such a backend as damaged. Invariants: D3, S1.
+ */
+
+import type { Level } from 'level';
+import { assert } from '../../../base/assert.ts';
+import { backendOpsPerStepMax } from '../../../base/limits.ts';
+import type { DirectoryHandle } from '../../../platform/files.ts';
+import { decodePartialWrite, encodePartialWrite, partialWriteKey } from '../../../state/schema/partial-write-record.ts';
+import type { BackendOps } from '../../format/backend.ts';
+
+export type Database = Level<Uint8Array, Uint8Array>;
+export type LevelSnapshot = ReturnType<Database['snapshot']>;
+type Batch = ReturnType<Database['batch']>;
+
+/** Methods that the types of `level` lack, as they also cover other stores. */
+interface Native {
+  compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
+  getProperty(name: string): string;
+}
+
+export function asNative(store: Database): Native {
+  assert('compactRange' in store && 'getProperty' in store, 'backend: the store is classic-level');
+  return store as Native;
+}
+
+/** The size of each write of a split batch. */
+const partBytes = 1024 * 1024;
+const keysPerDeletion = 10_000;
+
+/** A reference-counted LevelDB snapshot. */
+export class SharedSnapshot {
+  readonly #snapshot: LevelSnapshot;
+  #references = 0;
+
+  constructor(store: Database) {
+    this.#snapshot = store.snapshot();
+  }
+
+  acquire(): LevelSnapshot {
+    this.#references += 1;
+    return this.#snapshot;
+  }
+
+  async release(): Promise<void> {
+    this.#references -= 1;
+    if (this.#references === 0) await this.#snapshot.close();
+  }
+}
+
+/** Writes the operations atomically. Returns the bytes at the end of LevelDB's log, for scrubbing. */
+export async function writeAtomically(
+  store: Database,
+  directory: DirectoryHandle,
+  ops: BackendOps,
+): Promise<Uint8Array | undefined> {
+  // The array form of the same batch costs four times as much.
+  const batch = store.batch();
+  let count = 0;
+  let last: Uint8Array | undefined;
+  for (const { key, value } of ops) {
+    if (value === undefined) batch.del(key);
+    else batch.put(key, value);
+    last = value ?? key;
+    if (++count % backendOpsPerStepMax === 0) await yieldToEventLoop();
+  }
+  await commit(batch, directory);
+  return last && new Uint8Array(last);
+}
+
+/** Writes the new records at or above `newFrom` in parts, then all other operations atomically. Returns the same as `writeAtomically`. */
+export async function writeInParts(
+  store: Database,
+  directory: DirectoryHandle,
+  ops: BackendOps,
+  newFrom: Uint8Array,
+): Promise<Uint8Array> {
+  const marker = encodePartialWrite(newFrom);
+  let part = store.batch().put(marker.key, marker.value);
+  const rest = store.batch();
+  let [count, bytes] = [0, 0];
+  try {
+    for (const { key, value } of ops) {
+      if (value === undefined) rest.del(key);
+      else if (key[0] !== newFrom[0] || Buffer.compare(key, newFrom) < 0) rest.put(key, value);
+      else {
+        part.put(key, value);
+        bytes += key.length + value.length;
+        if (bytes >= partBytes) {
+          await commit(part, directory);
+          part = store.batch();
+          bytes = 0;
+        }
+      }
+      if (++count % backendOpsPerStepMax === 0) await yieldToEventLoop();
+    }
+    await commit(part, directory);
+    await commit(rest.del(partialWriteKey), directory);
+    return partialWriteKey;
+  } finally {
+    await rest.close();
+  }
+}
+
+/** Deletes the records of an interrupted split batch. Returns whether there was one. */
+export async function dropPartialBatch(store: Database): Promise<boolean> {
+  const marker = await store.get(partialWriteKey);
+  if (marker === undefined) return false;
+  const from = decodePartialWrite({ key: partialWriteKey, value: marker });
+  // Keep a damaged marker, so that verification rejects the whole backend.
+  if (from === undefined) return true;
+  // The deletions must be synced before the marker is deleted, and `clear` does not sync.
+  const range = { gte: from, lt: Uint8Array.of((from[0] as number) + 1), limit: keysPerDeletion };
+  for (let keys = await store.keys(range).all(); keys.length > 0; keys = await store.keys(range).all()) {
+    const batch = store.batch();
+    for (const key of keys) batch.del(key);
+    await batch.write({ sync: true });
+  }
+  await store.batch().del(partialWriteKey).write({ sync: true });
+  return true;
+}
+
+async function commit(batch: Batch, directory: DirectoryHandle): Promise<void> {
+  await batch.write({ sync: true });
+  // LevelDB may have started a new log file for this batch. It syncs the file, but not its name. On macOS this also flushes the
+  // drive's cache, which LevelDB's own sync does not.
+  await directory.sync();
+}
+
+function yieldToEventLoop(): Promise<void> {
+  return new Promise(setImmediate);
+}

@@ -1,0 +1,38 @@
+/** Reads the records of LevelDB's logs and of its manifest (LevelDB doc/log_format.md). */
+import { maskedCrc32c } from './crc32c.ts';
+
+const blockBytes = 32 * 1024;
+const fragmentHeaderBytes = 7;
+
+/**
+ * Yields the complete records of a LevelDB log. A record is one fragment (type 1), or has first, middle and last fragments (2, 3, 4).
+ * Throws if a requested check fails. Only `everything` rejects an incomplete last record, which may still be being written.
+ */
+export function* readLogRecords(
+  file: Buffer,
+  checks: 'nothing' | 'checksums' | 'everything' = 'nothing',
+): Generator<Buffer> {
+  let fragments: Buffer[] = [];
+  let completeBytes = 0;
+  for (let offset = 0; offset + fragmentHeaderBytes <= file.length; offset = skipPadding(offset)) {
+    const kind = file[offset + 6] as number;
+    const end = offset + fragmentHeaderBytes + file.readUInt16LE(offset + 4);
+    if (kind < 1 || kind > 4 || end > file.length) break;
+    if (checks !== 'nothing' && maskedCrc32c(file, offset + 6, end) !== file.readUInt32LE(offset))
+      throw new Error(`the checksum at byte ${offset} does not match`);
+    if (kind <= 2) fragments = [];
+    fragments.push(file.subarray(offset + fragmentHeaderBytes, end));
+    offset = end;
+    if (kind === 2 || kind === 3) continue;
+    completeBytes = end;
+    yield Buffer.concat(fragments);
+  }
+  if (checks === 'everything' && completeBytes < file.length)
+    throw new Error(`the record at byte ${completeBytes} is incomplete`);
+}
+
+/** A fragment's header never spans two blocks. */
+function skipPadding(offset: number): number {
+  const leftInBlock = blockBytes - (offset % blockBytes);
+  return leftInBlock < fragmentHeaderBytes ? offset + leftInBlock : offset;
+}

@@ -1,0 +1,86 @@
+/** Reads the list of tables from LevelDB's manifest (LevelDB doc/impl.md). */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { PauseCounter } from '../../../base/steps.ts';
+import { readLogRecords } from './log-records.ts';
+import { VarintReader } from './varint-reader.ts';
+
+/** LevelDB ends each key with the kind of its entry and a sequence number. */
+export const keyTagBytes = 8;
+
+/** The manifest grows with every table that LevelDB writes, so parsing yields to the event loop after this many bytes. */
+const editBytesPerStep = 4 * 1024;
+
+export interface Table {
+  readonly sizeBytes: number;
+  /** Its first and last key, without the tag. */
+  readonly lowest: Uint8Array;
+  readonly highest: Uint8Array;
+}
+
+/**
+ * Returns the current tables by file name. With `names`, returns those tables instead, even if they have since been deleted. Rejects on a
+ * checksum mismatch.
+ */
+export async function tablesInUse(directory: string, names?: ReadonlySet<string>): Promise<Map<string, Table>> {
+  const current = await readFile(join(directory, 'CURRENT'), 'latin1');
+  const edits = readLogRecords(await readFile(join(directory, current.trim())), 'checksums');
+  return (await parseManifest(edits, names)).tables;
+}
+
+export interface Manifest {
+  readonly tables: Map<string, Table>;
+  /** The oldest log whose records are not in tables yet. */
+  logNumber: number;
+}
+
+/** See `tablesInUse` for `names`. */
+export async function parseManifest(edits: Iterable<Buffer>, names?: ReadonlySet<string>): Promise<Manifest> {
+  const manifest: Manifest = { tables: new Map(), logNumber: 0 };
+  const pauses = new PauseCounter(editBytesPerStep);
+  for (const edit of edits) {
+    applyEdit(edit, manifest, names);
+    if (pauses.due(edit.length)) await new Promise(setImmediate);
+  }
+  return manifest;
+}
+
+/** Applies one version edit, which is a sequence of tagged fields. */
+function applyEdit(edit: Buffer, manifest: Manifest, names: ReadonlySet<string> | undefined): void {
+  const { tables } = manifest;
+  const reader = new VarintReader(edit, 0, edit.length);
+  while (!reader.finished) {
+    const tag = reader.varint();
+    if (tag === 1) {
+      reader.bytes(reader.varint());
+    } else if (tag === 2) {
+      manifest.logNumber = reader.varint() ?? 0;
+    } else if (tag === 5) {
+      reader.varint();
+      reader.bytes(reader.varint());
+    } else if (tag === 6) {
+      reader.varint();
+      const name = tableName(reader.varint());
+      if (names === undefined) tables.delete(name);
+    } else if (tag === 7) {
+      reader.varint();
+      const name = tableName(reader.varint());
+      const sizeBytes = reader.varint();
+      const lowest = reader.bytes(reader.varint());
+      const highest = reader.bytes(reader.varint());
+      if (sizeBytes === undefined || lowest === undefined || highest === undefined) return;
+      if (names?.has(name) === false) continue;
+      tables.set(name, {
+        sizeBytes,
+        lowest: lowest.subarray(0, -keyTagBytes),
+        highest: highest.subarray(0, -keyTagBytes),
+      });
+    } else {
+      reader.varint();
+    }
+  }
+}
+
+export function tableName(number: number | undefined): string {
+  return `${String(number).padStart(6, '0')}.ldb`;
+}

@@ -1,0 +1,91 @@
+/**
+ * Reads a backend's meta record without opening LevelDB, which would rewrite files. It parses LevelDB's logs and the first entry of its
+ * tables, and skips anything unreadable. See LevelDB doc/log_format.md and table_format.md.
+ */
+import { open, readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { valueCost } from '../../../base/steps.ts';
+import type { MetaRecord, UnknownRecord } from '../../../state/schema/meta-record.ts';
+import { RecordChecker } from '../../../state/schema/record-checker.ts';
+import { decodeRecord } from '../../../state/schema/records.ts';
+import { runInSlices } from '../../time-slice.ts';
+import { readLogRecords } from './log-records.ts';
+import { tablesInUse } from './manifest.ts';
+import { VarintReader } from './varint-reader.ts';
+
+/** A version of the meta record, or its deletion; the highest sequence number wins. */
+interface MetaVersion {
+  readonly sequence: number;
+  readonly value: Buffer | undefined;
+}
+
+/** LevelDB's code for a deletion. */
+const deletion = 0;
+const batchHeaderBytes = 12;
+/** Enough of a table for its first entry, if members have short names. */
+const startBytes = 64 * 1024;
+const metaKey = Uint8Array.of(0);
+
+/** The current meta record; undefined if it is missing or unreadable. Throws file system errors. */
+export async function peekMeta(directory: string): Promise<MetaRecord | UnknownRecord | undefined> {
+  let newest: MetaVersion | undefined;
+  const listed = await tablesInUse(directory).catch(() => undefined);
+  for (const name of await readdir(directory)) {
+    // A large backend has thousands of tables, and few of them begin with the meta record.
+    if ((listed?.get(name)?.lowest[0] ?? 0) !== 0) continue;
+    if (!/^\d+\.log$|\.(ldb|sst)$/.test(name)) continue;
+    const path = join(directory, name);
+    const versions = name.endsWith('.log')
+      ? await runInSlices(findInLog(await readFile(path)))
+      : await findInTable(path);
+    for (const version of versions) if (newest === undefined || version.sequence > newest.sequence) newest = version;
+  }
+  if (newest?.value === undefined) return undefined;
+  const bytes = new RecordChecker().verify({ key: metaKey, value: newest.value });
+  const decoded = bytes === undefined ? undefined : decodeRecord(bytes);
+  return typeof decoded === 'object' && (decoded.type === 'meta' || decoded.type === 'unknown') ? decoded : undefined;
+}
+
+/** The meta record has the lowest key, so it is the first entry of the first block, or not in the table. */
+async function findInTable(path: string): Promise<MetaVersion[]> {
+  const file = await open(path, 'r');
+  try {
+    const { size } = await file.stat();
+    for (const length of [startBytes, size]) {
+      const bytes = Buffer.alloc(Math.min(length, size));
+      await file.read(bytes, 0, bytes.length, 0);
+      const reader = new VarintReader(bytes, 0, bytes.length);
+      const [shared, keyBytes, valueBytes] = [reader.varint(), reader.varint(), reader.varint()];
+      // The key is followed by the entry's kind and sequence number.
+      if (shared !== 0 || keyBytes !== metaKey.length + 8 || valueBytes === undefined) return [];
+      const key = reader.bytes(keyBytes);
+      const value = reader.bytes(valueBytes);
+      if (key === undefined || key[0] !== 0) return [];
+      const sequence = key.readUIntLE(metaKey.length + 1, 6);
+      if (key[metaKey.length] === deletion) return [{ sequence, value: undefined }];
+      if (value !== undefined) return [{ sequence, value }];
+    }
+    return [];
+  } finally {
+    await file.close();
+  }
+}
+
+/** Works in steps, because a log may hold megabytes of small entries. */
+function* findInLog(file: Buffer): Generator<number, MetaVersion[]> {
+  const versions: MetaVersion[] = [];
+  for (const batch of readLogRecords(file)) {
+    if (batch.length < batchHeaderBytes) return versions;
+    let sequence = batch.readUIntLE(0, 6);
+    const reader = new VarintReader(batch, batchHeaderBytes, batch.length);
+    for (; !reader.finished; sequence++) {
+      const kind = reader.bytes(1)?.[0];
+      const key = reader.bytes(reader.varint());
+      const value = kind === deletion ? undefined : reader.bytes(reader.varint());
+      if (key === undefined || (kind !== deletion && value === undefined)) return versions;
+      if (key.length === metaKey.length && key[0] === 0) versions.push({ sequence, value });
+      yield valueCost(value?.length ?? 0);
+    }
+  }
+  return versions;
+}

@@ -1,0 +1,300 @@
+/**
+ * The LevelDB part of the backend: one synced batch at a time, and consistent reads for snapshots. `BackendVerifier` verifies the records.
+ * LevelDB's repair is never used, because its checks are too weak; a damaged backend is rebuilt instead. Invariants: S1 (a write is synced
+ * before it resolves), D3 (a batch is atomic).
+ */
+
+import { Level } from 'level';
+import { assert } from '../../../base/assert.ts';
+import { backendScanRecordsMax } from '../../../base/limits.ts';
+import { type DirectoryHandle, openDirectory } from '../../../platform/files.ts';
+import type { BackendBatch, BackendRecord } from '../../format/backend.ts';
+import { withDescriptorRetry } from '../../fs/descriptors.ts';
+import type { ExpectedStore } from '../../scrub/level-metadata.ts';
+import {
+  asNative,
+  type Database,
+  dropPartialBatch,
+  type LevelSnapshot,
+  SharedSnapshot,
+  writeAtomically,
+  writeInParts,
+} from './batch.ts';
+import { tableName, tablesInUse } from './manifest.ts';
+import { mergeTables, shouldFallBackToLevel, type TableRange } from './table-merge.ts';
+
+/** Limit on native memory for one read of the iterator. */
+const readBytesMax = 1024 * 1024;
+
+/** A key range, as in LevelDB's iterator options. */
+type Bounds = Partial<Record<'gt' | 'gte' | 'lt', Uint8Array>>;
+
+/** Reads the records in key order, in chunks of limited size. Without `snapshot` it reads the current ones. */
+export async function* readChunks(
+  store: Database,
+  snapshot: LevelSnapshot | undefined,
+  bounds: Bounds = {},
+): AsyncIterable<BackendRecord[]> {
+  const iterator = store.iterator({
+    ...bounds,
+    snapshot,
+    fillCache: false,
+    highWaterMarkBytes: readBytesMax,
+  });
+  // Prefetch the next chunk while the caller processes this one. The caller gets any error when it requests that chunk.
+  const read = () => {
+    const entries = iterator.nextv(backendScanRecordsMax);
+    entries.catch(() => undefined);
+    return entries;
+  };
+  let reading = read();
+  try {
+    for (;;) {
+      const entries = await reading;
+      if (entries.length === 0) return;
+      reading = read();
+      yield entries.map(([key, value]) => ({ key, value }));
+    }
+  } finally {
+    await reading.catch(() => undefined);
+    await releaseReadBuffer(iterator);
+    await iterator.close();
+  }
+}
+
+/**
+ * Frees the iterator's read buffer by reading one more record. A reader that stops early would otherwise leave up to 1 MiB of native memory
+ * until the next garbage collection: 300 MB a minute on a leader that keeps retrying a snapshot.
+ */
+async function releaseReadBuffer(iterator: { nextv(size: number): Promise<unknown> }): Promise<void> {
+  await iterator.nextv(1).catch(() => undefined);
+}
+
+/** Lets tests make a write fail. */
+export interface LevelStoreHook {
+  /** Called just before the batch goes to LevelDB. Throwing fails the write. */
+  beforeWrite(): void;
+}
+
+/** A consistent view of the backend, without later writes. Close it: LevelDB keeps old files for it until then. */
+export interface BackendSnapshot<Piece = BackendRecord> {
+  /** All records in key order, in chunks of limited size. One reader at a time. */
+  chunks(): AsyncIterable<Piece[]>;
+  close(): Promise<void>;
+}
+
+/** Upper bound on the record families; a key begins with its family's number. */
+const familiesMax = 16;
+/** If the list of tables is still outdated after this many attempts, LevelDB reads the tables instead. */
+const listTriesMax = 10;
+
+type Batch = Pick<BackendBatch, 'ops' | 'newFrom'>;
+
+export class LevelStore {
+  readonly #store: Database;
+  readonly #directory: string;
+  /** Open from the start, so that it can be synced even without free descriptors. */
+  readonly #directoryHandle: DirectoryHandle;
+  readonly #hook: LevelStoreHook | undefined;
+  /** The write in flight. Never rejects. */
+  #outstanding: Promise<void> | undefined;
+  /** The state that readers see while a batch is written in parts. */
+  #preBatchSnapshot: SharedSnapshot | undefined;
+  /** Whether all records are in tables. This holds until the first write, because LevelDB flushes its log to a table when it opens. */
+  #isInTables = true;
+  /** The end of LevelDB's newest log. Unknown around a manual compaction, which starts an empty one. */
+  #lastWritten: Uint8Array | undefined;
+  #compactions = 0;
+
+  private constructor(store: Database, directory: string, names: DirectoryHandle, hook: LevelStoreHook | undefined) {
+    this.#store = store;
+    this.#directory = directory;
+    this.#directoryHandle = names;
+    this.#hook = hook;
+  }
+
+  /** Creates an empty backend in `directory`, whose parent exists. Refuses to replace an existing one. */
+  static async create(directory: string, hook?: LevelStoreHook): Promise<LevelStore> {
+    return LevelStore.#openStore(directory, true, hook);
+  }
+
+  /**
+   * Opens an existing backend. `createIfMissing` stays off: with it, LevelDB reacts to a lost CURRENT file by deleting every table. Throws
+   * LevelDB's error, which is a reason to rebuild.
+   */
+  static async open(directory: string, hook?: LevelStoreHook): Promise<LevelStore> {
+    return LevelStore.#openStore(directory, false, hook);
+  }
+
+  static async #openStore(directory: string, isNew: boolean, hook: LevelStoreHook | undefined): Promise<LevelStore> {
+    const store: Database = new Level(directory, {
+      keyEncoding: 'view',
+      valueEncoding: 'view',
+      createIfMissing: isNew,
+      errorIfExists: isNew,
+      // Disabled so that the tables can be parsed directly. With a million leases, writes are a quarter cheaper, and the files take 96 MB
+      // instead of 45. `writeBufferSize` keeps its default, because larger values gain little.
+      compression: false,
+      // LevelDB makes one system call per block, and there are no point lookups that would need small blocks.
+      blockSize: 64 * 1024,
+    });
+    await store.open();
+    try {
+      // Reopen the database, so that the deletions are flushed to a table too.
+      if (await dropPartialBatch(store)) await store.close().then(() => store.open());
+      return new LevelStore(store, directory, await openDirectory(directory), hook);
+    } catch (error) {
+      await store.close();
+      throw error;
+    }
+  }
+
+  get directory(): string {
+    return this.#directory;
+  }
+
+  get isOpen(): boolean {
+    return this.#store.status === 'open';
+  }
+
+  /** Writes and syncs a batch. Write nothing after one has failed. */
+  async commit(batch: Batch): Promise<void> {
+    assert(this.#outstanding === undefined, 'backend: at most one write outstanding');
+    this.#isInTables = false;
+    const written = this.#writeIsolated(batch).finally(() => {
+      this.#outstanding = undefined;
+    });
+    this.#outstanding = written.catch(() => undefined);
+    await written;
+  }
+
+  /** Describes what the files must contain, for scrubbing. Call it between writes. */
+  expected(): ExpectedStore {
+    const lastWritten = this.#compactions > 0 ? undefined : this.#lastWritten;
+    return { directory: this.#directory, tables: parseTableNames(listTables(this.#store)), lastWritten };
+  }
+
+  /** Makes the names of new files in its directory durable. */
+  syncDirectory(): Promise<void> {
+    return this.#directoryHandle.sync();
+  }
+
+  /** Reads the records with keys in [from, to). Call it between writes. */
+  range(from: Uint8Array, to: Uint8Array): AsyncIterable<BackendRecord[]> {
+    return readChunks(this.#store, undefined, { gte: from, lt: to });
+  }
+
+  /**
+   * Lets `read` parse the tables directly, which is several times faster than an iterator. This works only before the first write. If the
+   * result is undefined, the caller must read through `snapshot` instead.
+   */
+  async readTables<T>(read: (all: TableRange) => Promise<T | undefined>): Promise<T | undefined> {
+    if (!this.#isInTables) return undefined;
+    const { iterator, names } = await pinTables(this.#store);
+    try {
+      const tables = await tablesInUse(this.#directory, names).catch(() => undefined);
+      if (tables === undefined) return undefined;
+      const all = { directory: this.#directory, tables };
+      // The first record holds the digest of all others, so comparing it proves that LevelDB sees the same data.
+      const firstValue = (await iterator.next())?.[1];
+      let isSame = false;
+      await mergeTables(all, ({ value }) => {
+        isSame = firstValue !== undefined && value.equals(firstValue);
+        return false;
+      });
+      return isSame ? await read(all) : undefined;
+    } catch (error) {
+      if (shouldFallBackToLevel(error)) return undefined;
+      throw error;
+    } finally {
+      await iterator.close();
+    }
+  }
+
+  /** A consistent view for a reader. It contains a concurrent write either completely or not at all. */
+  snapshot(): BackendSnapshot {
+    const store = this.#store;
+    const shared = this.#preBatchSnapshot ?? new SharedSnapshot(store);
+    const snapshot = shared.acquire();
+    return {
+      chunks: () => readChunks(store, snapshot),
+      close: () => shared.release(),
+    };
+  }
+
+  /**
+   * Merges all tables to free the space of deleted and replaced records. Runs in LevelDB's own thread and one of libuv's, so reads and
+   * writes continue. Works family by family, as a running merge delays a close.
+   */
+  async compact(): Promise<void> {
+    const store = asNative(this.#store);
+    this.#compactions++;
+    try {
+      for (let family = 0; family < familiesMax && this.isOpen; family++)
+        await store.compactRange(Uint8Array.of(family), Uint8Array.of(family + 1));
+    } finally {
+      await this.#outstanding;
+      this.#lastWritten = undefined;
+      this.#compactions--;
+    }
+  }
+
+  /** Waits for the pending write and closes. The store's lock is free afterwards. */
+  async close(): Promise<void> {
+    await this.#outstanding;
+    await this.#store.close();
+    await this.#directoryHandle.close();
+  }
+
+  async #writeIsolated(batch: Batch): Promise<void> {
+    if (batch.newFrom === undefined) return this.#writeWithRetry(batch);
+    // Readers see the previous state until the whole batch is written, even across retries.
+    const before = new SharedSnapshot(this.#store);
+    before.acquire();
+    this.#preBatchSnapshot = before;
+    try {
+      await this.#writeWithRetry(batch);
+    } finally {
+      this.#preBatchSnapshot = undefined;
+      await before.release();
+    }
+  }
+
+  /** Retrying is safe: LevelDB opens a new file before it applies a write, so running out of descriptors has no effect. */
+  #writeWithRetry(batch: Batch): Promise<void> {
+    return withDescriptorRetry(() => this.#write(batch));
+  }
+
+  async #write(batch: Batch): Promise<void> {
+    this.#hook?.beforeWrite();
+    const [store, directory] = [this.#store, this.#directoryHandle];
+    if (batch.newFrom === undefined) this.#lastWritten = await writeAtomically(store, directory, batch.ops);
+    else this.#lastWritten = await writeInParts(store, directory, batch.ops, batch.newFrom);
+  }
+}
+
+interface PinnedTables {
+  readonly iterator: { next(): Promise<[Uint8Array, Uint8Array] | undefined>; close(): Promise<void> };
+  readonly names: ReadonlySet<string>;
+}
+
+/**
+ * Lists the current tables and returns an iterator that keeps them from being deleted. LevelDB often compacts right after opening, so the
+ * list can change at any time.
+ */
+async function pinTables(store: Database): Promise<PinnedTables> {
+  for (let triesLeft = listTriesMax; ; triesLeft--) {
+    const before = listTables(store);
+    const iterator = store.iterator({ limit: 1, fillCache: false });
+    if (listTables(store) === before || triesLeft === 1) return { iterator, names: parseTableNames(before) };
+    await iterator.close();
+  }
+}
+
+function listTables(store: Database): string {
+  return asNative(store).getProperty('leveldb.sstables');
+}
+
+function parseTableNames(list: string): Set<string> {
+  return new Set(Array.from(list.matchAll(/^ (\d+):/gm), ([, number]) => tableName(Number(number))));
+}

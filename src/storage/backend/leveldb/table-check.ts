@@ -1,0 +1,81 @@
+/**
+ * Verifies the checksums of LevelDB's tables before LevelDB reads them (LevelDB doc/table_format.md). Our build of LevelDB ignores those
+ * checksums, and a flipped bit can trip a C++ assertion such as `internal_key.size() >= 8`. That would crash every start, so the member
+ * could never repair itself. The state machine verifies the records. Invariant: S2.
+ *
+ * LevelDB verifies its logs and its manifest itself.
+ */
+import { join } from 'node:path';
+import { FileReader } from '../../fs/file-reader.ts';
+import { runInSlices } from '../../time-slice.ts';
+import { maskedCrc32c } from './crc32c.ts';
+import { footerBytes, parseIndexBlock } from './table.ts';
+import { type Block, VarintReader } from './varint-reader.ts';
+
+const magicLow = 0x8b80fb57;
+const magicHigh = 0xdb477524;
+/** Size of a block's trailer: its type (0: uncompressed, the only one we write) and the masked CRC of block and type. */
+const trailerBytes = 5;
+/** Bytes to check in one step. */
+const stepBytes = 32 * 1024;
+
+/** Some tables of a LevelDB directory. */
+export interface TableFiles {
+  readonly directory: string;
+  readonly names: readonly string[];
+}
+
+/** Describes the first damage in the tables, if there is any. */
+export async function findTableDamage({ directory, names }: TableFiles): Promise<string | undefined> {
+  const files = new FileReader(names.map((name) => join(directory, name)));
+  for (const name of names) {
+    const file = await files.next();
+    const description = await runInSlices(checkTableInSteps(file));
+    if (description !== undefined) return `${name}: ${description}`;
+    files.release(file);
+  }
+  return undefined;
+}
+
+/**
+ * Describes the damage in a table, if any, in steps of about one block. A file without the final magic number is ignored: LevelDB either
+ * removes it as unfinished or rejects it without crashing.
+ */
+export function* checkTableInSteps(file: Buffer): Generator<undefined, string | undefined> {
+  const end = file.length - footerBytes;
+  if (!hasTableMagic(file)) return undefined;
+  const footer = new VarintReader(file, end, end + 40);
+  const metaIndex = footer.block();
+  const index = footer.block();
+  if (metaIndex === undefined || index === undefined || !footer.onlyZerosLeft()) return 'its footer cannot be read';
+  for (const directory of [index, metaIndex]) {
+    const damage = checkBlock(file, directory);
+    if (damage !== undefined) return damage;
+    const blocks = parseIndexBlock(file, directory);
+    if (blocks === undefined) return `the index at byte ${directory.offset} cannot be read`;
+    let bytes = 0;
+    for (const block of blocks) {
+      const inner = checkBlock(file, block);
+      if (inner !== undefined) return inner;
+      bytes += block.size;
+      if (bytes < stepBytes) continue;
+      bytes = 0;
+      yield;
+    }
+  }
+  return undefined;
+}
+
+export function hasTableMagic(file: Buffer): boolean {
+  const at = file.length - 8;
+  return file.length >= footerBytes && file.readUInt32LE(at) === magicLow && file.readUInt32LE(at + 4) === magicHigh;
+}
+
+function checkBlock(file: Buffer, { offset, size }: Block): string | undefined {
+  const end = offset + size;
+  if (end + trailerBytes > file.length - footerBytes) return `a block at byte ${offset} reaches beyond the file`;
+  if (file[end] !== 0) return `the block at byte ${offset} has an unsupported type`;
+  return maskedCrc32c(file, offset, end + 1) === file.readUInt32LE(end + 1)
+    ? undefined
+    : `the checksum of the block at byte ${offset} does not match`;
+}

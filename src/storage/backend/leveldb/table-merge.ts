@@ -1,0 +1,138 @@
+/**
+ * Reads records directly from LevelDB's tables, because its iterator allocates two buffers per record and keeps the tables memory-mapped.
+ * The newest entry of each key wins. Records that are only in LevelDB's log are not seen. Decision 0008.
+ */
+
+import { join } from 'node:path';
+import { BufferView } from '../../../base/binary/buffer-view.ts';
+import { LastKey } from '../../../base/binary/key-order.ts';
+import { asBuffer, compareBytes, emptyBytes } from '../../../base/bytes.ts';
+import type { ContiguousRecord } from '../../format/contiguous-record.ts';
+import { FileReader } from '../../fs/file-reader.ts';
+import { TimeSlice } from '../../time-slice.ts';
+import { VersionFileError } from '../errors.ts';
+import type { Table } from './manifest.ts';
+import { MalformedTableError, TableCursor } from './table.ts';
+
+/** The record is valid only during the call. Returns whether to continue. */
+export type RecordVisitor = (record: ContiguousRecord) => boolean;
+
+/** The records with keys in [from, to). A missing bound is unlimited. */
+export interface TableRange {
+  readonly directory: string;
+  readonly tables: ReadonlyMap<string, Table>;
+  readonly from?: Uint8Array | undefined;
+  readonly to?: Uint8Array | undefined;
+}
+
+/**
+ * Visits the records in key order. Returns false if `visit` stopped the scan. Rejects with `MalformedTableError` or a file system error.
+ */
+export async function mergeTables(range: TableRange, visit: RecordVisitor): Promise<boolean> {
+  const slice = new TimeSlice();
+  let shouldContinue = true;
+  const visitInSlice: RecordVisitor = (record) => {
+    shouldContinue = visit(record);
+    return shouldContinue && !slice.isOver();
+  };
+  for await (const _ of mergeInSteps(range, visitInSlice, () => slice.isOver())) {
+    if (!shouldContinue) return false;
+    await slice.next();
+  }
+  return true;
+}
+
+/** Whether the error only means that the files differ from their listing, so that the caller should read through LevelDB instead. */
+export function shouldFallBackToLevel(error: unknown): boolean {
+  return (
+    error instanceof MalformedTableError ||
+    error instanceof VersionFileError ||
+    (error as NodeJS.ErrnoException).code === 'ENOENT'
+  );
+}
+
+/**
+ * Visits the records. Yields when `visit` returns false, or when `shouldPause` returns true after a skipped entry, and resumes at the next
+ * entry.
+ */
+async function* mergeInSteps(
+  range: TableRange,
+  visit: RecordVisitor,
+  shouldPause: () => boolean,
+): AsyncGenerator<void> {
+  const { directory, from = emptyBytes, to } = range;
+  const tables = [...range.tables]
+    .filter(
+      ([, { lowest, highest }]) =>
+        compareBytes(highest, from) >= 0 && (to === undefined || compareBytes(lowest, to) < 0),
+    )
+    .sort(([, a], [, b]) => compareBytes(a.lowest, b.lowest));
+  const files = new FileReader(tables.map(([name]) => join(directory, name)));
+  const merge = new Merge(visit, shouldPause, (file) => files.release(file));
+  // A table is read when its first key is due, so only those that overlap are in memory together.
+  for (const [, { lowest }] of tables) {
+    while (!merge.visitBelow(lowest)) yield;
+    const cursor = new TableCursor(await files.next());
+    while (!merge.add(cursor, from)) yield;
+  }
+  while (!merge.visitBelow(to)) yield;
+}
+
+class Merge {
+  readonly #visit: RecordVisitor;
+  readonly #shouldPause: () => boolean;
+  readonly #onTableEnd: (file: Buffer) => void;
+  /** Sorted in descending order, so that the last cursor has the next entry. */
+  readonly #cursors: TableCursor[] = [];
+  readonly #lastKey = new LastKey();
+
+  constructor(visit: RecordVisitor, shouldPause: () => boolean, onTableEnd: (file: Buffer) => void) {
+    this.#visit = visit;
+    this.#shouldPause = shouldPause;
+    this.#onTableEnd = onTableEnd;
+  }
+
+  /** Adds a table, skipping its keys below `from`. Returns false if it paused and must be called again. */
+  add(cursor: TableCursor, from: Uint8Array): boolean {
+    const first = new BufferView(asBuffer(from));
+    let hasEntry = cursor.next();
+    for (; hasEntry && cursor.compare(first, from.length) < 0; hasEntry = cursor.next())
+      if (this.#shouldPause()) return false;
+    this.#cursors.push(cursor);
+    this.#reposition(cursor, hasEntry);
+    return true;
+  }
+
+  /** Visits the records below `key`, or all if it is undefined. Returns false if it paused or the visitor returned false. */
+  visitBelow(key: Uint8Array | undefined): boolean {
+    const cursors = this.#cursors;
+    const end = key === undefined ? undefined : new BufferView(asBuffer(key));
+    while (cursors.length > 0) {
+      const cursor = cursors[cursors.length - 1] as TableCursor;
+      if (end !== undefined && cursor.compare(end, end.bytes.length) >= 0) break;
+      const isNewKey = this.#lastKey.advanceTo(cursor.key.view, 0, cursor.keyLength);
+      const isLive = isNewKey && !cursor.isDeletion;
+      if (isLive && !this.#visit(cursor.record())) return false;
+      this.#reposition(cursor, cursor.next());
+      if (!isLive && this.#shouldPause()) return false;
+    }
+    return true;
+  }
+
+  /** Moves the last cursor to its sorted position, or removes it if it is exhausted. */
+  #reposition(cursor: TableCursor, hasEntry: boolean): void {
+    const cursors = this.#cursors;
+    if (!hasEntry) {
+      cursors.pop();
+      this.#onTableEnd(cursor.file);
+      return;
+    }
+    let at = cursors.length - 1;
+    for (; at > 0; at--) {
+      const other = cursors[at - 1] as TableCursor;
+      if ((cursor.compare(other.key, other.keyLength) || other.sequence - cursor.sequence) < 0) break;
+      cursors[at] = other;
+    }
+    cursors[at] = cursor;
+  }
+}

@@ -1,0 +1,123 @@
+/** Reads the entries of an uncompressed LevelDB table (LevelDB doc/table_format.md). It checks bounds, but not checksums. */
+
+import { BufferView, copyWords } from '../../../base/binary/buffer-view.ts';
+import { compareViews } from '../../../base/binary/key-order.ts';
+import { ContiguousRecord } from '../../format/contiguous-record.ts';
+import { keyTagBytes } from './manifest.ts';
+import { type Block, VarintReader } from './varint-reader.ts';
+
+export const footerBytes = 48;
+
+export class MalformedTableError extends Error {}
+
+/**
+ * The blocks that an index block points to. Its entries are (shared length, rest length, value length, rest of the key, value). The restart
+ * points follow, 4 bytes each, and then their count.
+ */
+export function parseIndexBlock(file: Buffer, { offset, size }: Block): Block[] | undefined {
+  if (size < 4) return undefined;
+  const end = offset + size;
+  const restarts = end - 4 - 4 * file.readUInt32LE(end - 4);
+  if (restarts < offset) return undefined;
+  const blocks: Block[] = [];
+  const reader = new VarintReader(file, offset, restarts);
+  while (!reader.finished) {
+    const shared = reader.varint();
+    const rest = reader.varint();
+    const valueLength = reader.varint();
+    if (shared === undefined || rest === undefined || valueLength === undefined) return undefined;
+    reader.skip(rest);
+    const value = reader.take(valueLength);
+    const block = value?.block();
+    if (block === undefined) return undefined;
+    blocks.push(block);
+  }
+  return blocks;
+}
+
+/** Iterates over a table's entries in key order, newest first among equal keys. Throws `MalformedTableError`. */
+export class TableCursor {
+  readonly file: Buffer;
+  /** The current key followed by its tag. An entry stores only the suffix that differs from the previous key. */
+  key = new BufferView(Buffer.alloc(64));
+  keyLength = 0;
+  readonly #fileView: BufferView;
+  readonly #blocks: Iterator<Block>;
+  #valueStart = 0;
+  /** End of this entry, and of the last one in its block. */
+  #offset = 0;
+  #end = 0;
+
+  /** The cursor starts before the first entry. */
+  constructor(file: Buffer) {
+    this.file = file;
+    this.#fileView = new BufferView(file);
+    const footer = new VarintReader(file, file.length - footerBytes, file.length);
+    const index = footer.block() && footer.block();
+    const isInside = ({ offset, size }: Block): boolean => size >= 4 && offset + size <= file.length;
+    const blocks = index !== undefined && isInside(index) ? parseIndexBlock(file, index) : undefined;
+    if (blocks === undefined || !blocks.every(isInside)) throw new MalformedTableError('no index');
+    this.#blocks = blocks.values();
+  }
+
+  get isDeletion(): boolean {
+    return this.key.bytes[this.keyLength] === 0;
+  }
+
+  /** Later writes have higher sequence numbers. */
+  get sequence(): number {
+    return this.key.bytes.readUIntLE(this.keyLength + 1, 6);
+  }
+
+  /**
+   * Returns the current record, which is valid until the cursor moves. It copies the key in front of the value, overwriting bytes already
+   * read.
+   */
+  record(): ContiguousRecord {
+    const start = this.#valueStart - this.keyLength;
+    copyWords(this.key.view, 0, this.keyLength, this.#fileView.view, start);
+    return new ContiguousRecord(this.#fileView, start, this.keyLength, this.#offset);
+  }
+
+  /** Compares the current key with the first `length` bytes of `other`. */
+  compare(other: BufferView, length: number): number {
+    return compareViews(this.key.view, 0, this.keyLength, other.view, 0, length);
+  }
+
+  /** Moves to the next entry; false if there is none. */
+  next(): boolean {
+    while (this.#offset >= this.#end) if (!this.#nextBlock()) return false;
+    const shared = this.#varint();
+    const length = shared + this.#varint();
+    const valueLength = this.#varint();
+    const from = this.#offset - shared;
+    const isInside = from >= 0 && from + length + valueLength <= this.#end;
+    if (!isInside || shared > this.keyLength + keyTagBytes || length < keyTagBytes)
+      throw new MalformedTableError('an entry of the wrong size');
+    if (length > this.key.bytes.length) this.key = new BufferView(Buffer.concat([this.key.bytes], 2 * length));
+    copyWords(this.#fileView.view, this.#offset, length - shared, this.key.view, shared);
+    this.keyLength = length - keyTagBytes;
+    this.#valueStart = from + length;
+    this.#offset = this.#valueStart + valueLength;
+    return true;
+  }
+
+  #nextBlock(): boolean {
+    const next = this.#blocks.next();
+    if (next.done === true) return false;
+    const end = next.value.offset + next.value.size - 4;
+    this.#offset = next.value.offset;
+    this.#end = end - 4 * this.file.readUInt32LE(end);
+    return true;
+  }
+
+  #varint(): number {
+    let value = 0;
+    for (let shift = 0; shift < 32 && this.#offset < this.#end; shift += 7) {
+      const byte = this.file[this.#offset++] as number;
+      value |= (byte & 0x7f) << shift;
+      if (byte < 0x80) return value >>> 0;
+    }
+    throw new MalformedTableError('unterminated varint');
+  }
+}

@@ -1,0 +1,66 @@
+/** Decodes the varints and block handles in LevelDB's files. */
+
+/** A block's position in the file, excluding its trailer. */
+export interface Block {
+  readonly offset: number;
+  readonly size: number;
+}
+
+/** Reads from a range of a file. Methods return undefined for invalid input. */
+export class VarintReader {
+  readonly #file: Buffer;
+  readonly #end: number;
+  #offset: number;
+
+  constructor(file: Buffer, start: number, end: number) {
+    this.#file = file;
+    this.#offset = start;
+    this.#end = end;
+  }
+
+  get finished(): boolean {
+    return this.#offset >= this.#end;
+  }
+
+  /** A number below 2^49, more than any file's size, in its shortest form. */
+  varint(): number | undefined {
+    let value = 0;
+    for (let unit = 1; unit < 2 ** 49; unit *= 128) {
+      const byte = this.#offset < this.#end ? this.#file[this.#offset++] : undefined;
+      if (byte === undefined) return undefined;
+      value += (byte & 0x7f) * unit;
+      // A trailing byte of 0 is a longer form of the same number, which LevelDB never writes: a flipped bit.
+      if (byte < 128) return byte === 0 && unit > 1 ? undefined : value;
+    }
+    return undefined;
+  }
+
+  /** Whether only padding follows. */
+  onlyZerosLeft(): boolean {
+    return this.#file.subarray(this.#offset, this.#end).every((byte) => byte === 0);
+  }
+
+  block(): Block | undefined {
+    const offset = this.varint();
+    const size = this.varint();
+    return offset === undefined || size === undefined ? undefined : { offset, size };
+  }
+
+  /** The next `count` bytes. */
+  bytes(count: number | undefined): Buffer | undefined {
+    if (count === undefined || this.#offset + count > this.#end) return undefined;
+    this.#offset += count;
+    return this.#file.subarray(this.#offset - count, this.#offset);
+  }
+
+  skip(count: number): void {
+    this.#offset += count;
+  }
+
+  /** A reader of the next `count` bytes. */
+  take(count: number): VarintReader | undefined {
+    const start = this.#offset;
+    this.#offset += count;
+    return this.#offset <= this.#end ? new VarintReader(this.#file, start, this.#offset) : undefined;
+  }
+}

@@ -1,0 +1,25 @@
+/** The backend loading jobs that can run on any thread. Their inputs and outputs are plain data. */
+
+import { type VersionPart, VersionPartLoader } from '../../state/load/version-part.ts';
+import type { RecordOrPack } from '../format/backend.ts';
+import { runInSlices } from '../time-slice.ts';
+import { findTableDamage, type TableFiles } from './leveldb/table-check.ts';
+import { mergeTables, type TableRange } from './leveldb/table-merge.ts';
+import { type VersionFileSet, visitVersions } from './version-files/read.ts';
+
+export interface Jobs {
+  readonly check: { readonly input: TableFiles; readonly output: string | undefined };
+  /** The output is undefined unless every record is a valid key version. */
+  readonly read: { readonly input: TableRange | VersionFileSet; readonly output: VersionPart | undefined };
+}
+
+export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Promise<Jobs[K]['output']> } = {
+  check: findTableDamage,
+  read: async (part) => {
+    const loader = new VersionPartLoader();
+    const add = (piece: RecordOrPack): boolean => loader.add(piece);
+    if (!(await ('tables' in part ? mergeTables(part, add) : visitVersions(part, add, true)))) return undefined;
+    // Yield regularly, so that the main thread can give the workers their next jobs.
+    return runInSlices(loader.finishInSteps());
+  },
+};

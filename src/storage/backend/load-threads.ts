@@ -1,0 +1,113 @@
+/**
+ * Distributes loading jobs among the main thread and a few workers. If a worker fails, the main thread reruns its job, so errors are only
+ * ever reported from the main thread.
+ */
+import { Worker } from 'node:worker_threads';
+import { packageUrl } from '../../platform/package-files.ts';
+import { type Jobs, jobs } from './load-jobs.ts';
+
+/** Returns the number of workers for a backend of the given size. */
+export type WorkerCountPolicy = (backendBytes: number) => number;
+
+/**
+ * From this backend size, the main thread leaves all jobs to the workers, if there are several. Such a backend is rarely all in the page
+ * cache, and a read blocks its thread while it waits for the disk.
+ */
+export const workersOnlyBytesMin = 2 * 1024 ** 3;
+
+/** The worker's bundle. */
+const threadProgram = packageUrl('dist/programs/load-worker.cjs');
+
+export class LoadThreads {
+  /** The number of jobs that workers have completed. For tests. */
+  workerJobCount = 0;
+  readonly #threadsFor: WorkerCountPolicy;
+  readonly #program: URL;
+  readonly #threads = new Set<Worker>();
+  #usesWorkersOnly = false;
+
+  constructor(threadsFor: WorkerCountPolicy = () => 0, program = threadProgram) {
+    this.#threadsFor = threadsFor;
+    this.#program = program;
+  }
+
+  /** The number of threads, including the main thread. */
+  get count(): number {
+    return this.#threads.size + 1;
+  }
+
+  start(backendBytes: number): void {
+    try {
+      for (let left = this.#threadsFor(backendBytes); left > 0; left--) {
+        const thread = new Worker(this.#program, { execArgv: [] });
+        const forget = (): void => void this.#threads.delete(thread);
+        this.#threads.add(thread.on('error', forget).on('exit', forget));
+      }
+    } catch {
+      // The system cannot create more threads.
+    }
+    this.#usesWorkersOnly = backendBytes >= workersOnlyBytesMin && this.#threads.size > 1;
+  }
+
+  /**
+   * Runs the jobs and returns their outputs in order. The main thread runs `first` before it takes any job. No further job starts once
+   * `first` returns false or an output fails `isValid`.
+   */
+  async runAll<K extends keyof Jobs>(
+    name: K,
+    inputs: readonly Jobs[K]['input'][],
+    isValid: (output: Jobs[K]['output']) => boolean,
+    first = async (): Promise<boolean> => true,
+  ): Promise<Jobs[K]['output'][]> {
+    const outputs: Jobs[K]['output'][] = [];
+    const waiting = [...inputs.entries()];
+    let shouldContinue = true;
+    const next = (): (typeof waiting)[number] | undefined => (shouldContinue ? waiting.shift() : undefined);
+    const done = (at: number, output: Jobs[K]['output']): void => {
+      outputs[at] = output;
+      if (!isValid(output)) shouldContinue = false;
+    };
+    const runOnWorker = async (thread: Worker): Promise<void> => {
+      for (let job = next(); job !== undefined; job = next()) {
+        const response = this.#threads.has(thread)
+          ? await sendJob<Jobs[K]['output']>(thread, [name, job[1]])
+          : undefined;
+        if (response === undefined) return void waiting.push(job);
+        done(job[0], response[0]);
+        this.workerJobCount += 1;
+      }
+    };
+    const runOnMainThread = async (): Promise<void> => {
+      for (let job = next(); job !== undefined; job = next()) done(job[0], await jobs[name](job[1]));
+    };
+    try {
+      const workers = Promise.all([...this.#threads].map(runOnWorker));
+      if (!(await first())) shouldContinue = false;
+      if (!this.#usesWorkersOnly) await runOnMainThread();
+      await workers;
+      // Run the jobs of failed workers.
+      await runOnMainThread();
+      return outputs;
+    } finally {
+      shouldContinue = false;
+    }
+  }
+
+  /** Terminates the workers. Their results remain valid. */
+  async close(): Promise<void> {
+    await Promise.all([...this.#threads].map((thread) => thread.terminate()));
+  }
+}
+
+/** Resolves with the job's output, or with undefined if the worker fails. */
+function sendJob<T>(thread: Worker, job: unknown): Promise<[T] | undefined> {
+  return new Promise((resolve) => {
+    const end = (response?: [T]): void => {
+      thread.off('message', onMessage).off('messageerror', onFailure).off('exit', onFailure);
+      resolve(response);
+    };
+    const onMessage = (output: T): void => end([output]);
+    const onFailure = (): void => end();
+    thread.on('message', onMessage).on('messageerror', onFailure).on('exit', onFailure).postMessage(job);
+  });
+}

@@ -1,0 +1,133 @@
+/** Verifies a backend's tables and loads the state directly from its files. A large backend is split among threads (decision 0040). */
+
+import { randomInt } from 'node:crypto';
+import { readdir } from 'node:fs/promises';
+import { compareBytes } from '../../base/bytes.ts';
+import { StateLoader } from '../../state/load/state-loader.ts';
+import { BackendCorruption } from '../../state/schema/verifier.ts';
+import { VERSION_FAMILY } from '../../state/schema/version-record.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { RecordOrPack } from '../format/backend.ts';
+import { totalFileBytes } from '../fs/file-sizes.ts';
+import { runInSlices, TimeSlice } from '../time-slice.ts';
+import { findTableDamage } from './leveldb/table-check.ts';
+import { mergeTables, type TableRange } from './leveldb/table-merge.ts';
+import type { LoadThreads } from './load-threads.ts';
+import { type CatalogEntry, CatalogReader, catalogRange, parseFileNumber } from './version-files/catalog.ts';
+import { visitVersions } from './version-files/read.ts';
+
+/** More parts balance the threads better, but every part rereads the tables that span the whole key range. */
+const partsPerThread = 8;
+/** If the tables are a smaller fraction of the backend than this, checking them is not worth waiting for a worker to start. */
+const sharedTablesShareMin = 1 / 32;
+/** Limits the size of a part, because the main thread adopts its blocks in one step. */
+const partFilesMax = 128;
+
+/** Starts the threads, and checks every table. Returns the first damage, in one line. */
+export async function checkTables(directory: string, threads: LoadThreads): Promise<string | undefined> {
+  const all = await readdir(directory);
+  const names = all.filter((name) => /\.(ldb|sst)$/.test(name)).sort();
+  const versionFiles = all.filter((name) => parseFileNumber(name) !== undefined);
+  const tableBytes = await totalFileBytes(directory, names);
+  const bytes = tableBytes + (await totalFileBytes(directory, versionFiles));
+  threads.start(bytes);
+  if (tableBytes < sharedTablesShareMin * bytes) return findTableDamage({ directory, names });
+  const parts = partition(names, threads).map((part) => ({ directory, names: part }));
+  return (await threads.runAll('check', parts, (damage) => damage === undefined)).find(
+    (damage) => damage !== undefined,
+  );
+}
+
+/** Visits all records in key order on this thread. Returns false if `take` stopped the scan. See `visitVersions` for `isDigested`. */
+export async function visitRecords(
+  all: TableRange,
+  take: (piece: RecordOrPack) => boolean,
+  isDigested = false,
+): Promise<boolean> {
+  return (
+    (await mergeTables({ ...all, to: catalogRange.from }, take)) &&
+    (await visitVersions({ directory: all.directory, files: await readCatalog(all) }, take, isDigested)) &&
+    mergeTables({ ...all, from: catalogRange.to }, take)
+  );
+}
+
+/**
+ * Returns the state and the backend's format, or undefined if the files do not yield a valid state. Closes the threads unless it throws.
+ */
+export async function loadFiles(
+  all: TableRange,
+  threads: LoadThreads,
+): Promise<{ readonly machine: StateMachine; readonly format: number } | undefined> {
+  const loader = new StateLoader(randomInt(2 ** 32));
+  const isValid = await (threads.count === 1
+    ? visitRecords(all, (record) => loader.add(record) === undefined, true)
+    : readInParts(all, loader, threads));
+  // The workers exit while this thread builds the key index.
+  const closed = threads.close();
+  // Yield first, because the following code is not compiled yet and runs slowly.
+  await new Promise(setImmediate);
+  const machine = isValid ? await runInSlices(loader.finishInSteps()) : undefined;
+  await closed;
+  return machine === undefined || machine instanceof BackendCorruption
+    ? undefined
+    : { machine, format: loader.backendFormat };
+}
+
+/** Workers read only key versions. The main thread loads the records that sort before and after them. */
+async function readInParts(all: TableRange, loader: StateLoader, threads: LoadThreads): Promise<boolean> {
+  let isValid = true;
+  const read = async (range: TableRange): Promise<boolean> => {
+    isValid &&= await mergeTables(range, (record) => loader.add(record) === undefined);
+    return isValid;
+  };
+  const splitKeys = findSplitKeys(all, threads.count * partsPerThread);
+  const inputs = [
+    ...splitKeys.slice(1).map((to, i) => ({ ...all, from: splitKeys[i], to })),
+    ...partition(await readCatalog(all), threads).map((files) => ({ directory: all.directory, files })),
+  ];
+  const first = (): Promise<boolean> => read({ ...all, to: splitKeys[0] });
+  const parts = await threads.runAll('read', inputs, (part) => part !== undefined, first);
+  const slice = new TimeSlice();
+  for (const at of inputs.keys()) {
+    const part = parts[at];
+    if (part === undefined) return false;
+    loader.addPart(part);
+    if (slice.isOver(part.versions.blocks.length)) await slice.next();
+  }
+  return read({ ...all, from: catalogRange.to });
+}
+
+async function readCatalog(all: TableRange): Promise<CatalogEntry[]> {
+  const catalog = new CatalogReader();
+  const files: CatalogEntry[] = [];
+  await mergeTables({ ...all, ...catalogRange }, (record) => {
+    const listed = catalog.add(record);
+    if (listed !== undefined) files.push(listed);
+    return true;
+  });
+  return files;
+}
+
+/** Splits the items into parts of decreasing size, so that the threads finish at about the same time. */
+function partition<T>(items: readonly T[], threads: LoadThreads): T[][] {
+  const parts = [];
+  const shares = threads.count === 1 ? 1 : 2 * threads.count;
+  for (const left = [...items]; left.length > 0; )
+    parts.push(left.splice(0, Math.min(partFilesMax, Math.ceil(left.length / shares))));
+  return parts;
+}
+
+/** Returns ascending keys that split the versions in the tables into about `count` equal parts. The last key is above all versions. */
+function findSplitKeys({ tables }: TableRange, count: number): Uint8Array[] {
+  const starts = [...tables.values()].filter(
+    ({ lowest }) => lowest[0] === VERSION_FAMILY && compareBytes(lowest, catalogRange.from) < 0,
+  );
+  const partBytes = starts.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) / count;
+  const splitKeys: Uint8Array[] = [Uint8Array.of(VERSION_FAMILY)];
+  let bytes = 0;
+  for (const { lowest, sizeBytes } of starts.sort((a, b) => compareBytes(a.lowest, b.lowest))) {
+    if (bytes >= splitKeys.length * partBytes) splitKeys.push(lowest);
+    bytes += sizeBytes;
+  }
+  return [...splitKeys, catalogRange.from];
+}

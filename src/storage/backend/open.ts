@@ -1,0 +1,139 @@
+/** Creates a backend, or loads one at startup and classifies it as intact or lost. Loading changes no data. Invariants: S2, S6. */
+import { randomInt } from 'node:crypto';
+import { unreachable } from '../../base/assert.ts';
+import { requestGc } from '../../base/gc.ts';
+import { StateLoader } from '../../state/load/state-loader.ts';
+import { BackendCorruption, UnsupportedBackend } from '../../state/schema/verifier.ts';
+import { StateMachine } from '../../state/state-machine.ts';
+import { DataDirError } from '../datadir/error.ts';
+import type { BackendRecord } from '../format/backend.ts';
+import type { WalIdentity } from '../format/wal-segment.ts';
+import { makeDirectory, pathExists } from '../fs/durable.ts';
+import { runInSlices } from '../time-slice.ts';
+import { DiskBackend } from './backend.ts';
+import { classifyBackendError } from './errors.ts';
+import { checkTables, loadFiles } from './load.ts';
+import { LoadThreads } from './load-threads.ts';
+import { findOwnerMismatch, writeOwner } from './owner-file.ts';
+
+export interface IntactBackend {
+  readonly type: 'good';
+  readonly backend: DiskBackend;
+  readonly machine: StateMachine;
+  /** The backend's format, from its meta record. */
+  readonly format: number;
+}
+
+/** A missing or damaged backend. It is rebuilt from the WAL or from a peer. */
+export interface LostBackend {
+  readonly type: 'lost';
+  readonly reason: string;
+  /** The disk failed to read it; the bytes may be intact. */
+  readonly isDiskFailure: boolean;
+}
+
+/** Throws if the backend does not fit into this process's memory. */
+export type MemoryCheck = (backend: DiskBackend) => Promise<void>;
+
+export type BackendReadResult = IntactBackend | LostBackend;
+
+/** Creates an empty backend owned by `identity`. Resolves when it would survive power loss. */
+export async function createBackend(directory: string, identity: WalIdentity): Promise<DiskBackend> {
+  await makeDirectory(directory);
+  const backend = await DiskBackend.create(directory);
+  try {
+    await writeOwner(directory, identity);
+    return backend;
+  } catch (error) {
+    // An open store would keep its lock, and so fail every later attempt in this directory.
+    await backend.close();
+    throw error;
+  }
+}
+
+/**
+ * Loads the whole backend, verifying every record and the digest (S2). Throws only if the data may be intact: for environment errors
+ * (permissions, a lock), an unknown format, or an error from `checkMemory`. Closes `threads`.
+ */
+export async function readBackend(
+  directory: string,
+  identity: WalIdentity,
+  checkMemory?: MemoryCheck,
+  threads = new LoadThreads(),
+): Promise<BackendReadResult> {
+  try {
+    if (!(await pathExists(directory))) return lost('its directory is missing');
+    const reason = (await findOwnerMismatch(directory, identity)) ?? (await checkTables(directory, threads));
+    return reason === undefined ? await openBackend(directory, checkMemory, threads) : lost(reason);
+  } catch (error) {
+    if (error instanceof Error && 'code' in error && error.code === 'EIO') return lost(error.message, true);
+    throw error;
+  } finally {
+    await threads.close();
+  }
+}
+
+async function openBackend(
+  directory: string,
+  checkMemory: MemoryCheck | undefined,
+  threads: LoadThreads,
+): Promise<BackendReadResult> {
+  let backend: DiskBackend | undefined;
+  try {
+    backend = await DiskBackend.open(directory);
+    await checkMemory?.(backend);
+    const fromFiles = await backend.level.readTables((all) => loadFiles(all, threads));
+    // Retry through LevelDB, because only its view can prove damage. Free the first attempt, since two states may not fit in memory.
+    if (fromFiles === undefined) await threads.close().then(requestGc);
+    const loaded = fromFiles ?? (await load(backend.scan()));
+    if (!(loaded instanceof BackendCorruption)) return { type: 'good', backend, ...loaded };
+    await backend.close();
+    if (loaded instanceof UnsupportedBackend) throw new DataDirError('format', directory, loaded.message);
+    return lost(loaded.message);
+  } catch (error) {
+    await backend?.close();
+    if (error instanceof DataDirError) throw error;
+    const { kind, text } = classifyBackendError(error);
+    const isDiskFailure = /\bEIO\b|input\/output error/i.test(text);
+    if (isDiskFailure && kind !== 'other') return lost(text, true);
+    switch (kind) {
+      case 'damaged':
+        return lost(text);
+      case 'locked':
+        throw new DataDirError('locked', directory, 'in use by another process; stop it', error);
+      case 'fileSystem':
+        throw new DataDirError(
+          'fileSystem',
+          directory,
+          `cannot be read (${text}); check its owner and permissions`,
+          error,
+        );
+      case 'other':
+        throw error;
+      default:
+        return unreachable(kind);
+    }
+  }
+}
+
+/** Builds the state machine from the records. It is empty if the backend was never written. */
+async function load(
+  chunks: AsyncIterable<readonly BackendRecord[]>,
+): Promise<Pick<IntactBackend, 'machine' | 'format'> | BackendCorruption> {
+  const seed = randomInt(2 ** 32);
+  const loader = new StateLoader(seed);
+  let isEmpty = true;
+  for await (const chunk of chunks) {
+    for (const record of chunk) {
+      const damage = loader.add(record);
+      if (damage !== undefined) return damage;
+      isEmpty = false;
+    }
+  }
+  const machine = isEmpty ? new StateMachine(seed) : await runInSlices(loader.finishInSteps());
+  return machine instanceof BackendCorruption ? machine : { machine, format: loader.backendFormat };
+}
+
+function lost(reason: string, isDiskFailure = false): LostBackend {
+  return { type: 'lost', reason, isDiskFailure };
+}

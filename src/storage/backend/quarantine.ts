@@ -1,0 +1,94 @@
+/**
+ * Keeps unusable backends as `image.damaged-<boot>` (`image.damaged` in release 0.1.0). One of them may be the last copy of the state, and
+ * its damage may be reversible, so they are removed only after a backend that is at least as recent has been synced (S7).
+ */
+import { readdir } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { renamePath, syncDirectory } from '../../platform/files.ts';
+import type { Index } from '../format/entry.ts';
+import { type Guard, pathExists, removeTree } from '../fs/durable.ts';
+
+/** The quarantined backends of one generation. */
+export class BackendQuarantine {
+  guard: Guard | undefined;
+  readonly #backend: string;
+  /** An upper bound on the applied index of every quarantined backend. */
+  readonly #indexMax: Index;
+  readonly #notice: (line: string) => void;
+  #directories: readonly string[];
+  #removing: Promise<void> = Promise.resolve();
+
+  private constructor(
+    backend: string,
+    indexMax: Index,
+    directories: readonly string[],
+    notice: (line: string) => void,
+  ) {
+    this.#backend = backend;
+    this.#indexMax = indexMax;
+    this.#directories = directories;
+    this.#notice = notice;
+  }
+
+  /**
+   * Finds the quarantined siblings of the directory `backend`. `lastIndex` is the end of the WAL at startup, which no backend can exceed.
+   */
+  static async open(backend: string, lastIndex: Index, notice: (line: string) => void): Promise<BackendQuarantine> {
+    const names = (await readdir(dirname(backend))).filter((name) => name.startsWith(`${basename(backend)}.damaged`));
+    // Sort the newest first.
+    names.sort((a, b) => b.localeCompare(a, 'en', { numeric: true }));
+    return new BackendQuarantine(
+      backend,
+      lastIndex,
+      names.map((name) => join(dirname(backend), name)),
+      notice,
+    );
+  }
+
+  get directories(): readonly string[] {
+    return this.#directories;
+  }
+
+  /** Moves the current backend to an unused name that includes `boot`, and returns the new path. */
+  async add(boot: number): Promise<string> {
+    let directory = `${this.#backend}.damaged-${boot}`;
+    for (let suffix = 2; await pathExists(directory); suffix++)
+      directory = `${this.#backend}.damaged-${boot}-${suffix}`;
+    await this.#rename(this.#backend, directory);
+    this.#directories = [directory, ...this.#directories];
+    return directory;
+  }
+
+  /** Makes a quarantined backend the current one. The current directory must not exist. */
+  async restore(directory: string): Promise<void> {
+    await this.#rename(directory, this.#backend);
+    this.#directories = this.#directories.filter((other) => other !== directory);
+  }
+
+  /** Reports that the backend is durable up to `index`. Removes the quarantined backends if that covers them. */
+  writtenUpTo(index: Index): void {
+    if (index < this.#indexMax) return;
+    const obsolete = this.#directories;
+    this.#directories = [];
+    for (const directory of obsolete) {
+      this.#removing = this.#removing
+        .then(this.guard)
+        .then(() => removeTree(directory))
+        .then(() => this.#notice(`${directory}: removed, because the backend has caught up with it`))
+        .catch((error: unknown) => {
+          this.#notice(`${directory}: could not be removed (${String(error)}); the next start tries again`);
+        });
+    }
+  }
+
+  /** Waits for pending removals. */
+  settled(): Promise<void> {
+    return this.#removing;
+  }
+
+  async #rename(from: string, to: string): Promise<void> {
+    await this.guard?.();
+    await renamePath(from, to);
+    await syncDirectory(dirname(this.#backend));
+  }
+}

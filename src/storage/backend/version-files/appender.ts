@@ -1,0 +1,67 @@
+/**
+ * Writes one version file. It always creates a new file, because a suspended previous process may still write to an old one. Invariant: S1.
+ */
+import { constants } from 'node:fs';
+import { type FileHandle, open } from 'node:fs/promises';
+import { join } from 'node:path';
+import { durableWriteFlag, needsSyncAfterWrite } from '../../../platform/files.ts';
+import type { LevelStore } from '../leveldb/store.ts';
+import { fileName, type VersionFile } from './catalog.ts';
+import type { RunWriter } from './runs.ts';
+
+const { O_WRONLY, O_CREAT, O_EXCL } = constants;
+
+export class Appender {
+  readonly file: VersionFile;
+  readonly #level: LevelStore;
+  readonly #nextNumber: () => number;
+  #handle: FileHandle | undefined;
+
+  /** The first write creates the file in the directory of `level`. */
+  constructor(level: LevelStore, nextNumber: () => number, firstKey: Uint8Array) {
+    this.#level = level;
+    this.#nextNumber = nextNumber;
+    this.file = { number: 0, firstKey: new Uint8Array(firstKey), length: 0, liveBytes: 0, listCount: 0 };
+  }
+
+  /** Durably appends the run, unless it is empty. If the file cannot be opened, the run is unchanged and the call can be retried. */
+  async write(run: RunWriter): Promise<void> {
+    const { recordBytes } = run;
+    if (recordBytes === 0) return;
+    const { file } = this;
+    this.#handle ??= await this.#create();
+    const bytes = run.take();
+    for (let at = 0; at < bytes.length; ) {
+      const { bytesWritten } = await this.#handle.write(bytes, at, bytes.length - at, file.length + at);
+      if (bytesWritten === 0) throw new Error('the write made no progress');
+      at += bytesWritten;
+    }
+    if (needsSyncAfterWrite) await this.#handle.sync();
+    if (file.length === 0) await this.#level.syncDirectory();
+    file.length += bytes.length;
+    file.liveBytes += recordBytes;
+  }
+
+  /** Ignores errors, because all data is already synced. */
+  async close(): Promise<void> {
+    await this.#handle?.close().catch(() => undefined);
+  }
+
+  /** Skips file numbers that a previous process has used. */
+  async #create(): Promise<FileHandle> {
+    for (;;) {
+      const number = this.#nextNumber();
+      try {
+        const handle = await open(
+          join(this.#level.directory, fileName(number)),
+          O_WRONLY | O_CREAT | O_EXCL | durableWriteFlag,
+          0o600,
+        );
+        this.file.number = number;
+        return handle;
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+      }
+    }
+  }
+}

@@ -1,0 +1,144 @@
+/**
+ * The catalog: records in LevelDB that list the backend's version files, and the versions swept from each. They sort after
+ * the versions that LevelDB holds itself, and never leave the member. Layouts are frozen (see the golden test); each ends in a CRC-32 as
+ * those of `state/schema/records.ts` do. Invariants: S2, D3.
+ *
+ *     swept   02 ff first · n u32        | (revision u64 · sub u32) for each; n counts the file's lists from 0
+ *     file    02 ff first · ffffffff     | number u64 · length u64 · live bytes u64 · lists u32
+ *
+ * `first` is a revision and sub. A file holds the versions from its own `first` up to that of the next file.
+ */
+import { CRC_BYTES, readUint64, writeUint64 } from '../../../state/schema/fields.ts';
+import { RecordChecker } from '../../../state/schema/record-checker.ts';
+import { sealRecord } from '../../../state/schema/records.ts';
+import { VERSION_FAMILY, VERSION_KEY_BYTES } from '../../../state/schema/version-record.ts';
+import type { BackendOp, BackendRecord } from '../../format/backend.ts';
+import { VersionFileError } from '../errors.ts';
+
+/** The catalog's keys are in [from, to). */
+export const catalogRange = { from: Uint8Array.of(VERSION_FAMILY, 0xff), to: Uint8Array.of(VERSION_FAMILY + 1) };
+/** Size of revision and sub. */
+export const POSITION_BYTES = VERSION_KEY_BYTES - 1;
+const LIST_NUMBER_OFFSET = 2 + POSITION_BYTES;
+const KEY_BYTES = LIST_NUMBER_OFFSET + 4;
+const FILE_RECORD_NUMBER = 0xffff_ffff;
+const FILE_BYTES = 28;
+
+export interface VersionFile {
+  /** 0 until the file is created. */
+  number: number;
+  /** A lower bound on the record keys in this file. */
+  readonly firstKey: Uint8Array;
+  /** The committed length. After a crash the file may be longer. */
+  length: number;
+  /** Size of the records that are not swept. */
+  liveBytes: number;
+  /** Number of its lists of swept versions. */
+  listCount: number;
+}
+
+/** A file and its lists of swept versions, as plain data that can be sent to a worker. */
+export interface CatalogEntry {
+  readonly file: VersionFile;
+  readonly swept: readonly Uint8Array[];
+}
+
+export function fileName(number: number): string {
+  return `${String(number).padStart(6, '0')}.versions`;
+}
+
+/** Returns undefined if the name is not that of a version file. */
+export function parseFileNumber(name: string): number | undefined {
+  return /^\d{6,15}\.versions$/.test(name) ? Number.parseInt(name, 10) : undefined;
+}
+
+export function isCatalogRecord({ key }: BackendRecord): boolean {
+  return key.length === KEY_BYTES && key[0] === VERSION_FAMILY && key[1] === 0xff;
+}
+
+/** The keys of one file's records are in [from, to). */
+export function fileKeyRange(file: VersionFile): typeof catalogRange {
+  return { from: allocateRecord(file, 0, 0), to: allocateRecord(file, FILE_RECORD_NUMBER, 1) };
+}
+
+export function encodeFileRecord(file: VersionFile): BackendRecord {
+  const bytes = allocateRecord(file, FILE_RECORD_NUMBER, FILE_BYTES + CRC_BYTES);
+  writeUint64(bytes, file.number, KEY_BYTES);
+  writeUint64(bytes, file.length, KEY_BYTES + 8);
+  writeUint64(bytes, file.liveBytes, KEY_BYTES + 16);
+  bytes.writeUInt32BE(file.listCount, KEY_BYTES + 24);
+  return sealRecord({ bytes, keyLength: KEY_BYTES });
+}
+
+/**
+ * The versions that one write sweeps from a file. They are packed into a buffer, so that the garbage collector need not copy thousands of
+ * keys.
+ */
+export class SweptList {
+  #bytes = Buffer.alloc(0);
+  #length = 0;
+
+  get positions(): Buffer {
+    return this.#bytes.subarray(0, this.#length);
+  }
+
+  add(key: Uint8Array): void {
+    if (this.#length === this.#bytes.length)
+      this.#bytes = Buffer.concat([this.#bytes], 2 * this.#length + POSITION_BYTES);
+    for (let i = 1; i < VERSION_KEY_BYTES; i++) this.#bytes[this.#length++] = key[i] as number;
+  }
+}
+
+/** Encodes the file's swept list number `n`. */
+export function encodeSweptRecord(file: VersionFile, n: number, positions: Uint8Array): BackendRecord {
+  const bytes = allocateRecord(file, n, positions.length + CRC_BYTES);
+  bytes.set(positions, KEY_BYTES);
+  return sealRecord({ bytes, keyLength: KEY_BYTES });
+}
+
+/** Deletes all records of a file. */
+export function* removalOps(file: VersionFile): Generator<BackendOp> {
+  for (let n = 0; n < file.listCount; n++) yield { key: allocateRecord(file, n, 0), value: undefined };
+  yield { key: allocateRecord(file, FILE_RECORD_NUMBER, 0), value: undefined };
+}
+
+/** Allocates a record key followed by `extraBytes` zeros. */
+function allocateRecord({ firstKey }: VersionFile, n: number, extraBytes: number): Buffer<ArrayBuffer> {
+  const bytes = Buffer.allocUnsafe(KEY_BYTES + extraBytes).fill(0);
+  bytes.set(firstKey, 1);
+  bytes.set(catalogRange.from);
+  bytes.writeUInt32BE(n, LIST_NUMBER_OFFSET);
+  return bytes;
+}
+
+export class CatalogReader {
+  readonly #opener = new RecordChecker();
+  #swept: Uint8Array[] = [];
+
+  /** Consumes the next record in key order, without retaining it. Returns a file after its last record. Throws `VersionFileError`. */
+  add(record: BackendRecord): CatalogEntry | undefined {
+    const bytes = isCatalogRecord(record) ? this.#opener.verify(record)?.bytes : undefined;
+    if (bytes === undefined) throw catalogError(record);
+    const [n, body, swept] = [
+      bytes.readUInt32BE(LIST_NUMBER_OFFSET),
+      bytes.subarray(KEY_BYTES, -CRC_BYTES),
+      this.#swept,
+    ];
+    if (n === swept.length && body.length % POSITION_BYTES === 0) return void swept.push(new Uint8Array(body));
+    if (n !== FILE_RECORD_NUMBER || body.length !== FILE_BYTES || body.readUInt32BE(24) !== swept.length)
+      throw catalogError(record);
+    this.#swept = [];
+    const file = {
+      number: readUint64(body, 0),
+      firstKey: Uint8Array.of(VERSION_FAMILY, ...bytes.subarray(2, LIST_NUMBER_OFFSET)),
+      length: readUint64(body, 8),
+      liveBytes: readUint64(body, 16),
+      listCount: swept.length,
+    };
+    return { file, swept };
+  }
+}
+
+function catalogError({ key }: BackendRecord): VersionFileError {
+  return new VersionFileError(`the catalog of version files is damaged at key ${Buffer.from(key).toString('hex')}`);
+}

@@ -1,0 +1,168 @@
+/** Reads the live versions from version files. A file that is missing, short or unreadable counts as damage. Invariant: S2. */
+
+import { join } from 'node:path';
+import { asBuffer } from '../../../base/bytes.ts';
+import { backendScanRecordsMax } from '../../../base/limits.ts';
+import { valueCost } from '../../../base/steps.ts';
+import { readUint64, readWord } from '../../../state/schema/fields.ts';
+import type { BackendRecord, RecordOrPack } from '../../format/backend.ts';
+import type { RecordPack } from '../../format/record-pack.ts';
+import type { ReadFile } from '../../fs/durable.ts';
+import { FileReader } from '../../fs/file-reader.ts';
+import { describeReadError } from '../../scrub/read-error.ts';
+import { runInSlices, TimeSlice } from '../../time-slice.ts';
+import { VersionFileError } from '../errors.ts';
+import { type CatalogEntry, CatalogReader, fileName, isCatalogRecord, POSITION_BYTES } from './catalog.ts';
+import { type FileBytes, FileWindow, ShortFileError, wholeFile } from './file-bytes.ts';
+import { RunReader } from './runs.ts';
+
+/** Some files of a backend, in the order of their keys. */
+export interface VersionFileSet {
+  readonly directory: string;
+  readonly files: readonly CatalogEntry[];
+}
+
+/** A chunk ends with the pack that brings it to this size. */
+const chunkBytes = 128 * 1024;
+/** Larger than the number of versions in any window. */
+const allInWindow = 2 ** 20;
+
+/** Returns whether to continue. It must not retain the pack's memory. */
+type PackVisitor = (pack: RecordPack) => boolean;
+type Positions = ReadonlySet<ReturnType<typeof positionAt>>;
+
+/**
+ * Visits the records, and returns false if `visit` stopped the scan. Reads block, so use it only at startup. Set `isDigested` if the caller
+ * verifies the backend's digest before using any record; the checksums of files without swept versions are then skipped.
+ */
+export async function visitVersions(
+  { directory, files }: VersionFileSet,
+  visit: PackVisitor,
+  isDigested = false,
+): Promise<boolean> {
+  const slice = new TimeSlice();
+  const window = new FileWindow();
+  for (const { file, swept } of files) {
+    const name = fileName(file.number);
+    const versions = new LiveVersions(name, window, await decodePositions(swept), !isDigested || swept.length > 0);
+    const scan = (): Promise<boolean> => runInSlices(versions.visitInSteps(visit), slice);
+    const result = window.withFile(join(directory, name), file.length, scan);
+    if (!(await result.catch((error: unknown) => Promise.reject(asDamage(name, error))))) return false;
+  }
+  return true;
+}
+
+/** Yields the records in non-empty chunks of limited size, which the caller may retain. */
+export async function* readVersionChunks(
+  { directory, files }: VersionFileSet,
+  read?: ReadFile,
+): AsyncGenerator<RecordPack[]> {
+  const pathOf = ({ file }: CatalogEntry): string => join(directory, fileName(file.number));
+  const reader = new FileReader(files.map(pathOf));
+  for (const entry of files) {
+    const versions = await openVersions(entry, read?.(pathOf(entry)) ?? reader.next());
+    for (let chunk = versions.chunk(); chunk !== undefined; chunk = versions.chunk()) {
+      if (chunk.length > 0) yield chunk;
+      // Nothing else in this loop yields to the event loop.
+      await new Promise(setImmediate);
+    }
+  }
+}
+
+/** Yields LevelDB's records, replacing the catalog with the versions in the files that it lists. */
+export async function* withVersions(
+  directory: string,
+  chunks: AsyncIterable<BackendRecord[]>,
+  read?: ReadFile,
+): AsyncGenerator<RecordOrPack[]> {
+  const catalog = new CatalogReader();
+  for await (const chunk of chunks) {
+    const from = chunk.findIndex(isCatalogRecord);
+    if (from !== 0) yield from < 0 ? chunk : chunk.slice(0, from);
+    if (from < 0) continue;
+    const to = chunk.findLastIndex(isCatalogRecord) + 1;
+    yield* readVersionChunks(
+      { directory, files: chunk.slice(from, to).flatMap((record) => catalog.add(record) ?? []) },
+      read,
+    );
+    if (to < chunk.length) yield chunk.slice(to);
+  }
+}
+
+async function openVersions({ file, swept }: CatalogEntry, contents: Promise<Buffer>): Promise<LiveVersions> {
+  const name = fileName(file.number);
+  const bytes = await contents.catch((error: unknown) => Promise.reject(asDamage(name, error)));
+  if (bytes.length < file.length) throw asDamage(name, new ShortFileError(bytes.length, file.length));
+  return new LiveVersions(name, wholeFile(bytes.subarray(0, file.length)), await decodePositions(swept), true);
+}
+
+/** Converts a read error to a `VersionFileError`, or rethrows it if it does not indicate damage. */
+function asDamage(name: string, error: unknown): unknown {
+  const { code, message } = error as NodeJS.ErrnoException;
+  if (error instanceof ShortFileError) return new VersionFileError(`${name}: ${message}`);
+  if (code === 'ENOENT') return new VersionFileError(`${name}: it is missing`);
+  return new VersionFileError(`${name}: ${describeReadError(error)}`);
+}
+
+async function decodePositions(lists: CatalogEntry['swept']): Promise<Positions> {
+  const all = new Set<number | string>();
+  const slice = new TimeSlice();
+  for (const list of lists) {
+    const positions = asBuffer(list);
+    for (let at = 0; at < positions.length; at += POSITION_BYTES) {
+      all.add(positionAt(positions, at));
+      if (slice.isOver()) await slice.next();
+    }
+  }
+  return all;
+}
+
+/** Iterates over the versions in one file that have not been swept. */
+class LiveVersions {
+  readonly #file: FileBytes;
+  readonly #runs: RunReader;
+  readonly #swept: Positions;
+
+  /** See `RunReader` for `verifies`. */
+  constructor(name: string, file: FileBytes, swept: Positions, verifies: boolean) {
+    this.#file = file;
+    this.#runs = new RunReader(name, file, verifies);
+    this.#swept = swept;
+  }
+
+  /** Returns false if `visit` stopped the scan. Each step yields its cost, in units of small records. */
+  *visitInSteps(visit: PackVisitor): Generator<number, boolean> {
+    for (let pack = this.#next(allInWindow); pack !== undefined; pack = this.#next(allInWindow)) {
+      if (typeof pack !== 'number' && !visit(pack)) return false;
+      yield valueCost(typeof pack === 'number' ? pack : pack.end - pack.start);
+    }
+    return true;
+  }
+
+  /** Returns the live versions among the next records, or undefined at the end of the file. */
+  chunk(): RecordPack[] | undefined {
+    const chunk: RecordPack[] = [];
+    for (let count = 0, bytes = 0; count < backendScanRecordsMax && bytes < chunkBytes; ) {
+      const pack = this.#next();
+      if (pack === undefined) return count === 0 ? undefined : chunk;
+      const isSwept = typeof pack === 'number';
+      count += isSwept ? 1 : pack.count;
+      bytes += isSwept ? pack : pack.end - pack.start;
+      if (!isSwept) chunk.push(pack);
+    }
+    return chunk;
+  }
+
+  #next(countMax?: number): ReturnType<RunReader['next']> {
+    return this.#runs.next(this.#swept.size === 0 ? undefined : this.#isSwept, countMax);
+  }
+
+  readonly #isSwept = (keyStart: number): boolean => this.#swept.has(positionAt(this.#file.buffer.bytes, keyStart + 1));
+}
+
+/** Returns a set key for a revision and sub-revision. It is usually a number, because most revisions have one change. */
+function positionAt(bytes: Buffer, at: number): number | string {
+  const revision = readUint64(bytes, at);
+  const sub = readWord(bytes, at + 8);
+  return sub === 0 ? revision : `${revision}.${sub}`;
+}

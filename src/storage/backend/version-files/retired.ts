@@ -1,0 +1,72 @@
+/**
+ * Deletes version files that have left the catalog, once their readers have finished. The first write after a restart deletes any
+ * leftovers.
+ */
+import { unlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fileName } from './catalog.ts';
+
+/** A reader's claim on the files up to a number. */
+export interface Hold {
+  readonly upTo: number;
+}
+
+export class RetiredFiles {
+  readonly #directory: string;
+  readonly #guard: () => Promise<void>;
+  readonly #holds = new Set<Hold>();
+  #waiting: { readonly number: number; readonly holds: readonly Hold[] }[] = [];
+  /** Never rejects. */
+  #removed: Promise<void> = Promise.resolve();
+
+  /** See `BackendOwner.guard`. */
+  constructor(directory: string, guard: () => Promise<void>) {
+    this.#directory = directory;
+    this.#guard = guard;
+  }
+
+  get isHeld(): boolean {
+    return this.#holds.size > 0;
+  }
+
+  /** Until it is released, keeps files numbered up to `upTo` from being deleted if they are retired after this call. */
+  hold(upTo = Number.POSITIVE_INFINITY): Hold {
+    const hold = { upTo };
+    this.#holds.add(hold);
+    return hold;
+  }
+
+  release(hold: Hold): void {
+    this.#holds.delete(hold);
+    this.#remove();
+  }
+
+  /** Retires files that are no longer in the catalog on disk. `holds` belong to the readers that may still use them. */
+  add(numbers: readonly number[], holds = [...this.#holds]): void {
+    for (const number of numbers) this.#waiting.push({ number, holds });
+    this.#remove();
+  }
+
+  /** Resolves when all retired files without readers have been deleted. */
+  settled(): Promise<void> {
+    return this.#removed;
+  }
+
+  /** Schedules no more deletions, because another backend may soon use the directory. */
+  close(): Promise<void> {
+    this.#waiting = [];
+    return this.#removed;
+  }
+
+  #remove(): void {
+    for (const file of this.#waiting.splice(0)) {
+      if (file.holds.some((hold) => this.#holds.has(hold) && file.number <= hold.upTo)) this.#waiting.push(file);
+      else this.#removed = this.#removed.then(() => this.#unlink(file.number)).catch(() => undefined);
+    }
+  }
+
+  async #unlink(number: number): Promise<void> {
+    await this.#guard();
+    await unlink(join(this.#directory, fileName(number)));
+  }
+}

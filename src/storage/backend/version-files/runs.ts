@@ -1,0 +1,139 @@
+/**
+ * A version file is a sequence of checksummed runs (S2), one per write. The layout is frozen by a golden test. Integers are big-endian.
+ *
+ *     run   bytes before the checksum u32 · versions, ascending · CRC-32 of all that · zeros up to a multiple of 4 KiB
+ *
+ * The versions are encoded as in `storage/format/record-pack.ts`. No write touches a page of an earlier one, which a power cut could damage.
+ */
+
+import { BufferView } from '../../../base/binary/buffer-view.ts';
+import { crc32 } from '../../../base/binary/crc.ts';
+import { CRC_BYTES } from '../../../state/schema/fields.ts';
+import { readPack, versionEnd } from '../../../state/schema/version-pack.ts';
+import { VERSION_KEY_BYTES } from '../../../state/schema/version-record.ts';
+import type { RecordOrPack } from '../../format/backend.ts';
+import { recordsByteLength } from '../../format/contiguous-record.ts';
+import { RecordPack, SIZE_BYTES } from '../../format/record-pack.ts';
+import { VersionFileError } from '../errors.ts';
+import type { FileBytes } from './file-bytes.ts';
+
+const PAGE_BYTES = 4_096;
+/** A run ends once it reaches this size, because its checksum is computed without yielding. */
+const runBytes = 2 * 1024 * 1024;
+/** A larger buffer is not reused for the next run. */
+const reusedBytesMax = 2 * runBytes;
+
+function roundUpToPage(bytes: number): number {
+  return Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES;
+}
+
+/** Encodes successive runs in a reused buffer. */
+export class RunWriter {
+  #buffer = new BufferView(Buffer.alloc(0));
+  #offset = SIZE_BYTES;
+
+  /** Size of the records so far. */
+  get recordBytes(): number {
+    return this.#offset - SIZE_BYTES;
+  }
+
+  get isFull(): boolean {
+    return this.#offset >= runBytes;
+  }
+
+  /** Appends a copy of a record or a pack, without verifying it. */
+  add(piece: RecordOrPack): void {
+    const at = this.#offset;
+    const end = at + recordsByteLength(piece);
+    if (end + CRC_BYTES > this.#buffer.bytes.length) this.#grow(roundUpToPage(end + CRC_BYTES));
+    const { bytes, view } = this.#buffer;
+    if (piece instanceof RecordPack) bytes.set(piece.bytes, at);
+    else {
+      view.setUint32(at, end - at);
+      bytes.set(piece.key, at + SIZE_BYTES);
+      bytes.set(piece.value, at + SIZE_BYTES + VERSION_KEY_BYTES);
+    }
+    this.#offset = end;
+  }
+
+  /** Ends the run. Its bytes are valid until the next `add`. */
+  take(): Buffer {
+    const [buffer, end] = [this.#buffer, this.#offset];
+    buffer.view.setUint32(0, end);
+    buffer.view.setUint32(end, crc32(buffer.subarray(0, end)));
+    this.#offset = SIZE_BYTES;
+    if (buffer.bytes.length > reusedBytesMax) this.#buffer = new BufferView(Buffer.alloc(0));
+    return buffer.subarray(0, roundUpToPage(end + CRC_BYTES)).fill(0, end + CRC_BYTES);
+  }
+
+  #grow(bytesMin: number): void {
+    const bytes = Buffer.allocUnsafeSlow(Math.max(bytesMin, Math.min(4 * bytesMin, reusedBytesMax)));
+    this.#buffer.bytes.copy(bytes, 0, 0, this.#offset);
+    this.#buffer = new BufferView(bytes);
+  }
+}
+
+/** Reads the records of a file, verifying each run before its first record. Throws `VersionFileError`. */
+export class RunReader {
+  readonly #name: string;
+  readonly #file: FileBytes;
+  readonly #verifies: boolean;
+  /** The offset of the next record. */
+  #offset = 0;
+  /** End of this run's records, and start of the next run. */
+  #end = 0;
+  #next = 0;
+
+  /** Set `verifies` to false to skip checksums if the caller has a stronger check of every record. */
+  constructor(name: string, file: FileBytes, verifies = true) {
+    this.#name = name;
+    this.#verifies = verifies;
+    this.#file = file;
+  }
+
+  /**
+   * Returns the next pack as a view of the file's buffer, the size of a skipped record, or undefined at the end. See `readPack` for the
+   * arguments.
+   */
+  next(skips?: (keyStart: number) => boolean, countMax?: number): RecordPack | number | undefined {
+    if (this.#offset === this.#end && !this.#nextRun()) return undefined;
+    const file = this.#file;
+    if (this.#offset + SIZE_BYTES <= this.#end)
+      file.load(this.#offset, Math.min(this.#end, this.#offset + this.#wordAt(this.#offset)));
+    const from = this.#offset - file.start;
+    const to = Math.min(this.#end, file.end) - file.start;
+    const pack = readPack(file.buffer, from, to, skips, countMax);
+    const end = pack?.end ?? versionEnd(file.buffer, from, to);
+    if (end < 0) throw this.#damage('record', 'has the wrong size');
+    this.#offset += end - from;
+    return pack ?? end - from;
+  }
+
+  #nextRun(): boolean {
+    const file = this.#file;
+    const start = this.#next;
+    if (start + PAGE_BYTES > file.length) return false;
+    const end = start + this.#wordAt(start);
+    this.#offset = start;
+    if (end + CRC_BYTES > file.length) throw this.#damage('run', 'reaches beyond the file');
+    if (this.#verifies) {
+      file.load(start, end + CRC_BYTES);
+      const sum = crc32(file.buffer.subarray(start - file.start, end - file.start));
+      if (sum !== this.#wordAt(end)) throw this.#damage('run', 'does not match its checksum');
+    }
+    this.#offset += SIZE_BYTES;
+    this.#end = end;
+    this.#next = roundUpToPage(end + CRC_BYTES);
+    return true;
+  }
+
+  #wordAt(at: number): number {
+    const file = this.#file;
+    file.load(at, at + SIZE_BYTES);
+    return file.buffer.view.getUint32(at - file.start);
+  }
+
+  #damage(subject: string, description: string): VersionFileError {
+    return new VersionFileError(`${this.#name}: the ${subject} at byte ${this.#offset} ${description}`);
+  }
+}

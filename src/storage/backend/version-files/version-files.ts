@@ -1,0 +1,275 @@
+/**
+ * Writes and merges a backend's version files, one change at a time. Data is synced before the catalog refers to it, the catalog is updated
+ * in the same LevelDB batch as the rest of the backend, and files are deleted only after that batch. The object must not be used after a
+ * failure. Invariants: S1, D3.
+ */
+
+import { readdir } from 'node:fs/promises';
+import { assert } from '../../../base/assert.ts';
+import { compareBytes } from '../../../base/bytes.ts';
+import { diskReserveBytes } from '../../../base/limits.ts';
+import { firstPackKey } from '../../../state/schema/version-pack.ts';
+import { VERSION_FAMILY, VERSION_KEY_BYTES } from '../../../state/schema/version-record.ts';
+import type { BackendOp, BackendOps, BackendRecord } from '../../format/backend.ts';
+import { RecordPack } from '../../format/record-pack.ts';
+import { isOutOfDescriptors, withDescriptorRetry } from '../../fs/descriptors.ts';
+import { measureSpace } from '../../fs/space.ts';
+import { TimeSlice } from '../../time-slice.ts';
+import { isNoSpace } from '../../wal/segment-files.ts';
+import { VersionFileError } from '../errors.ts';
+import type { LevelStore } from '../leveldb/store.ts';
+import { Appender } from './appender.ts';
+import {
+  type CatalogEntry,
+  CatalogReader,
+  catalogRange,
+  encodeFileRecord,
+  encodeSweptRecord,
+  fileKeyRange,
+  fileName,
+  parseFileNumber,
+  removalOps,
+  SweptList,
+  type VersionFile,
+} from './catalog.ts';
+import { chooseMerge } from './merge-policy.ts';
+import { readVersionChunks } from './read.ts';
+import type { RetiredFiles } from './retired.ts';
+import { RunWriter } from './runs.ts';
+
+/** A file is closed once it reaches this size. Readers load a whole file into memory. */
+const defaultFileBytes = 4 * 1024 * 1024;
+/**
+ * The space that a merge must leave free for LevelDB and the next write. It is larger while readers keep the input files from being
+ * deleted.
+ */
+const freeBytesMin = { withoutReaders: diskReserveBytes / 8, withReaders: 2 * diskReserveBytes };
+/** The delay after a merge ran out of space or descriptors. */
+export const mergeRetryMs = 10_000;
+
+/** Callbacks to the member that uses the backend. */
+export interface BackendOwner {
+  /** Rejects if another process has taken over the directory. */
+  guard(): Promise<void>;
+  /** Reports damage. Merges report each unreadable file once, and again on defragmentation. */
+  damaged(description: string): void;
+}
+
+export class VersionFiles {
+  readonly #level: LevelStore;
+  readonly #retired: RetiredFiles;
+  readonly #fileBytes: number;
+  readonly #run = new RunWriter();
+  /** Sorted by first key. */
+  #files: VersionFile[] = [];
+  /** Appends to the last file until it is full. */
+  #appender: Appender | undefined;
+  #lastNumber = 0;
+  #cleanBelow = 0;
+  #nextMergeMs = 0;
+  /** Files that a merge could not read. The member continues to serve from memory. */
+  #damaged = new WeakSet<VersionFile>();
+
+  private constructor(level: LevelStore, retired: RetiredFiles, fileBytes: number) {
+    this.#level = level;
+    this.#retired = retired;
+    this.#fileBytes = fileBytes;
+  }
+
+  /** Deletes files that are not in the catalog, so the backend must have been verified. */
+  static async open(level: LevelStore, retired: RetiredFiles, fileBytes = defaultFileBytes): Promise<VersionFiles> {
+    const opened = new VersionFiles(level, retired, fileBytes);
+    opened.#files = (await withDescriptorRetry(() => readCatalog(level, catalogRange))).map(({ file }) => file);
+    const listed = new Set(opened.#files.map(({ number }) => number));
+    const found = (await withDescriptorRetry(() => readdir(level.directory))).flatMap(
+      (name) => parseFileNumber(name) ?? [],
+    );
+    opened.#lastNumber = [...listed, ...found].reduce((max, number) => Math.max(max, number), 0);
+    retired.add(
+      found.filter((number) => !listed.has(number)),
+      [],
+    );
+    return opened;
+  }
+
+  /** The highest file number used so far. */
+  get lastNumber(): number {
+    return this.#lastNumber;
+  }
+
+  get isEmpty(): boolean {
+    return this.#files.length === 0;
+  }
+
+  /** Writes a batch. Its new versions must be in ascending order, and above all earlier ones. */
+  async write(ops: BackendOps): Promise<void> {
+    /** The changed files, with the versions swept from each. */
+    const changes = new Map<VersionFile, SweptList>();
+    const levelOps: BackendOp[] = [];
+    const slice = new TimeSlice();
+    for (const op of ops.packed?.() ?? ops) {
+      const isPack = op instanceof RecordPack;
+      if (!isPack && op.key[0] !== VERSION_FAMILY) levelOps.push(op);
+      else if (isPack || isPut(op)) {
+        if (this.#run.recordBytes === 0) markChanged(changes, this.#openFile(isPack ? firstPackKey(op) : op.key));
+        this.#run.add(op);
+        if (this.#run.isFull) await this.#endRun();
+      } else if (!this.#sweep(op, changes)) levelOps.push(op);
+      if (slice.isOver(isPack ? op.count : 1)) await slice.next();
+    }
+    await this.#endRun();
+    for (const [file, { positions }] of changes) {
+      assert(file.liveBytes >= 0, 'K6: a version is swept once');
+      if (file.liveBytes === 0) continue;
+      if (positions.length > 0) levelOps.push(encodeSweptRecord(file, file.listCount++, positions));
+      levelOps.push(encodeFileRecord(file));
+      if (slice.isOver()) await slice.next();
+    }
+    if (this.#appender?.file.liveBytes === 0) await this.endFile();
+    const emptied = [...changes.keys()].filter(({ liveBytes }) => liveBytes === 0);
+    if (emptied.length > 0) this.#files = this.#files.filter(({ liveBytes }) => liveBytes > 0);
+    await this.#commit(emptied, levelOps);
+  }
+
+  /** Makes the following merges reclaim all versions swept so far. */
+  async requestCleanup(): Promise<void> {
+    await this.endFile();
+    this.#cleanBelow = this.#lastNumber + 1;
+    this.#nextMergeMs = 0;
+    this.#damaged = new WeakSet();
+  }
+
+  /** Whether the merges have completed the last `requestCleanup`. */
+  get isClean(): boolean {
+    return this.#files.every(({ number, listCount }) => listCount === 0 || number >= this.#cleanBelow);
+  }
+
+  /**
+   * Merges one group of files, dropping swept versions and padding. Returns false if there is nothing to merge, or not enough space or
+   * descriptors.
+   */
+  async merge(owner: BackendOwner): Promise<boolean> {
+    const isEligible = (file: VersionFile): boolean => file !== this.#appender?.file && !this.#damaged.has(file);
+    const group = chooseMerge(this.#files, { fileBytes: this.#fileBytes, cleanBelow: this.#cleanBelow, isEligible });
+    const [first] = group;
+    if (first === undefined || !(await this.#hasSpaceFor(group))) return false;
+    const merged = new Appender(this.#level, () => ++this.#lastNumber, first.firstKey);
+    try {
+      await this.#copy(group, merged);
+    } catch (error) {
+      await merged.close();
+      // Delete the partial output now. It has no readers, and the next write may need the space.
+      if (merged.file.number > 0) this.#retired.add([merged.file.number], []);
+      await this.#retired.settled();
+      if (error instanceof VersionFileError) owner.damaged(error.message);
+      else if (isNoSpace(error) || isOutOfDescriptors(error)) this.#nextMergeMs = performance.now() + mergeRetryMs;
+      else throw error;
+      return error instanceof VersionFileError;
+    }
+    await merged.close();
+    await owner.guard();
+    this.#files.splice(this.#files.indexOf(first), group.length, merged.file);
+    await this.#commit(group, [encodeFileRecord(merged.file)]);
+    return true;
+  }
+
+  /** Closes the last file, so that the next version starts a new one. */
+  async endFile(): Promise<void> {
+    await this.#appender?.close();
+    this.#appender = undefined;
+  }
+
+  #openFile(key: Uint8Array): VersionFile {
+    const last = this.#files.at(-1);
+    assert(last === undefined || compareBytes(last.firstKey, key) < 0, 'K2: new versions ascend');
+    if (this.#appender === undefined) {
+      this.#appender = new Appender(this.#level, () => ++this.#lastNumber, key);
+      this.#files.push(this.#appender.file);
+    }
+    return this.#appender.file;
+  }
+
+  async #endRun(): Promise<void> {
+    const appender = this.#appender;
+    if (appender === undefined) return;
+    await withDescriptorRetry(() => appender.write(this.#run));
+    if (appender.file.length >= this.#fileBytes) await this.endFile();
+  }
+
+  /** Marks a version as swept. Returns false if it predates the first file, and so is stored in LevelDB. */
+  #sweep({ key, freedBytes }: BackendOp, changes: Map<VersionFile, SweptList>): boolean {
+    const file = findFile(this.#files, key);
+    if (file === undefined) return false;
+    assert(freedBytes !== undefined, 'backend: the deletion of a version has its size');
+    file.liveBytes -= freedBytes;
+    markChanged(changes, file).add(key);
+    return true;
+  }
+
+  async #hasSpaceFor(group: readonly VersionFile[]): Promise<boolean> {
+    if (performance.now() < this.#nextMergeMs) return false;
+    // If space cannot be measured, attempt the merge anyway.
+    const space = await measureSpace(this.#level.directory).catch(() => undefined);
+    const left = this.#retired.isHeld ? freeBytesMin.withReaders : freeBytesMin.withoutReaders;
+    return space === undefined || space.freeBytes >= group.reduce((sum, { liveBytes }) => sum + liveBytes, left);
+  }
+
+  async #copy(group: readonly VersionFile[], to: Appender): Promise<void> {
+    const run = new RunWriter();
+    let liveBytes = 0;
+    for (const file of group) {
+      try {
+        const files = await readCatalog(this.#level, fileKeyRange(file));
+        for await (const chunk of readVersionChunks({ directory: this.#level.directory, files })) {
+          for (const pack of chunk) run.add(pack);
+          if (run.isFull) await to.write(run);
+        }
+        liveBytes += file.liveBytes;
+        if (to.file.liveBytes + run.recordBytes !== liveBytes)
+          throw new VersionFileError(`${fileName(file.number)}: it does not match the catalog`);
+      } catch (error) {
+        if (error instanceof VersionFileError) this.#damaged.add(file);
+        throw error;
+      }
+    }
+    await to.write(run);
+  }
+
+  /** Removes the `obsolete` files from the catalog and applies `ops`, in one LevelDB batch. */
+  async #commit(obsolete: readonly VersionFile[], ops: readonly BackendOp[]): Promise<void> {
+    await this.#level.commit({ ops: obsolete.flatMap((file) => [...removalOps(file)]).concat(ops) });
+    if (obsolete.length > 0) this.#retired.add(obsolete.map(({ number }) => number));
+  }
+}
+
+async function readCatalog(level: LevelStore, range: typeof catalogRange): Promise<CatalogEntry[]> {
+  const catalog = new CatalogReader();
+  const files: CatalogEntry[] = [];
+  for await (const chunk of level.range(range.from, range.to))
+    files.push(...chunk.flatMap((record) => catalog.add(record) ?? []));
+  return files;
+}
+
+function isPut(op: BackendOp): op is BackendRecord {
+  return op.value !== undefined;
+}
+
+function markChanged(changes: Map<VersionFile, SweptList>, file: VersionFile): SweptList {
+  const swept = changes.get(file) ?? new SweptList();
+  changes.set(file, swept);
+  return swept;
+}
+
+/** The last file that begins at or below a version's key. */
+function findFile(files: readonly VersionFile[], key: Uint8Array): VersionFile | undefined {
+  let [low, high] = [0, files.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const { firstKey } = files[middle] as VersionFile;
+    let at = 0;
+    while (at < VERSION_KEY_BYTES - 1 && firstKey[at] === key[at]) at++;
+    if ((firstKey[at] as number) <= (key[at] as number)) low = middle + 1;
+    else high = middle;
+  }
+  return low === 0 ? undefined : files[low - 1];
+}

@@ -1,0 +1,122 @@
+/**
+ * Reads the buckets of a bbolt file. It checks that pages lie within the file and that keys ascend, so that a damaged file causes an
+ * `EtcdFileError` and never an endless loop.
+ */
+import { type ByteString, byteString, compareBytes } from '../../base/bytes.ts';
+import { bucketBytes, bucketFlag, elementBytes, type Meta, pageFlags, pageHeaderBytes, readMeta } from './pages.ts';
+
+/** The bytes of a file. */
+export interface FileBytes {
+  readonly length: number;
+  /** `length` bytes from `at` on, all within the file. The next call may overwrite them. */
+  read(at: number, length: number): Buffer;
+}
+
+/** The file is invalid. The message does not include its name. */
+export class EtcdFileError extends Error {
+  override readonly name = 'EtcdFileError';
+}
+
+/** One key of a bucket. Keeps a copy of its whole page alive. */
+export interface Item {
+  readonly key: Buffer;
+  readonly value: Buffer;
+}
+
+/** An element of a leaf. */
+interface Element extends Item {
+  readonly isBucket: boolean;
+}
+
+/** A deeper tree must be corrupt: even with two keys per page, it would not fit in a file. */
+const depthMax = 64;
+/** Page sizes at which the second meta page is looked for, if the first one is damaged. */
+const pageSizes = Array.from({ length: 15 }, (_, i) => 1024 * 2 ** i);
+
+/** Whether the file has a valid bbolt meta page. */
+export function isEtcdFile(file: FileBytes): boolean {
+  return findMeta(file) !== undefined;
+}
+
+export class EtcdFile {
+  readonly #file: FileBytes;
+  readonly #meta: Meta;
+  readonly #buckets = new Map<ByteString, Buffer>();
+
+  constructor(file: FileBytes) {
+    const meta = findMeta(file);
+    if (meta === undefined) throw new EtcdFileError('it has no valid meta page');
+    this.#file = file;
+    this.#meta = meta;
+    for (const { key, value, isBucket } of this.#walk(this.#readPage(meta.root), 0))
+      if (isBucket) this.#buckets.set(byteString(key), Buffer.from(value));
+  }
+
+  /** Names of its buckets, ascending. */
+  get buckets(): readonly string[] {
+    return [...this.#buckets.keys()];
+  }
+
+  /** The items of a bucket, ascending by key; none if there is no such bucket. */
+  *items(bucket: string): Generator<Item> {
+    const root = this.#buckets.get(bucket);
+    if (root === undefined) return;
+    if (root.length < bucketBytes) throw new EtcdFileError(`its bucket ${bucket} is cut off`);
+    const page = Number(root.readBigUInt64LE(0));
+    let last: Buffer | undefined;
+    for (const item of this.#walk(page === 0 ? root.subarray(bucketBytes) : this.#readPage(page), 0)) {
+      if (last !== undefined && compareBytes(last, item.key) >= 0)
+        throw new EtcdFileError(`keys of its bucket ${bucket} do not ascend`);
+      last = item.key;
+      yield item;
+    }
+  }
+
+  *#walk(page: Buffer, depth: number): Generator<Element> {
+    if (depth > depthMax) throw new EtcdFileError('its pages form a cycle');
+    if (page.length < pageHeaderBytes) throw new EtcdFileError('a page is cut off');
+    const [flags, count] = [page.readUInt16LE(8), page.readUInt16LE(10)];
+    if (pageHeaderBytes + count * elementBytes > page.length) throw new EtcdFileError('a page has too many elements');
+    if (flags === pageFlags.leaf) {
+      for (let i = 0; i < count; i++) yield decodeElement(page, pageHeaderBytes + i * elementBytes);
+      return;
+    }
+    if (flags !== pageFlags.branch) throw new EtcdFileError(`a page is of the unknown kind ${flags}`);
+    const children = Array.from({ length: count }, (_, i) =>
+      Number(page.readBigUInt64LE(pageHeaderBytes + i * elementBytes + 8)),
+    );
+    for (const child of children) yield* this.#walk(this.#readPage(child), depth + 1);
+  }
+
+  /** Returns a copy of a page, including its overflow pages. */
+  #readPage(id: number): Buffer {
+    const { pageBytes } = this.#meta;
+    const at = id * pageBytes;
+    if (at + pageBytes > this.#file.length) throw new EtcdFileError(`it ends before its page ${id}`);
+    const pages = 1 + this.#file.read(at, pageHeaderBytes).readUInt32LE(12);
+    if (at + pages * pageBytes > this.#file.length) throw new EtcdFileError(`it ends within its page ${id}`);
+    const page = Buffer.from(this.#file.read(at, pages * pageBytes));
+    if (Number(page.readBigUInt64LE(0)) !== id) throw new EtcdFileError(`wrong ID in page ${id}`);
+    return page;
+  }
+}
+
+/** Returns the newest valid meta page. */
+function findMeta(file: FileBytes): Meta | undefined {
+  const readAt = (offset: number): Meta | undefined =>
+    offset + 80 > file.length ? undefined : readMeta(file.read(offset, 80));
+  const first = readAt(0);
+  const others = first === undefined ? pageSizes.map(readAt) : [readAt(first.pageBytes)];
+  return [first, ...others].reduce((best, meta) =>
+    best === undefined || (meta !== undefined && meta.txid > best.txid) ? meta : best,
+  );
+}
+
+function decodeElement(page: Buffer, at: number): Element {
+  const keyAt = at + page.readUInt32LE(at + 4);
+  const valueAt = keyAt + page.readUInt32LE(at + 8);
+  const end = valueAt + page.readUInt32LE(at + 12);
+  if (end > page.length) throw new EtcdFileError('a key or value reaches beyond its page');
+  const isBucket = (page.readUInt32LE(at) & bucketFlag) !== 0;
+  return { isBucket, key: page.subarray(keyAt, valueAt), value: page.subarray(valueAt, end) };
+}

@@ -1,0 +1,101 @@
+/**
+ * Extracts the current state from an etcd database: the newest value of each key, the leases, and the users. History is omitted. A key
+ * whose lease is missing is detached, as etcd does at its next start.
+ */
+import { leasesMax, leaseTtlSecondsMax } from '../../base/limits.ts';
+import type { AuthRecord } from '../../state/auth/codec.ts';
+import { type LeaseId, NO_LEASE } from '../../state/commands/command.ts';
+import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
+import { createDetachedVersion } from '../../state/mvcc/memory/version-writer.ts';
+import { readAuth } from './auth-records.ts';
+import { NewestChanges } from './newest-changes.ts';
+import { type EtcdFile, EtcdFileError } from './reader.ts';
+import { readKeyValue, readLease, readRevisionKey } from './records.ts';
+
+/** `remainingMs` is 0 if the lease has no checkpoint. */
+export interface EtcdLease {
+  readonly id: LeaseId;
+  readonly grantedMs: number;
+  readonly remainingMs: number;
+  readonly withKeys: boolean;
+}
+
+export class EtcdState {
+  readonly #file: EtcdFile;
+  /** For each change in file order, 1 if it is the newest version of a live key. */
+  readonly #isNewest: Uint8Array;
+  readonly #leases = new Map<LeaseId, EtcdLease>();
+  #revision = 1;
+
+  /** See `SlotHashTable` for `seed`. */
+  constructor(file: EtcdFile, seed = 0) {
+    this.#file = file;
+    for (const { value } of file.items('lease')) this.#addLease(value);
+    const newest = new NewestChanges(seed);
+    let changes = 0;
+    for (const { key, value } of file.items('key')) {
+      const index = changes++;
+      const { revision, isDeletion } = requireValid(readRevisionKey(key), 'a revision');
+      this.#revision = revision;
+      // A revision bump by a restore has no value.
+      if (value.length === 0) continue;
+      newest.record(
+        requireValid(readKeyValue(value), `the change at revision ${revision}`).key,
+        isDeletion ? 'deletion' : index,
+      );
+    }
+    this.#isNewest = new Uint8Array(changes);
+    for (const index of newest.indexes()) this.#isNewest[index] = 1;
+    for (const { key, value } of file.items('meta')) {
+      if (!/^(scheduled|finished)CompactRev$/.test(key.toString('latin1'))) continue;
+      this.#revision = Math.max(this.#revision, readRevisionKey(value)?.revision ?? 0);
+    }
+  }
+
+  /** The store's newest revision. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** Users and roles; none if there never were any. */
+  auth(): readonly AuthRecord[] {
+    return requireValid(readAuth(this.#file), 'a user or role');
+  }
+
+  /** Ascending by id. */
+  leases(): Iterable<EtcdLease> {
+    return [...this.#leases.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+  }
+
+  /** The newest version of each key that has a value, in the order in which they were written. */
+  *versions(): Generator<KeyVersion> {
+    let index = 0;
+    for (const item of this.#file.items('key')) {
+      if (this.#isNewest[index++] !== 1) continue;
+      const { revision: modRevision, sub } = requireValid(readRevisionKey(item.key), 'a revision');
+      const kv = requireValid(readKeyValue(item.value), `the change at revision ${modRevision}`);
+      yield createDetachedVersion({
+        key: kv.key,
+        modRevision,
+        sub,
+        createRevision: kv.createRevision,
+        version: kv.version,
+        value: kv.value,
+        lease: this.#leases.has(kv.lease) ? kv.lease : NO_LEASE,
+      });
+    }
+  }
+
+  #addLease(value: Buffer): void {
+    const { id, ttlSeconds, remainingSeconds, withKeys } = requireValid(readLease(value), 'a lease');
+    if (this.#leases.size === leasesMax) throw new EtcdFileError(`it has more than ${leasesMax} leases`);
+    const ttl = Math.min(Math.max(ttlSeconds, 1), leaseTtlSecondsMax);
+    const remaining = Math.min(Math.max(remainingSeconds, 0), ttl);
+    this.#leases.set(id, { id, grantedMs: ttl * 1000, remainingMs: remaining * 1000, withKeys });
+  }
+}
+
+function requireValid<T>(value: T | undefined, description: string): T {
+  if (value === undefined) throw new EtcdFileError(`${description} in it cannot be read`);
+  return value;
+}

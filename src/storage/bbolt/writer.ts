@@ -1,0 +1,260 @@
+/**
+ * Writes a bbolt file sequentially, without buffering it. The meta pages at the start record the file's size, so a first pass counts pages
+ * from the item lengths (`TreeSize`), and a second pass encodes them (`TreeWriter`). No page is unused, which etcd's tools check.
+ */
+import { assert } from '../../base/assert.ts';
+import {
+  bucketBytes,
+  bucketFlag,
+  elementBytes,
+  emptyPage,
+  encodeMetaPage,
+  freelistPage,
+  pageBytes,
+  pageFlags,
+  pageHeaderBytes,
+} from './pages.ts';
+
+interface PageItem {
+  readonly key: Uint8Array;
+  /** Set in a leaf. */
+  readonly value?: Uint8Array;
+  readonly isBucket?: boolean;
+  /** The child page. Set in a branch. */
+  readonly child?: number;
+}
+
+/** Ends a page before the item that would overfill it. Every page except the last has at least two items. */
+class PageSplitter {
+  #items = 0;
+  #bytes = pageHeaderBytes;
+
+  /** Adds an item, and returns whether it starts a new page. */
+  add(itemBytes: number): boolean {
+    const isFull = this.#items >= 2 && this.#bytes + elementBytes + itemBytes > pageBytes;
+    if (isFull) {
+      this.#items = 0;
+      this.#bytes = pageHeaderBytes;
+    }
+    this.#items += 1;
+    this.#bytes += elementBytes + itemBytes;
+    return isFull;
+  }
+
+  /** The size of the current node in pages, including overflow pages. */
+  get pages(): number {
+    return Math.ceil(this.#bytes / pageBytes);
+  }
+}
+
+interface LevelSize {
+  readonly splitter: PageSplitter;
+  /** The key length of the first item. */
+  readonly keyBytes: number;
+  /** The pages used by completed nodes, and the number of those nodes. */
+  pages: number;
+  fullNodes: number;
+}
+
+/** Counts the pages of a bucket's tree. */
+export class TreeSize {
+  /** Level 0 holds the leaves. */
+  readonly #levels: LevelSize[] = [];
+
+  /** Adds the next item in key order. */
+  add(keyBytes: number, valueBytes: number): void {
+    this.#add(0, keyBytes, valueBytes);
+  }
+
+  get pages(): number {
+    return this.#levels.reduce((sum, { pages, splitter }) => sum + pages + splitter.pages, 0);
+  }
+
+  /** The pages of the root, which are the last ones. */
+  get rootPages(): number {
+    return this.#levels.at(-1)?.splitter.pages ?? 0;
+  }
+
+  #add(at: number, keyBytes: number, valueBytes: number): void {
+    this.#levels[at] ??= { splitter: new PageSplitter(), keyBytes, pages: 0, fullNodes: 0 };
+    const level = this.#levels[at];
+    const { pages } = level.splitter;
+    if (!level.splitter.add(keyBytes + valueBytes)) return;
+    level.pages += pages;
+    level.fullNodes += 1;
+    if (level.fullNodes === 1) this.#add(at + 1, level.keyBytes, 0);
+    this.#add(at + 1, keyBytes, 0);
+  }
+}
+
+const pagesPerPart = 1_024;
+
+/**
+ * The first key and page number of each node on one level. There can be hundreds of thousands, so they are stored in parts to avoid long
+ * copies.
+ */
+class Level {
+  readonly #parts: LevelPart[] = [];
+  length = 0;
+
+  add(key: Uint8Array, page: number): void {
+    if (this.length++ % pagesPerPart === 0) this.#parts.push(new LevelPart());
+    this.#parts.at(-1)?.add(key, page);
+  }
+
+  *items(): Generator<PageItem> {
+    for (const part of this.#parts) yield* part.items();
+  }
+}
+
+/** A compactly stored part of a `Level`. */
+class LevelPart {
+  #keys = Buffer.alloc(1024);
+  #keysEnd = 0;
+  /** Pairs of a key's end offset and its page number. */
+  readonly #entries: number[] = [];
+
+  add(key: Uint8Array, page: number): void {
+    const end = this.#keysEnd + key.length;
+    if (end > this.#keys.length) {
+      const wider = Buffer.alloc(end * 2);
+      this.#keys.copy(wider, 0, 0, this.#keysEnd);
+      this.#keys = wider;
+    }
+    this.#keys.set(key, this.#keysEnd);
+    this.#keysEnd = end;
+    this.#entries.push(end, page);
+  }
+
+  *items(): Generator<PageItem> {
+    for (let i = 0, start = 0; i < this.#entries.length; i += 2) {
+      const end = this.#entries[i] as number;
+      yield { key: this.#keys.subarray(start, end), child: this.#entries[i + 1] as number };
+      start = end;
+    }
+  }
+}
+
+/** Encodes the pages of a bucket's tree, as `TreeSize` counted them. Each page is valid until the next one is requested. */
+export class TreeWriter {
+  /** Reused for all pages without overflow, because new buffers would accumulate faster than they are collected. */
+  readonly #buffer = Buffer.alloc(pageBytes);
+  #next: number;
+  #splitter = new PageSplitter();
+  #items: PageItem[] = [];
+  #level = new Level();
+
+  /** `start` is the number of the tree's first page. */
+  constructor(start: number) {
+    this.#next = start;
+  }
+
+  /**
+   * Adds an item, which is retained until its page is full. Returns a page if one was completed. Pass `valueBytes` if `TreeSize` counted a
+   * larger value.
+   */
+  add(key: Uint8Array, value: Uint8Array, valueBytes = value.length): Buffer | undefined {
+    return this.#add({ key, value }, key.length + valueBytes, pageFlags.leaf);
+  }
+
+  /** Yields the remaining pages. Call it after the last item. */
+  *finish(): Generator<Buffer> {
+    if (this.#items.length === 0) return;
+    yield this.#flushPage(pageFlags.leaf);
+    while (this.#level.length > 1) {
+      const below = this.#level;
+      this.#level = new Level();
+      this.#splitter = new PageSplitter();
+      for (const item of below.items()) {
+        const page = this.#add(item, item.key.length, pageFlags.branch);
+        if (page !== undefined) yield page;
+      }
+      yield this.#flushPage(pageFlags.branch);
+    }
+  }
+
+  #add(item: PageItem, itemBytes: number, flags: number): Buffer | undefined {
+    const { pages } = this.#splitter;
+    const page = this.#splitter.add(itemBytes) ? this.#flushPage(flags, pages) : undefined;
+    this.#items.push(item);
+    return page;
+  }
+
+  #flushPage(flags: number, pages = this.#splitter.pages): Buffer {
+    const page = encodePage(
+      this.#next,
+      flags,
+      this.#items,
+      pages === 1 ? this.#buffer.fill(0) : Buffer.alloc(pages * pageBytes),
+    );
+    this.#level.add((this.#items[0] as PageItem).key, this.#next);
+    this.#next += pages;
+    this.#items = [];
+    return page;
+  }
+}
+
+/** Assigns consecutive page ranges to the buckets' trees. */
+export class FileLayout {
+  /** Root pages by name; 0 for an empty bucket. */
+  readonly #roots = new Map<string, number>();
+  /** After the metas and the freelist. */
+  #next = freelistPage + 1;
+
+  /** Returns the tree's first page. */
+  allocate(name: string, size: TreeSize): number {
+    const start = this.#next;
+    this.#next += size.pages;
+    this.#roots.set(name, size.pages === 0 ? 0 : this.#next - size.rootPages);
+    return start;
+  }
+
+  /** The pages before and after all trees. */
+  frame(): { readonly header: Buffer; readonly tail: Buffer; readonly bytes: number } {
+    const buckets = [...this.#roots].sort(([a], [b]) => (a < b ? -1 : 1));
+    const items = buckets.map(([name, root]) => ({
+      key: Buffer.from(name, 'latin1'),
+      value: bucketValue(root),
+      isBucket: true,
+    }));
+    const tail = encodePage(this.#next, pageFlags.leaf, items, Buffer.alloc(pageBytes));
+    const end = this.#next + 1;
+    const metas = [0, 1].map((id) => encodeMetaPage(id, { root: this.#next, end }));
+    const header = Buffer.concat([...metas, emptyPage(freelistPage, pageFlags.freelist)]);
+    return { header, tail, bytes: end * pageBytes };
+  }
+}
+
+function bucketValue(root: number): Buffer {
+  const value = Buffer.alloc(root === 0 ? bucketBytes + pageHeaderBytes : bucketBytes);
+  value.writeBigUInt64LE(BigInt(root), 0);
+  if (root === 0) value.writeUInt16LE(pageFlags.leaf, bucketBytes + 8);
+  return value;
+}
+
+/** Encodes a page into the zero-filled buffer `page`. */
+function encodePage(id: number, flags: number, items: readonly PageItem[], page: Buffer): Buffer {
+  page.writeBigUInt64LE(BigInt(id), 0);
+  page.writeUInt16LE(flags, 8);
+  page.writeUInt16LE(items.length, 10);
+  page.writeUInt32LE(page.length / pageBytes - 1, 12);
+  let at = pageHeaderBytes + items.length * elementBytes;
+  items.forEach(({ key, value, isBucket = false, child }, i) => {
+    const element = pageHeaderBytes + i * elementBytes;
+    if (child === undefined) {
+      page.writeUInt32LE(isBucket ? bucketFlag : 0, element);
+      page.writeUInt32LE(at - element, element + 4);
+      page.writeUInt32LE(key.length, element + 8);
+      page.writeUInt32LE(value?.length ?? 0, element + 12);
+    } else {
+      page.writeUInt32LE(at - element, element);
+      page.writeUInt32LE(key.length, element + 4);
+      page.writeBigUInt64LE(BigInt(child), element + 8);
+    }
+    page.set(key, at);
+    if (value !== undefined) page.set(value, at + key.length);
+    at += key.length + (value?.length ?? 0);
+  });
+  assert(at <= page.length, 'etcd file: items fit the pages that were counted for them');
+  return page;
+}

@@ -1,0 +1,243 @@
+/**
+ * Opens a member's locked data directory: reads the identity, the backend and the WAL, and then increments the boot counter. A lost backend
+ * is rebuilt from the WAL if that begins at index 1, and otherwise from a peer. A damaged WAL or identity, or data from a newer release,
+ * fails the start with an error that names the file. A failure before step 5 leaves the directory unchanged.
+ * Invariants: S2, S3, S6, S7, R13, R11.
+ */
+
+import { BACKEND_FORMAT } from '../state/schema/meta-record.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import { activateBackend, chooseBackend } from './backend/choose.ts';
+import { LoadThreads, type WorkerCountPolicy } from './backend/load-threads.ts';
+import { type MemoryCheck, readBackend } from './backend/open.ts';
+import { BackendQuarantine } from './backend/quarantine.ts';
+import { DataDirError, fileSystemError, isSyscallError, rejoinRemedy } from './datadir/error.ts';
+import { checkFormats } from './datadir/format-check.ts';
+import { formatIdentity, type Identity, nextBoot, readIdentity, writeIdentity } from './datadir/identity.ts';
+import { inspectDataDir } from './datadir/inspect.ts';
+import { KnownBoots } from './datadir/known-boots.ts';
+import { lastRanHere, recordKernelBoot } from './datadir/lock-holder.ts';
+import { removeOtherGenerations } from './datadir/member.ts';
+import { refreshMembers } from './datadir/members-file.ts';
+import { Ownership } from './datadir/ownership.ts';
+import { type DataPaths, generationPaths, type MemberPaths, memberPaths } from './datadir/paths.ts';
+import { PeerSecretsFile } from './datadir/peer-secrets.ts';
+import type { Entry, HardState, LogBase } from './format/entry.ts';
+import { decodeMembership, type Membership, membershipVersion } from './format/membership.ts';
+import { noHook, pathExists, readIfExists, type StepHook } from './fs/durable.ts';
+import { replaceFile } from './fs/replace-file.ts';
+import { DiskRepair } from './repair.ts';
+import type { SmallFile } from './scrub/small-files.ts';
+import { MemberStorage } from './storage.ts';
+import { fsWalProvider } from './wal/fs-wal.ts';
+import { LogSuffix } from './wal/log-suffix.ts';
+import type { WalProvider } from './wal/provider.ts';
+
+export interface BootOptions {
+  /** The membership from the flags. Used only if the backend, the WAL and MEMBERS have none. */
+  readonly initial?: Membership | undefined;
+  readonly logs?: WalProvider;
+  /** Checks that the backend fits in memory before it is loaded. If it throws, startup fails without changing anything. */
+  readonly checkMemory?: MemoryCheck | undefined;
+  /** Chooses the number of worker threads that load the backend. The default is none. */
+  readonly threadsFor?: WorkerCountPolicy | undefined;
+  /** Logs messages about damage and its repair. `urgent` means that the host needs an operator's attention. */
+  readonly notice?: (line: string, urgent?: boolean) => void;
+  /** Receives the named steps of a snapshot install, so that tests can stop there. */
+  readonly hook?: StepHook;
+}
+
+/** A member's state as loaded from its disks. */
+export interface BootResult {
+  /** Includes this start's boot and token, which are on disk. */
+  readonly identity: Identity;
+  readonly hardState: HardState;
+  readonly base: LogBase;
+  readonly entries: readonly Entry[];
+  /** At the backend's applied index; empty if the backend is new or lost. */
+  readonly machine: StateMachine;
+  /**
+   * The membership at the applied index (or from the first configuration entry, if nothing was applied), unless MEMBERS is newer. Falls
+   * back to `initial`.
+   */
+  readonly membership: Membership;
+  /** The backend is lost and the log does not begin at 1: this member needs a snapshot from a peer. */
+  readonly needsSnapshot: boolean;
+  readonly knownBoots: KnownBoots;
+  readonly secrets: PeerSecretsFile;
+  readonly storage: MemberStorage;
+  readonly repair: DiskRepair;
+  /** This start found the backend unusable. */
+  readonly foundDamage: boolean;
+}
+
+/** The large parts of the result. Only the node may retain them, so that they are freed when it trims the log or installs a snapshot. */
+export type BootState = Pick<BootResult, 'machine' | 'entries'>;
+export type BootResources = Omit<BootResult, keyof BootState>;
+
+/** Opens the member in a directory locked by `lockDataDir`. Throws a `DataDirError` if it must not run. */
+export async function bootMember(paths: DataPaths, options: BootOptions): Promise<BootResult> {
+  const opened: OpenResources = [];
+  try {
+    return await openMember(paths, options, opened);
+  } catch (error) {
+    for (const resource of opened) await resource.close();
+    throw isSyscallError(error) ? fileSystemError(paths.member, 'open the member', error) : error;
+  }
+}
+
+/** Resources to close if startup fails. */
+type OpenResources = { close(): Promise<void> }[];
+
+async function openMember(paths: DataPaths, options: BootOptions, opened: OpenResources): Promise<BootResult> {
+  const notice = options.notice ?? (() => undefined);
+  const logs = options.logs ?? fsWalProvider();
+  const hook = options.hook ?? noHook;
+  const files = memberPaths(paths.member);
+
+  // 1. Check the identity and the file formats. Nothing changes before step 5, so a failure has nothing to undo.
+  const existing = await inspectDataDir(paths);
+  if (existing === undefined) throw new DataDirError('missing', paths.member, 'no member found');
+  const previous = existing.identity;
+  // PEERS is only validated here, like MARKS below, so that damage fails the start before anything changes.
+  await KnownBoots.open(files.peers);
+  const generation = generationPaths(paths.member, previous.generation);
+  if (!(await pathExists(generation.log))) {
+    throw new DataDirError('missing', generation.log, `the WAL is missing; ${rejoinRemedy}`);
+  }
+  await checkFormats(generation);
+
+  // 2. Load the backend, if it is intact. Its applied index proves how far the log reached.
+  const threads = new LoadThreads(options.threadsFor);
+  const found = await readBackend(generation.backend, previous, options.checkMemory, threads);
+  if (found.type === 'good') opened.push(found.backend);
+
+  // 3. Open the WAL, which must reach at least that far.
+  const lastIndexMin = found.type === 'good' ? found.machine.appliedIndex : 0;
+  let log = await logs.open(generation.log, previous, lastIndexMin);
+  opened.push({ close: () => log.wal.close() });
+  for (const line of log.notices) notice(line);
+  const { base, entries } = log.loaded;
+
+  // 4. Choose a backend that matches the WAL, find the membership, and check that a peer could send a snapshot if one is needed.
+  const quarantine = await BackendQuarantine.open(generation.backend, base.index + entries.length, notice);
+  const choice = await chooseBackend(found, log.loaded, previous, quarantine, options.checkMemory);
+  const applied = choice.type === 'good' || choice.type === 'quarantined' ? choice.machine : undefined;
+  const membership =
+    newerMembership(findMembership(applied?.configuration, entries), existing.membership) ?? options.initial;
+  if (membership === undefined) {
+    const text = 'no member list found in the backend, the WAL or the MEMBERS file; pass --initial-cluster once';
+    throw new DataDirError('missing', paths.member, text);
+  }
+  const needsSnapshot = applied === undefined && base.index > 0;
+  if (needsSnapshot && !membership.configuration.voters.some((id) => id !== previous.memberId)) {
+    const reason = choice.type === 'lost' || choice.type === 'waiting' ? choice.reason : '';
+    const lost = `the backend is lost (${reason}), the log no longer begins at 1, and no other member can send one`;
+    throw new DataDirError(
+      'damaged',
+      generation.backend,
+      `${lost}; nothing was changed: repair its files, or restore a backup`,
+    );
+  }
+  await PeerSecretsFile.open(files.secrets, previous.memberId);
+
+  // 5. Record the new boot. It is durable before anything else changes, and before any message is sent.
+  const identity = nextBoot(previous);
+  await writeIdentity(files.identity, identity, { guard: () => assertUnchanged(paths, previous) });
+  const ownership = new Ownership(files.identity, identity, paths.root);
+  const guard = ownership.assertOwned;
+  // Read both files again, because a previous process could have updated them until now.
+  const knownBoots = await KnownBoots.open(files.peers);
+  const secrets = await PeerSecretsFile.open(files.secrets, previous.memberId);
+  for (const guarded of [knownBoots, secrets, quarantine]) guarded.guard = guard;
+  // Fence off a previous process that may still be running. This must follow the write of IDENTITY, or it would acknowledge lost writes.
+  if (previous.boot > 0 && !(await lastRanHere(paths))) {
+    await log.wal.close();
+    await guard();
+    log = await logs.open(generation.log, previous, lastIndexMin, true);
+    if (log.loaded.base.index !== base.index) throw concurrentWriteError(paths);
+  }
+  await recordKernelBoot(paths);
+  await secrets.save();
+  const warning = await refreshMembers(files.members, membership, guard);
+  if (warning !== undefined) notice(warning);
+  await guard();
+  const { backend, machine, line } = await activateBackend(
+    choice,
+    generation.backend,
+    identity,
+    log.loaded,
+    quarantine,
+  );
+  if (!opened.includes(backend)) opened.push(backend);
+  if (line !== undefined) notice(line);
+  if (choice.type === 'lost' && choice.isDiskFailure) notice(diskFailureMessage(generation.backend), true);
+  if (applied !== undefined) {
+    quarantine.writtenUpTo(applied.appliedIndex);
+    // Other generations are kept while the backend is lost, because an interrupted install may hold the last copy of the state.
+    for (const path of await removeOtherGenerations(paths.member, identity.generation, guard)) {
+      notice(`${path}: removed, left over from an install of a snapshot or from a repair`);
+    }
+  }
+  const backendFormat = 'format' in choice ? choice.format : BACKEND_FORMAT;
+  const current = { wal: log.wal, suffix: new LogSuffix(log.loaded, machine.appliedIndex), backend, backendFormat };
+  const storage = new MemberStorage(
+    { paths, identity, ownership, membership, quarantine, logs, notice, hook },
+    current,
+  );
+  const repair = new DiskRepair(storage, paths, await listSmallFiles(files, { storage, knownBoots, secrets }));
+  const foundDamage = found.type === 'lost';
+  return {
+    identity,
+    ...log.loaded,
+    machine,
+    membership,
+    needsSnapshot,
+    knownBoots,
+    secrets,
+    storage,
+    repair,
+    foundDamage,
+  };
+}
+
+async function listSmallFiles(
+  files: MemberPaths,
+  { storage, knownBoots, secrets }: Pick<BootResult, 'storage' | 'knownBoots' | 'secrets'>,
+): Promise<SmallFile[]> {
+  const forced = (await readIfExists(files.forced))?.toString();
+  return [
+    { path: files.identity, title: 'identity', rewrite: () => storage.rewriteIdentity() },
+    { path: files.peers, title: 'peers', rewrite: () => knownBoots.rewrite() },
+    { path: files.secrets, title: 'marks', rewrite: () => secrets.rewrite() },
+    { path: files.members, title: 'members', rewrite: () => storage.rewriteMembers() },
+    ...(forced === undefined ? [] : [{ path: files.forced, rewrite: () => replaceFile(files.forced, forced) }]),
+  ];
+}
+
+/** An earlier process that still lives may have installed a snapshot or raised the format since this one read IDENTITY. */
+async function assertUnchanged(paths: DataPaths, previous: Identity): Promise<void> {
+  const found = await readIdentity(memberPaths(paths.member).identity);
+  if (formatIdentity(found) !== formatIdentity(previous)) throw concurrentWriteError(paths);
+}
+
+function concurrentWriteError(paths: DataPaths): DataDirError {
+  return new DataDirError('locked', paths.root, 'a process on another machine has just written to it; start again');
+}
+
+function diskFailureMessage(path: string): string {
+  return `${path}: disk read error; check the kernel log, and replace the disk before the WAL is damaged too`;
+}
+
+/** Returns the newer membership. The backend may be empty or predate this member's addition, whereas MEMBERS is written at every change. */
+function newerMembership(state: Membership | undefined, file: Membership | undefined): Membership | undefined {
+  return state === undefined || (file !== undefined && membershipVersion(file) > membershipVersion(state))
+    ? file
+    : state;
+}
+
+/** Decodes the last applied configuration entry, or else the first one in the log. */
+function findMembership(state: Uint8Array | undefined, entries: readonly Entry[]): Membership | undefined {
+  const payload = state?.length ? state : entries.find(({ kind }) => kind === 'configuration')?.payload;
+  return payload === undefined ? undefined : decodeMembership(payload);
+}

@@ -1,0 +1,66 @@
+/** Errors for a data directory that must not be used. Violations of S2, S6 and R13 are reported this way. */
+
+/** Classifies the error for exit codes and tests, so that no caller has to parse the message. */
+export type DataDirErrorKind =
+  /** Another process holds the directory. */
+  | 'locked'
+  /** A file is damaged. */
+  | 'damaged'
+  /** A required file or directory is missing. */
+  | 'missing'
+  /** It belongs to another member or another cluster. */
+  | 'foreign'
+  /** Written in a format that this program does not know. */
+  | 'format'
+  /** A file system call failed, for example because of permissions, a missing device, or a file in place of a directory. */
+  | 'fileSystem';
+
+/** The data directory cannot be used. `message` is one line that gives the file, the problem and the remedy. */
+export class DataDirError extends Error {
+  override readonly name = 'DataDirError';
+  readonly kind: DataDirErrorKind;
+  /** The affected file or directory. */
+  readonly path: string;
+
+  constructor(kind: DataDirErrorKind, path: string, text: string, cause?: unknown) {
+    super(`${path}: ${text}`, cause === undefined ? undefined : { cause });
+    this.kind = kind;
+    this.path = path;
+  }
+}
+
+/** The remedy for a member that has lost durable Raft state (R13), and so must not rejoin under the same ID. */
+export const rejoinRemedy = [
+  'put back a copy of the data directory that was made after this member last stopped;',
+  'without one remove this member, and add a new one',
+].join(' ');
+
+/** Turns a file system error into one line with a path and a remedy. */
+export function fileSystemError(path: string, action: string, cause: unknown): DataDirError {
+  if (cause instanceof DataDirError) return cause;
+  const code = cause instanceof Error && 'code' in cause ? String(cause.code) : String(cause);
+  return new DataDirError('fileSystem', path, `cannot ${action} (${code}); ${remedyFor(code, action)}`, cause);
+}
+
+/** Whether a file system call failed with this error. */
+export function isSyscallError(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && 'syscall' in error;
+}
+
+/** LevelDB's errors have no errno code, so a full disk is also recognized by its message. */
+function remedyFor(code: string, action: string): string {
+  switch (/: (no space left|there is not enough space)/i.test(action) ? 'ENOSPC' : code) {
+    case 'ENOSPC':
+    case 'EDQUOT':
+      return 'free some space on its disk';
+    case 'EMFILE':
+    case 'ENFILE':
+      return 'raise the limit of open files (ulimit -n)';
+    case 'EROFS':
+      return 'its file system is mounted read-only';
+    case 'EIO':
+      return 'its disk is failing: check the kernel log';
+    default:
+      return 'check that it exists and is writable by this user';
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * The IDENTITY file: the cluster and member ID, the current generation, and the boot counter. Replacing it is the commit point of a
+ * snapshot install. Together with `KnownBoots`, it detects a member that was started from a stale copy of its directory. Invariants: S6,
+ * R11, S2.
+ *
+ * The counter alone cannot reveal a copy that is exactly one boot behind, because both reach the same number. Each boot therefore also has
+ * a random token, and peers remember the pair. A copy that restarts several times before it reaches a peer overtakes the counter, so a
+ * member also presents the tokens of its earlier boots.
+ */
+import { randomBytes } from 'node:crypto';
+import { newestDataFormat, release, unknownFormatMessage } from '../../base/data-format.ts';
+import type { MemberId } from '../format/entry.ts';
+import { readIfExists } from '../fs/durable.ts';
+import { type ReplaceOptions, replaceFile } from '../fs/replace-file.ts';
+import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';
+import { DataDirError, rejoinRemedy } from './error.ts';
+
+/** The owner of a directory. */
+export interface MemberKey {
+  /** Hash of the token and the first member list; the same on all members. */
+  readonly clusterId: bigint;
+  readonly memberId: MemberId;
+}
+
+/** The contents of IDENTITY. */
+export interface Identity extends MemberKey {
+  /** The highest data format (`base/data-format.ts`) that this directory may contain. */
+  readonly dataFormat: number;
+  /** Number of the current `gen-<g>` directory; from 1. */
+  readonly generation: number;
+  /** The number of times that this member has started. */
+  readonly boot: number;
+  /** Random for each start; 0 before the first. */
+  readonly bootToken: bigint;
+  /**
+   * The tokens of the preceding boots, newest first, without gaps. Absent in data format 1, because release 0.1.0 rejects additional lines.
+   */
+  readonly earlierTokens?: readonly bigint[] | undefined;
+}
+
+/** The number of tokens that fit in a peer handshake. */
+const earlierTokensMax = 32;
+
+/** Encodes the file. Data format 1 must match the output of release 0.1.0 exactly, because that release also reads it. */
+export function formatIdentity(identity: Identity): string {
+  const earlier = identity.earlierTokens ?? [];
+  return formatChecksummed('identity', identity.dataFormat, [
+    ['cluster', formatId(identity.clusterId)],
+    ['member', formatId(identity.memberId)],
+    ['generation', String(identity.generation)],
+    ['boot', String(identity.boot)],
+    ['token', formatId(identity.bootToken)],
+    ...(identity.dataFormat === 1 ? [] : [['release', release] as const]),
+    ...(earlier.length === 0 ? [] : [['earlier', earlier.map(formatId).join(' ')] as const]),
+  ]);
+}
+
+/** Parses the file, ignoring unknown lines. Throws a `DataDirError` if it is damaged or in a newer format. */
+export function parseIdentity(path: string, bytes: Buffer): Identity {
+  const parsed = parseChecksummed('identity', newestDataFormat, bytes);
+  if (parsed.type === 'damaged') throw corruptionError(path, parsed.reason);
+  const values = new Map(parsed.lines);
+  if (parsed.type === 'format') {
+    const text = unknownFormatMessage('data format', parsed.format, newestDataFormat, values.get('release'));
+    throw new DataDirError('format', path, text);
+  }
+  const clusterId = parseId(values.get('cluster'));
+  const memberId = parseId(values.get('member'));
+  const generation = parseCount(values.get('generation'));
+  const boot = parseCount(values.get('boot'));
+  const bootToken = parseId(values.get('token'));
+  if (
+    clusterId === undefined ||
+    memberId === undefined ||
+    memberId === 0n ||
+    generation === undefined ||
+    generation === 0 ||
+    boot === undefined ||
+    bootToken === undefined
+  ) {
+    throw corruptionError(path, 'a line is missing or wrong');
+  }
+  // 0 stands for an unknown token.
+  const earlierTokens = values
+    .get('earlier')
+    ?.split(' ')
+    .map((text) => parseId(text) ?? 0n);
+  return { dataFormat: parsed.format, clusterId, memberId, generation, boot, bootToken, earlierTokens };
+}
+
+/** Reads the file. Throws a `DataDirError` if it is missing or damaged. */
+export async function readIdentity(path: string): Promise<Identity> {
+  const bytes = await readIfExists(path);
+  if (bytes === undefined) {
+    throw new DataDirError('missing', path, `the IDENTITY file is missing from the member directory; ${rejoinRemedy}`);
+  }
+  return parseIdentity(path, bytes);
+}
+
+/** Replaces the file atomically; resolves when it would survive power loss. */
+export async function writeIdentity(path: string, identity: Identity, options?: ReplaceOptions): Promise<void> {
+  await replaceFile(path, formatIdentity(identity), options);
+}
+
+/** The identity for the next start. It takes effect once written. */
+export function nextBoot(identity: Identity): Identity {
+  const { boot, bootToken, earlierTokens: before = [] } = identity;
+  const earlierTokens =
+    boot === 0 || identity.dataFormat === 1 ? undefined : [bootToken, ...before].slice(0, earlierTokensMax);
+  return { ...identity, boot: boot + 1, bootToken: randomBytes(8).readBigUInt64BE(), earlierTokens };
+}
+
+function corruptionError(path: string, reason: string): DataDirError {
+  return new DataDirError('damaged', path, `the IDENTITY file is corrupt (${reason}); ${rejoinRemedy}`);
+}

@@ -1,0 +1,55 @@
+/**
+ * Identifies the member in a data directory without locking or changing it. Rejects a directory that is damaged, is in a newer format, or
+ * belongs to etcd. Invariant: S6.
+ */
+import { join } from 'node:path';
+import type { Membership } from '../format/membership.ts';
+import { pathExists, readIfExists } from '../fs/durable.ts';
+import { DataDirError, fileSystemError, isSyscallError, rejoinRemedy } from './error.ts';
+import { type Identity, readIdentity } from './identity.ts';
+import { readMembers } from './members-file.ts';
+import { type DataPaths, memberPaths } from './paths.ts';
+
+/** The second line of DISOWNED, if the member was removed from its cluster. */
+export const removedMarker = 'removed';
+const removedRemedy =
+  'to rejoin, add it as a new member, with an empty --data-dir (in Kubernetes, delete its volume claim)';
+
+/** The member that owns a directory. */
+export interface ExistingMember {
+  readonly identity: Identity;
+  /** From the file MEMBERS; undefined without one, as in directories of release 0.1.0. */
+  readonly membership: Membership | undefined;
+}
+
+/** The member in the data directory, or undefined if there is none. Throws a `DataDirError` if it must not be started. */
+export async function inspectDataDir(paths: DataPaths): Promise<ExistingMember | undefined> {
+  try {
+    return (await pathExists(paths.member)) ? await inspectMember(paths.member) : undefined;
+  } catch (error) {
+    throw isSyscallError(error) ? fileSystemError(paths.root, 'read the data directory', error) : error;
+  }
+}
+
+async function inspectMember(directory: string): Promise<ExistingMember> {
+  const files = memberPaths(directory);
+  const disowned = await readIfExists(files.disowned);
+  if (disowned !== undefined) {
+    const [reason = '', marker] = disowned.toString('utf8').split('\n');
+    if (marker === removedMarker) throw new DataDirError('foreign', files.disowned, `${reason}; ${removedRemedy}`);
+    const known = `this directory is stale: peers have seen a newer boot of this member${reason === '' ? '' : ` (${reason})`}`;
+    throw new DataDirError('damaged', files.disowned, `${known}; ${rejoinRemedy}`);
+  }
+  return { identity: await readMemberIdentity(directory), membership: await readMembers(files.members) };
+}
+
+/** The identity in a member's directory. Throws if it is unreadable, or if the directory is etcd's. */
+export async function readMemberIdentity(directory: string): Promise<Identity> {
+  const { identity } = memberPaths(directory);
+  if (!(await pathExists(identity)) && (await pathExists(join(directory, 'snap', 'db')))) {
+    const text =
+      'this is a data directory of etcd; use another --data-dir, which `leasehold restore` can fill from this one';
+    throw new DataDirError('foreign', directory, text);
+  }
+  return await readIdentity(identity);
+}

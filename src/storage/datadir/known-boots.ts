@@ -1,0 +1,160 @@
+/**
+ * The PEERS file: the highest boot seen from each peer. A member started from a stale copy of its directory presents a boot that its peers
+ * have already seen, and the peer handshake rejects it (S6).
+ *
+ * A boot is synced before any message from that peer is read. Otherwise a crash could lose it, and the stale copy would be accepted later.
+ * A failed write leaves the old file intact and is retried by the next call. After a failure that follows the rename, the file's contents
+ * are uncertain and the process must exit (S4).
+ */
+import type { MemberId } from '../format/entry.ts';
+import { type Guard, readIfExists, type StepHook } from '../fs/durable.ts';
+import { replaceFile } from '../fs/replace-file.ts';
+import {
+  formatChecksummed,
+  formatId,
+  parseChecksummed,
+  parseCount,
+  parseId,
+  type TextLine,
+} from './checksummed-text.ts';
+import { DataDirError, fileSystemError, rejoinRemedy } from './error.ts';
+
+const PEERS_FORMAT = 1;
+
+/** A start of a member; `token` is 0n if the other side does not send one. */
+export interface SeenBoot {
+  readonly boot: number;
+  readonly token: bigint;
+}
+
+/** Compares a boot with the known one: a newer start, the same one, or an older copy of the directory. */
+export type BootVerdict = 'new' | 'same' | 'older';
+
+export class KnownBoots {
+  readonly #path: string;
+  readonly #hook: StepHook | undefined;
+  readonly #boots: Map<MemberId, SeenBoot>;
+  /** The number of boots recorded in memory, and how many of them are in the file. */
+  #recorded = 0;
+  #written = 0;
+  /** Serializes writes. */
+  #writing: Promise<void> = Promise.resolve();
+  guard: Guard | undefined;
+  /** Called when the file's contents are uncertain and the process must exit. By default it throws an uncaught error. */
+  onFatalError: (error: Error) => void = (error) => {
+    queueMicrotask(() => {
+      throw error;
+    });
+  };
+
+  private constructor(path: string, boots: Map<MemberId, SeenBoot>, hook: StepHook | undefined) {
+    this.#path = path;
+    this.#boots = boots;
+    this.#hook = hook;
+  }
+
+  /** Reads the file. Throws a `DataDirError` if it is damaged or missing, since it is created together with IDENTITY. */
+  static async open(path: string, hook?: StepHook): Promise<KnownBoots> {
+    const bytes = await readIfExists(path);
+    if (bytes === undefined) {
+      const text = `the PEERS file is missing; ${rejoinRemedy}`;
+      throw new DataDirError('missing', path, text);
+    }
+    return new KnownBoots(path, parseKnownBoots(path, bytes), hook);
+  }
+
+  /** Creates the file for a new member, without entries. */
+  static async create(path: string, hook?: StepHook): Promise<void> {
+    await replaceFile(path, formatKnownBoots(new Map()), { hook });
+  }
+
+  /** The highest boot seen of `member`; 0 if none. */
+  seen(member: MemberId): number {
+    return this.#boots.get(member)?.boot ?? 0;
+  }
+
+  /** Compares a peer's claimed `boot` and `token` (0n if it sent none) with the known ones. The caller must reject `older`. */
+  check(member: MemberId, boot: number, token = 0n): BootVerdict {
+    const known = this.#boots.get(member);
+    if (known === undefined || boot > known.boot) return 'new';
+    if (boot < known.boot) return 'older';
+    return known.token === 0n || token === 0n || known.token === token ? 'same' : 'older';
+  }
+
+  /**
+   * Records a boot of `member`, unless it is stale. Resolves when this and all earlier boots are durable. Rejects if the file cannot be
+   * written; call again to retry. Calls may overlap.
+   */
+  note(member: MemberId, boot: number, token = 0n): Promise<void> {
+    if (this.check(member, boot, token) === 'new') {
+      this.#boots.set(member, { boot, token });
+      this.#recorded++;
+    }
+    const upTo = this.#recorded;
+    const written = this.#writing.then(() => (this.#written < upTo ? this.#write() : undefined));
+    this.#writing = written.catch(() => undefined);
+    return written;
+  }
+
+  /** Replaces a damaged file. A failure leaves it no worse, and so does not end the process. */
+  rewrite(): Promise<void> {
+    const written = this.#writing.then(() =>
+      replaceFile(this.#path, formatKnownBoots(this.#boots), { guard: this.guard }),
+    );
+    this.#writing = written.catch(() => undefined);
+    return written;
+  }
+
+  async #write(): Promise<void> {
+    const recorded = this.#recorded;
+    let renamed = false;
+    const hook: StepHook = (step) => {
+      renamed = step === 'sync directory of renamed file';
+      this.#hook?.(step);
+    };
+    try {
+      await replaceFile(this.#path, formatKnownBoots(this.#boots), { guard: this.guard, hook });
+      this.#written = recorded;
+    } catch (cause) {
+      const error = fileSystemError(this.#path, 'record peer boots', cause);
+      if (renamed) this.onFatalError(error);
+      throw error;
+    }
+  }
+}
+
+/** Encodes the file, sorted by member ID. */
+export function formatKnownBoots(boots: ReadonlyMap<MemberId, SeenBoot>): string {
+  const ascending = [...boots].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
+  const lines = ascending.map(
+    ([member, { boot, token }]): TextLine => ['peer', `${formatId(member)} ${boot} ${formatId(token)}`],
+  );
+  return formatChecksummed('peers', PEERS_FORMAT, lines);
+}
+
+/** Parses the file. Throws a `DataDirError` if it is damaged. */
+export function parseKnownBoots(path: string, bytes: Buffer): Map<MemberId, SeenBoot> {
+  const parsed = parseChecksummed('peers', PEERS_FORMAT, bytes);
+  if (parsed.type === 'format') {
+    const text = `written in format ${parsed.format}, this program knows ${PEERS_FORMAT}; start the leasehold that wrote it`;
+    throw new DataDirError('format', path, text);
+  }
+  if (parsed.type === 'damaged') throw corruptionError(path, parsed.reason);
+  const boots = new Map<MemberId, SeenBoot>();
+  for (const [name, value] of parsed.lines) {
+    const [memberText, bootText, tokenText, ...rest] = value.split(' ');
+    const member = parseId(memberText);
+    const boot = parseCount(bootText);
+    const token = parseId(tokenText);
+    if (name !== 'peer' || member === undefined || boot === undefined || token === undefined || rest.length > 0) {
+      throw corruptionError(path, 'a line is wrong');
+    }
+    boots.set(member, { boot, token });
+  }
+  return boots;
+}
+
+function corruptionError(path: string, reason: string): DataDirError {
+  const text = `the PEERS file is corrupt (${reason}); ${rejoinRemedy}`;
+  return new DataDirError('damaged', path, text);
+}

@@ -1,0 +1,84 @@
+/**
+ * Allows only one process per data directory. The lock is taken before anything else in the directory is opened (S6).
+ *
+ * Node has no `flock`. But LevelDB takes a kernel lock on the file LOCK of each store it opens (fcntl, plus its own table for a second open
+ * in the same process), and the kernel releases it when the process ends, however it ends. So the lock is an empty LevelDB store: there is
+ * no stale lock after `kill -9`, and no process id to mistake for another's. A file beside it names the holder, only for messages.
+ *
+ * The lock is as reliable as fcntl: it works between processes and containers of one machine, on a local disk. On a network file system
+ * other machines may not see it, a client that loses contact loses it silently, and a dead machine may keep it. A second process is
+ * possible there, so `disownMember` checks the owner before it marks a directory.
+ */
+
+import { readdir, realpath, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Level } from 'level';
+import { removePath } from '../../platform/files.ts';
+import { classifyBackendError } from '../backend/errors.ts';
+import { makeDirectory } from '../fs/durable.ts';
+import { DataDirError, fileSystemError } from './error.ts';
+import { describeHolder, holderPath, holderText, readLastHolder } from './lock-holder.ts';
+import type { DataPaths } from './paths.ts';
+
+/**
+ * Locks of this process, by real path. The kernel drops a process's fcntl lock when the process closes *any* descriptor of the file, as
+ * LevelDB does when it rejects a second open. So a second attempt in this process must fail earlier.
+ */
+const heldLocks = new Set<string>();
+
+/** The right to use a data directory, until `release` or the end of the process. */
+export interface DataDirLock {
+  release(): Promise<void>;
+}
+
+/** Locks the data directory, creating it if necessary. Throws a `DataDirError` if it is in use or unusable. */
+export async function lockDataDir(paths: DataPaths): Promise<DataDirLock> {
+  try {
+    await makeDirectory(paths.lock);
+  } catch (error) {
+    throw fileSystemError(paths.root, 'use the data directory', error);
+  }
+  const path = await realpath(paths.lock);
+  if (heldLocks.has(path)) throw inUseError(paths, holderText());
+  heldLocks.add(path);
+  try {
+    const store = await takeLock(paths, true);
+    await writeFile(holderPath(paths), `${holderText()}\n`, { mode: 0o600 });
+    return {
+      async release(): Promise<void> {
+        await store.close();
+        heldLocks.delete(path);
+      },
+    };
+  } catch (error) {
+    heldLocks.delete(path);
+    throw error;
+  }
+}
+
+async function takeLock(paths: DataPaths, mayClear: boolean): Promise<Level> {
+  const store = new Level(paths.lock, { createIfMissing: true });
+  try {
+    await store.open();
+    return store;
+  } catch (error) {
+    const { kind, text } = classifyBackendError(error);
+    if (kind === 'locked') throw inUseError(paths, await readLastHolder(paths), error);
+    if (kind === 'fileSystem' || !mayClear)
+      throw fileSystemError(paths.lock, `lock the data directory: ${text}`, error);
+    await clearLockStore(paths.lock);
+    return takeLock(paths, false);
+  }
+}
+
+function inUseError(paths: DataPaths, holder: string, cause?: unknown): DataDirError {
+  const text = `in use by ${describeHolder(holder)}; stop it, or use another --data-dir`;
+  return new DataDirError('locked', paths.root, text, cause);
+}
+
+/** Resets a damaged lock database, which holds no data. The LOCK file is kept, so that a process that holds the lock does not lose it. */
+async function clearLockStore(directory: string): Promise<void> {
+  for (const name of await readdir(directory)) {
+    if (name !== 'LOCK') await removePath(join(directory, name));
+  }
+}

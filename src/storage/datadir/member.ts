@@ -1,0 +1,138 @@
+/** Creates a member's directory atomically, marks it as permanently unusable, and removes obsolete generations. Invariants: S1, S6. */
+import { closeSync, fsyncSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { oldestDataFormat } from '../../base/data-format.ts';
+import { renamePath, syncDirectory, syncDirectoryBlocking } from '../../platform/files.ts';
+import type { DiskBackend } from '../backend/backend.ts';
+import { createBackend } from '../backend/open.ts';
+import type { LogBase, WriteGroup } from '../format/entry.ts';
+import type { Membership } from '../format/membership.ts';
+import { type Guard, makeDirectory, noHook, pathExists, removeTree, type StepHook } from '../fs/durable.ts';
+import { fsWalProvider } from '../wal/fs-wal.ts';
+import type { WalProvider } from '../wal/provider.ts';
+import { DataDirError, fileSystemError, isSyscallError } from './error.ts';
+import { type Identity, type MemberKey, parseIdentity, writeIdentity } from './identity.ts';
+import { removedMarker } from './inspect.ts';
+import { KnownBoots } from './known-boots.ts';
+import { writeMembers } from './members-file.ts';
+import { type DataPaths, generationPaths, memberPaths, parseGenerationName } from './paths.ts';
+
+const firstGeneration = 1;
+const emptyBase: LogBase = { index: 0, term: 0 };
+
+/** A new member's initial data. */
+export interface CreateMemberOptions {
+  readonly identity: MemberKey;
+  /** The same members as in `initial`, if that has any. */
+  readonly membership: Membership;
+  /** The first write group: the hard state and entry 1, the initial configuration. Empty for a member that joins. */
+  readonly initial: WriteGroup;
+  /** The base of the log, if it does not begin at index 1. `fill` must then write a backend that ends there. */
+  readonly base?: LogBase;
+  readonly fill?: (backend: DiskBackend) => Promise<void>;
+  /** The data format that the filled backend needs. */
+  readonly dataFormat?: number;
+  readonly logs?: WalProvider;
+  readonly hook?: StepHook;
+}
+
+/** Whether the data directory holds a member. If not, the caller asks the peers before it creates one. */
+export async function memberExists(paths: DataPaths): Promise<boolean> {
+  try {
+    return await pathExists(paths.member);
+  } catch (error) {
+    throw fileSystemError(paths.root, 'read the data directory', error);
+  }
+}
+
+/**
+ * Creates a member's directory atomically: builds it under another name and renames it once all of it is on disk. So a crash leaves either
+ * no member or a complete one, and a missing IDENTITY always means damage.
+ */
+export async function createMember(paths: DataPaths, options: CreateMemberOptions): Promise<void> {
+  const hook = options.hook ?? noHook;
+  if (await memberExists(paths)) {
+    throw new DataDirError('foreign', paths.member, 'already holds a member; start it, or use another --data-dir');
+  }
+  const owner = { ...options.identity, generation: firstGeneration };
+  try {
+    await removeTree(paths.memberNew);
+    await makeDirectory(paths.memberNew);
+    const generation = generationPaths(paths.memberNew, firstGeneration);
+    await makeDirectory(generation.directory);
+    hook('make log');
+    const wal = await (options.logs ?? fsWalProvider()).create(
+      generation.log,
+      owner,
+      options.base ?? emptyBase,
+      options.initial,
+    );
+    await wal.close();
+    hook('make image');
+    const backend = await createBackend(generation.backend, owner);
+    try {
+      await options.fill?.(backend);
+    } finally {
+      await backend.close();
+    }
+    const files = memberPaths(paths.memberNew);
+    hook('make PEERS');
+    await KnownBoots.create(files.peers);
+    hook('make MEMBERS');
+    await writeMembers(files.members, options.membership);
+    hook('make IDENTITY');
+    await writeIdentity(files.identity, {
+      ...owner,
+      dataFormat: options.dataFormat ?? oldestDataFormat,
+      boot: 0,
+      bootToken: 0n,
+    });
+    hook('name the member');
+    await renamePath(paths.memberNew, paths.member);
+    hook('sync the name');
+    await syncDirectory(paths.root);
+  } catch (error) {
+    throw isSyscallError(error) ? fileSystemError(paths.root, 'create a member in it', error) : error;
+  }
+}
+
+type BootId = Pick<Identity, 'boot' | 'bootToken'>;
+
+/**
+ * Writes DISOWNED, so that this directory never starts again after peers have found it to be a stale or emptied copy. Otherwise, restarts
+ * by a supervisor would raise the boot counter above any that the peers have seen (S6). It is synchronous, because the process is about to
+ * exit.
+ *
+ * `start` is this process's boot, or undefined before it has booted. Returns false without writing unless IDENTITY records that boot: where
+ * locks are unreliable, another process may have taken over. `removed` means that the member was removed from the cluster, and is not
+ * stale.
+ */
+export function disownMember(paths: DataPaths, reason: string, start: BootId | undefined, removed = false): boolean {
+  const files = memberPaths(paths.member);
+  if (start === undefined) return false;
+  const found = parseIdentity(files.identity, readFileSync(files.identity));
+  if (found.boot !== start.boot || found.bootToken !== start.bootToken) return false;
+  const fd = openSync(files.disowned, 'w', 0o600);
+  try {
+    writeSync(fd, removed ? `${reason}\n${removedMarker}\n` : `${reason}\n`);
+    fsyncSync(fd);
+  } finally {
+    closeSync(fd);
+  }
+  syncDirectoryBlocking(paths.member);
+  return true;
+}
+
+/** Removes all generations but the given one: snapshots that were not installed, and generations replaced by one. */
+export async function removeOtherGenerations(member: string, generation: number, guard: Guard): Promise<string[]> {
+  const removed: string[] = [];
+  for (const name of await readdir(member)) {
+    const found = parseGenerationName(name);
+    if (found === undefined || found === generation) continue;
+    await guard();
+    await removeTree(join(member, name));
+    removed.push(join(member, name));
+  }
+  return removed;
+}

@@ -1,0 +1,68 @@
+/**
+ * The layout of a data directory:
+ *
+ *     <root>/LOCK/               one process at a time (lock.ts)
+ *     <root>/member.new/         a member being created; temporary
+ *     <root>/member/IDENTITY     cluster and member ID, current generation, boot counter
+ *     <root>/member/MEMBERS      member addresses, in case the backend and the WAL have none
+ *     <root>/member/PEERS        the latest known boot of each peer
+ *     <root>/member/MARKS        the secrets with which peers authenticate
+ *     <root>/member/DISOWNED     only if the member was removed or found stale; it never starts again
+ *     <root>/member/FORCED       only if the last start had --force-new-cluster
+ *     <root>/member/gen-<g>/log/, image/     WAL and backend of generation g; other generations are leftovers
+ */
+import { join } from 'node:path';
+
+export interface GenerationPaths {
+  readonly directory: string;
+  readonly log: string;
+  readonly backend: string;
+}
+
+export interface DataPaths {
+  readonly root: string;
+  readonly lock: string;
+  /** A member's directory while it is being created. */
+  readonly memberNew: string;
+  readonly member: string;
+}
+
+export interface MemberPaths {
+  readonly directory: string;
+  readonly identity: string;
+  readonly members: string;
+  readonly peers: string;
+  readonly secrets: string;
+  readonly disowned: string;
+  readonly forced: string;
+}
+
+/** The top of a data directory. */
+export function dataPaths(root: string): DataPaths {
+  return { root, lock: join(root, 'LOCK'), memberNew: join(root, 'member.new'), member: join(root, 'member') };
+}
+
+/** A member's files, in `member` or in `member.new`. */
+export function memberPaths(directory: string): MemberPaths {
+  return {
+    directory,
+    identity: join(directory, 'IDENTITY'),
+    members: join(directory, 'MEMBERS'),
+    peers: join(directory, 'PEERS'),
+    secrets: join(directory, 'MARKS'),
+    disowned: join(directory, 'DISOWNED'),
+    forced: join(directory, 'FORCED'),
+  };
+}
+
+/** The log and backend of one generation. */
+export function generationPaths(member: string, generation: number): GenerationPaths {
+  const directory = join(member, `gen-${generation}`);
+  return { directory, log: join(directory, 'log'), backend: join(directory, 'image') };
+}
+
+/** The generation number of a directory in `member`, or undefined. */
+export function parseGenerationName(name: string): number | undefined {
+  const match = /^gen-([1-9]\d{0,14})$/.exec(name);
+  return match === null ? undefined : Number(match[1]);
+}

@@ -1,0 +1,100 @@
+/**
+ * The MARKS file: this member's peer secret, and the secrets that other members have presented. The peer handshake authenticates with them
+ * (S9). A directory from an older release gets its secret at the next start.
+ */
+import { randomBytes } from 'node:crypto';
+import type { MemberId } from '../format/entry.ts';
+import { type Guard, readIfExists } from '../fs/durable.ts';
+import { replaceFile } from '../fs/replace-file.ts';
+import { formatChecksummed, formatId, parseChecksummed, parseId, type TextLine } from './checksummed-text.ts';
+import { DataDirError, fileSystemError, rejoinRemedy } from './error.ts';
+
+const SECRETS_FORMAT = 1;
+
+/** Secrets by member, as 32 hexadecimal digits each. This member's own comes first. */
+type SecretsByMember = ReadonlyMap<MemberId, string>;
+
+export class PeerSecretsFile {
+  guard: Guard | undefined;
+  readonly #path: string;
+  #known: SecretsByMember;
+  readonly #isNew: boolean;
+  /** Serializes writes. */
+  #writing: Promise<void> = Promise.resolve();
+
+  private constructor(path: string, known: SecretsByMember, isNew: boolean) {
+    this.#path = path;
+    this.#known = known;
+    this.#isNew = isNew;
+  }
+
+  /**
+   * Reads the file, or generates a secret for `member` if it is missing, which `save` then writes. Throws a `DataDirError` if the file is
+   * damaged.
+   */
+  static async open(path: string, member: MemberId): Promise<PeerSecretsFile> {
+    const bytes = await readIfExists(path);
+    if (bytes === undefined)
+      return new PeerSecretsFile(path, new Map([[member, randomBytes(16).toString('hex')]]), true);
+    const known = parseSecrets(bytes);
+    if (typeof known !== 'string' && known.keys().next().value === member)
+      return new PeerSecretsFile(path, known, false);
+    const reason = typeof known === 'string' ? known : 'it belongs to another member';
+    throw new DataDirError('damaged', path, `the peer secrets file is corrupt (${reason}); ${rejoinRemedy}`);
+  }
+
+  get known(): SecretsByMember {
+    return this.#known;
+  }
+
+  /** Writes the file if there was none. */
+  async save(): Promise<void> {
+    if (this.#isNew) await this.#write(this.#known);
+  }
+
+  /**
+   * Adds the secrets of members that have none yet. Resolves when they are durable, and rejects if they cannot be written. Calls may
+   * overlap.
+   */
+  learn(secrets: SecretsByMember): Promise<void> {
+    const learned = this.#writing.then(async () => {
+      const fresh = [...secrets].filter(([member]) => !this.#known.has(member));
+      if (fresh.length > 0) await this.#write(new Map([...this.#known, ...fresh]));
+    });
+    this.#writing = learned.catch(() => undefined);
+    return learned;
+  }
+
+  /** Replaces a damaged file. */
+  rewrite(): Promise<void> {
+    const written = this.#writing.then(() => this.#write(this.#known));
+    this.#writing = written.catch(() => undefined);
+    return written;
+  }
+
+  async #write(known: SecretsByMember): Promise<void> {
+    const lines = [...known].map(([member, secret]): TextLine => ['mark', `${formatId(member)} ${secret}`]);
+    try {
+      await replaceFile(this.#path, formatChecksummed('marks', SECRETS_FORMAT, lines), { guard: this.guard });
+    } catch (cause) {
+      throw fileSystemError(this.#path, 'save the peer secrets', cause);
+    }
+    this.#known = known;
+  }
+}
+
+/** Returns the secrets in the file, or the reason why it cannot be parsed. */
+function parseSecrets(bytes: Buffer): SecretsByMember | string {
+  const parsed = parseChecksummed('marks', SECRETS_FORMAT, bytes);
+  if (parsed.type === 'damaged') return parsed.reason;
+  if (parsed.type === 'format') return `format ${parsed.format} is from a newer release`;
+  const known = new Map<MemberId, string>();
+  for (const [name, value] of parsed.lines) {
+    const [memberText, secret = '', ...rest] = value.split(' ');
+    const member = parseId(memberText);
+    if (name !== 'mark' || member === undefined || !/^[0-9a-f]{32}$/.test(secret) || rest.length > 0)
+      return 'a line is wrong';
+    known.set(member, secret);
+  }
+  return known;
+}

@@ -1,0 +1,133 @@
+/**
+ * Implements `--force-new-cluster`: turns a member into the only member of a new cluster, in place. Its state and log are installed as the
+ * next generation, with a new cluster ID and a final configuration entry that lists only this member. Replacing IDENTITY is the commit
+ * point, so a crash leaves either the old or the new cluster. Invariants: S6, R11, R13.
+ *
+ * The FORCED file records that the last start had the flag, so that a forgotten flag does not shrink the new cluster again.
+ */
+import { randomBytes } from 'node:crypto';
+import { rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { syncDirectory } from '../platform/files.ts';
+import { restoredClusterId } from '../raft/confchange/bootstrap.ts';
+import { type BootOptions, type BootResult, bootMember } from './boot.ts';
+import { DataDirError, type DataDirErrorKind } from './datadir/error.ts';
+import { type DataPaths, memberPaths } from './datadir/paths.ts';
+import { type Entry, type MemberId, NO_MEMBER } from './format/entry.ts';
+import {
+  decodeMembership,
+  encodeMembership,
+  type MemberDescriptor,
+  type Membership,
+  membershipVersion,
+} from './format/membership.ts';
+import { pathExists } from './fs/durable.ts';
+import { replaceFile } from './fs/replace-file.ts';
+
+export interface NewCluster {
+  readonly formerId: bigint;
+  readonly clusterId: bigint;
+  /** The other members of the old cluster. */
+  readonly former: readonly MemberDescriptor[];
+  /** The last index of the new log. */
+  readonly index: number;
+  readonly term: number;
+}
+
+/** Whether the last start had the flag. */
+export function wasForced(paths: DataPaths): Promise<boolean> {
+  return pathExists(memberPaths(paths.member).forced);
+}
+
+/** Durably records whether this start has the flag. */
+export async function recordForced(paths: DataPaths, isForced: boolean): Promise<void> {
+  const { forced } = memberPaths(paths.member);
+  if (isForced === (await pathExists(forced))) return;
+  if (isForced) return replaceFile(forced, 'the last start had --force-new-cluster\n');
+  await rm(forced);
+  await syncDirectory(dirname(forced));
+}
+
+/** The directory must be locked. Returns undefined if this is already the only member. Throws a `DataDirError` if its state is lost. */
+export async function makeNewCluster(paths: DataPaths, options: BootOptions): Promise<NewCluster | undefined> {
+  const booted = await bootMember(paths, options);
+  try {
+    return await leaveCluster(booted, paths.root);
+  } finally {
+    await booted.storage.close();
+  }
+}
+
+async function leaveCluster(booted: BootResult, root: string): Promise<NewCluster | undefined> {
+  const { identity, hardState, entries, storage } = booted;
+  const self = identity.memberId;
+  const latest = latestMembership(booted);
+  if (latest.members.length === 1 && latest.members[0]?.id === self) return undefined;
+  const membership = soleMembership(latest, membershipVersion(booted.membership), self);
+  if (membership === undefined)
+    throw cannotForceError(
+      'foreign',
+      root,
+      'it is not in the member list; `leasehold restore` makes a new cluster from it',
+    );
+  if (!booted.needsSnapshot) await writeCommitted(booted);
+  if (booted.machine.appliedIndex === 0)
+    throw cannotForceError(
+      'damaged',
+      root,
+      'its state is incomplete; use another member, or `leasehold restore` with a snapshot',
+    );
+
+  const clusterId = restoredClusterId(randomBytes(8).readBigUInt64BE(), identity.clusterId);
+  storage.setNextClusterId(clusterId);
+  const source = await storage.openSnapshot();
+  const { meta } = source;
+  const header = { from: self, to: self, term: hardState.term, meta };
+  try {
+    await storage.stage.begin(header);
+    for await (const chunk of source.chunks) await storage.stage.chunk(chunk);
+    await storage.stage.end();
+  } finally {
+    await source.close();
+  }
+  // Keep the whole log, because this member may not have learned that the last entries were committed.
+  const rest = entries.filter(({ index }) => index > meta.index);
+  const index = meta.index + rest.length + 1;
+  const payload = encodeMembership(membership);
+  const list: Entry = { index, term: hardState.term, kind: 'configuration', payload };
+  const commit = Math.max(hardState.commit, meta.index);
+  await storage.install(header, { hardState: { ...hardState, commit }, entries: [...rest, list] });
+  storage.updateMembers(payload);
+  const former = latest.members.filter(({ id }) => id !== self);
+  return { formerId: identity.clusterId, clusterId, former, index, term: hardState.term };
+}
+
+function cannotForceError(kind: DataDirErrorKind, root: string, reason: string): DataDirError {
+  return new DataDirError(kind, root, `--force-new-cluster cannot use this member: ${reason}`);
+}
+
+/** Returns the membership in effect, which is the last one in the log, committed or not. */
+function latestMembership({ entries, membership }: BootResult): Membership {
+  const last = entries.findLast(({ kind }) => kind === 'configuration');
+  return (last && decodeMembership(last.payload)) ?? membership;
+}
+
+/** Returns a membership of only this member. Its number exceeds all others in the directory, so that it takes precedence. */
+function soleMembership(latest: Membership, numberSeen: number, self: MemberId): Membership | undefined {
+  const members = latest.members.filter(({ id }) => id === self);
+  if (members.length === 0) return undefined;
+  const number = Math.max(membershipVersion(latest), numberSeen) + 1;
+  const origin = { member: NO_MEMBER, boot: 0, seq: 0 };
+  return { configuration: { voters: [self], learners: [] }, members, change: { number, autoPromote: [], origin } };
+}
+
+/** Applies all entries that are known to be committed, and writes them to the backend. */
+async function writeCommitted({ machine, entries, hardState, storage }: BootResult): Promise<void> {
+  for (const entry of entries)
+    if (entry.index > machine.appliedIndex && entry.index <= hardState.commit) machine.apply(entry);
+  const batch = machine.takeBackendBatch();
+  if (batch === undefined) return;
+  await new Promise<void>((resolve, reject) => {
+    storage.writeBackend(batch, (error) => (error === undefined ? resolve() : reject(error)));
+  });
+}

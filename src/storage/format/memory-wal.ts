@@ -1,0 +1,223 @@
+/**
+ * A deterministic in-memory WAL for simulations, with the same encoding and recovery as `FsWal`. A write is durable once `completeSync` is
+ * called; a crash before that may leave any part of it. Invariants: S1, R6, R13.
+ */
+import { assert } from '../../base/assert.ts';
+import type { Prng } from '../../base/prng.ts';
+import type { Index, LogBase, WriteGroup } from './entry.ts';
+import type { MemoryFiles } from './memory-files.ts';
+import type { LoadedLog, Wal, WriteCallback } from './wal.ts';
+import { recoverWal } from './wal-recovery.ts';
+import { decodeRepairJournal, findMissingSegment, type RepairStep, repairJournalName } from './wal-repair.ts';
+import { type Damage, segmentName, type WalIdentity, type WalStep } from './wal-segment.ts';
+import { freshTail, WalTail } from './wal-tail.ts';
+
+/** Small: simulations open thousands of logs, and should roll over often. */
+export const memorySegmentBytes = 64 * 1024;
+
+/** The parameters of a new log in memory. */
+export interface MemoryWalCreateOptions {
+  readonly identity: WalIdentity;
+  readonly base: LogBase;
+  readonly initial: WriteGroup;
+  /** Default `memorySegmentBytes`. */
+  readonly segmentBytes?: number;
+  /** Any number; a log with another salt never accepts this one's files. */
+  readonly salt?: bigint;
+}
+
+/** Requirements on the opened log; see `WalExpectation`. */
+export interface MemoryWalOpenOptions {
+  readonly identity: WalIdentity;
+  readonly lastAtLeast?: Index;
+  readonly baseAtMost?: Index;
+  readonly segmentBytes?: number;
+}
+
+/** An opened log. */
+export interface OpenedMemoryWal {
+  readonly type: 'opened';
+  readonly wal: MemoryWal;
+  readonly loaded: LoadedLog;
+  readonly droppedTornGroup: boolean;
+}
+
+/** The current write and its steps. */
+interface PendingWrite {
+  readonly steps: readonly WalStep[];
+  readonly done: WriteCallback;
+}
+
+export class MemoryWal implements Wal {
+  /** The disk. It outlives the log object, as a disk outlives a process. */
+  readonly files: MemoryFiles;
+  readonly #tail: WalTail;
+  readonly #options: MemoryWalOpenOptions;
+  #outstanding: PendingWrite | undefined;
+  #spare: number | undefined;
+  /** Segments to delete, oldest first; each write deletes one, so that crashes can fall in between. */
+  readonly #obsoleteSegments: number[] = [];
+  #failed: Error | undefined;
+  #dead = false;
+
+  private constructor(files: MemoryFiles, tail: WalTail, options: MemoryWalOpenOptions, spare: number | undefined) {
+    this.files = files;
+    this.#tail = tail;
+    this.#options = options;
+    this.#spare = spare;
+    this.#makeSpare();
+    this.#deleteDropped();
+  }
+
+  /** A new log that holds `initial`, synced. */
+  static create(files: MemoryFiles, options: MemoryWalCreateOptions): MemoryWal {
+    assert(files.names().length === 0, 'a log is made in an empty directory');
+    const { identity, base, initial, salt = 1n, segmentBytes = memorySegmentBytes } = options;
+    const tail = new WalTail(freshTail(identity, salt, base, segmentBytes));
+    for (const step of tail.plan(initial)) {
+      startStep(files, step);
+      syncStep(files, step);
+    }
+    return new MemoryWal(files, tail, { identity, segmentBytes }, undefined);
+  }
+
+  /** Opens and repairs the log found on `files`, or returns its damage. */
+  static open(files: MemoryFiles, options: MemoryWalOpenOptions): OpenedMemoryWal | Damage {
+    if (files.names().includes(repairJournalName)) {
+      const pendingRepairs = decodeRepairJournal(files.bytes(repairJournalName));
+      const lost = findMissingSegment(pendingRepairs, files.names());
+      if (lost !== undefined) return lost;
+      applyRepairs(files, pendingRepairs);
+    }
+    const recovered = recoverWal(files.all(), { segmentBytes: memorySegmentBytes, ...options });
+    if (recovered.type === 'damage') return recovered;
+    applyRepairs(files, recovered.repairs);
+    const wal = new MemoryWal(files, recovered.tail, options, recovered.spare?.segment);
+    return { type: 'opened', wal, loaded: recovered.loaded, droppedTornGroup: recovered.droppedTornGroup };
+  }
+
+  /** Whether a write is in flight. */
+  get outstanding(): boolean {
+    return this.#outstanding !== undefined;
+  }
+
+  /** Number of the current segment. */
+  get segment(): number {
+    return this.#tail.segment;
+  }
+
+  get sizeBytes(): number {
+    let bytes = this.#spare === undefined ? 0 : this.#tail.spare.sizeBytes;
+    for (const segment of this.#tail.segments) bytes += segment.sizeBytes;
+    return bytes;
+  }
+
+  /**
+   * `completeSync` or `failSync` ends the write; after a crash it never ends. A log that failed once reports it at the next `completeSync`.
+   */
+  write(group: WriteGroup, done: WriteCallback): void {
+    assert(!this.#dead, 'nothing is written after a crash');
+    assert(this.#outstanding === undefined, 'one write is outstanding at most');
+    this.#outstanding = { steps: this.#failed === undefined ? this.#tail.plan(group) : [], done };
+  }
+
+  /** Completes the outstanding write: all of it is on disk. Calls its `done`. */
+  completeSync(): void {
+    const { steps, done } = this.#takeOutstanding();
+    if (this.#failed !== undefined) {
+      done(this.#failed);
+      return;
+    }
+    for (const step of steps) {
+      startStep(this.files, step);
+      syncStep(this.files, step);
+      if (step.type === 'create') this.#spare = undefined;
+    }
+    this.#makeSpare();
+    this.#deleteDropped();
+    done();
+  }
+
+  /** Fails the pending write and all later ones (S4), and calls its `done`. Any part of the write may be on disk, as after a crash. */
+  failSync(error: Error, prng: Prng): void {
+    const { steps, done } = this.#takeOutstanding();
+    this.#interruptSteps(steps, prng);
+    this.#failed = error;
+    done(error);
+  }
+
+  /** Simulates a power failure, which may leave any part of the pending write. Afterwards the log must be reopened. */
+  crash(prng: Prng): void {
+    const steps = this.#outstanding?.steps ?? [];
+    this.#outstanding = undefined;
+    this.#dead = true;
+    this.#interruptSteps(steps, prng);
+  }
+
+  /** Opens the same files again, as a restarted process would. No write may be pending. */
+  reopen(expected: Omit<MemoryWalOpenOptions, 'identity' | 'segmentBytes'> = {}): OpenedMemoryWal | Damage {
+    assert(this.#outstanding === undefined, 'a log with a write outstanding crashes before it is reopened');
+    this.#dead = true;
+    return MemoryWal.open(this.files, { ...this.#options, ...expected });
+  }
+
+  dropUpTo(index: Index): void {
+    this.#tail.dropUpTo(index);
+  }
+
+  #takeOutstanding(): PendingWrite {
+    const outstanding = this.#outstanding;
+    assert(!this.#dead && outstanding !== undefined, 'only an outstanding write ends');
+    this.#outstanding = undefined;
+    return outstanding;
+  }
+
+  /** Steps run in sequence: all before the current one are synced, the current one is not, later ones never started. */
+  #interruptSteps(steps: readonly WalStep[], prng: Prng): void {
+    const begun = prng.between(0, steps.length);
+    for (const [at, step] of steps.slice(0, begun).entries()) {
+      startStep(this.files, step);
+      if (at < begun - 1) syncStep(this.files, step);
+    }
+    this.files.crash(prng);
+  }
+
+  #makeSpare(): void {
+    if (this.#spare === this.#tail.segment + 1) return;
+    const step = this.#tail.spare;
+    startStep(this.files, step);
+    syncStep(this.files, step);
+    this.#spare = step.segment;
+  }
+
+  #deleteDropped(): void {
+    this.#obsoleteSegments.push(...this.#tail.takeDroppable());
+    const segment = this.#obsoleteSegments.shift();
+    if (segment === undefined) return;
+    this.files.remove(segmentName(segment));
+    this.files.syncDirectory();
+  }
+}
+
+function applyRepairs(files: MemoryFiles, steps: readonly RepairStep[]): void {
+  for (const step of steps) {
+    if (step.type === 'remove') {
+      files.remove(segmentName(step.segment));
+      files.syncDirectory();
+      continue;
+    }
+    startStep(files, step);
+    syncStep(files, step);
+  }
+}
+
+function startStep(files: MemoryFiles, step: WalStep): void {
+  const name = segmentName(step.segment);
+  if (step.type === 'create') files.create(name, Buffer.concat([step.header], step.sizeBytes));
+  else files.write(name, step.offset, step.bytes);
+}
+
+function syncStep(files: MemoryFiles, step: WalStep): void {
+  if (step.type === 'create') files.syncDirectory();
+  else files.sync(segmentName(step.segment));
+}

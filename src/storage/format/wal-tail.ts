@@ -1,0 +1,291 @@
+/**
+ * The append position of a log. It tracks the segments, group numbers and CRC chain, and plans the file operations for each write, which
+ * `FsWal` or `MemoryWal` executes. Invariants: S1 (a segment is sealed only after its successor is durable, and deleted only after a synced
+ * group records that), R6.
+ *
+ * A rollover has three steps, each synced before the next:
+ * 1. Create the next segment. It usually exists already, as the spare.
+ * 2. Seal the current segment. From then on, a missing successor is damage.
+ * 3. Write the group to the new segment.
+ *
+ * To trim the log, `dropUpTo` determines the oldest segment still needed, and the next group records its number. Once that group is synced,
+ * older files may be deleted, oldest first. Recovery can therefore tell a trimmed log from one that lost its first file.
+ */
+import { assert } from '../../base/assert.ts';
+import { ScratchBuffer } from '../../base/binary/scratch-buffer.ts';
+import type { HardState, Index, LogBase, WriteGroup } from './entry.ts';
+import { encodeFillers, encodeGroup, type GroupFields, groupSizeBytes } from './wal-group.ts';
+import {
+  encodeSegmentHeader,
+  PAGE_BYTES,
+  pageStart,
+  roundUpToPage,
+  SECTOR_BYTES,
+  segmentKey,
+  type WalIdentity,
+  type WalStep,
+} from './wal-segment.ts';
+
+/** A larger write allocates its own buffer. */
+const reusedBytesMax = 4 * 1024 * 1024;
+
+/** A segment in use. */
+export interface SegmentInfo {
+  readonly number: number;
+  readonly sizeBytes: number;
+  /** The log's last entry when the segment was opened. */
+  readonly base: LogBase;
+  /** Lowest index of its entries; `Infinity` if it holds none. */
+  lowestIndex: Index;
+}
+
+/** The state of a `WalTail`, created by `freshTail` or by recovery. */
+export interface TailState {
+  readonly identity: WalIdentity;
+  readonly salt: bigint;
+  /** Size of new segments, unless a group needs more. */
+  readonly segmentBytes: number;
+  /** Segments in use, ascending; the last one is written to. */
+  readonly segments: SegmentInfo[];
+  /** Key of the last segment. */
+  key: number;
+  /** Offset of the next group: after the header or at the start of a page, unless the last write was cut short. */
+  position: number;
+  /** The last segment has its seal and accepts no more groups. */
+  sealed: boolean;
+  nextGroup: number;
+  chain: number;
+  last: LogBase;
+  hardState: HardState;
+  /** The oldest segment needed, to be recorded in the next group. */
+  firstSegment: number;
+}
+
+/** The state of a log that does not exist yet; its first `plan` creates segment 1. */
+export function freshTail(identity: WalIdentity, salt: bigint, base: LogBase, segmentBytes: number): TailState {
+  return {
+    identity,
+    salt,
+    segmentBytes,
+    segments: [],
+    key: 0,
+    position: 0,
+    sealed: true,
+    nextGroup: 1,
+    chain: 0,
+    last: base,
+    hardState: { term: 0, vote: 0n, commit: base.index },
+    firstSegment: 1,
+  };
+}
+
+/** Plans writes, and advances as if each plan had succeeded. If a step fails, neither the log nor this object may be used again (S4). */
+export class WalTail {
+  readonly #state: TailState;
+  /** The oldest segment needed, as recorded in the last planned group. */
+  #recordedFirstSegment: number;
+  readonly #buffer = new ScratchBuffer(reusedBytesMax);
+
+  /** Takes ownership of `state`. */
+  constructor(state: TailState) {
+    this.#state = state;
+    this.#recordedFirstSegment = state.firstSegment;
+  }
+
+  /** Bytes left in the current segment, without the page reserved for the seal. */
+  get freeBytes(): number {
+    const state = this.#state;
+    const current = state.segments.at(-1);
+    if (current === undefined || state.sealed) return 0;
+    return Math.max(0, pageStart(current.sizeBytes) - PAGE_BYTES - state.position);
+  }
+
+  /** Offset of the next group in the current segment. */
+  get position(): number {
+    return this.#state.position;
+  }
+
+  /** The current segment; 0 before the first plan. */
+  get segment(): number {
+    return this.#state.segments.at(-1)?.number ?? 0;
+  }
+
+  /** The step that creates the spare for the next rollover. An oversized group needs a larger segment instead. */
+  get spare(): WalStep & { readonly type: 'create' } {
+    return this.#planCreate(this.segment + 1, this.#state.segmentBytes);
+  }
+
+  /** Last entry written or being written. */
+  get last(): LogBase {
+    return this.#state.last;
+  }
+
+  /** Segments in use, ascending. */
+  get segments(): readonly Readonly<SegmentInfo>[] {
+    return this.#state.segments;
+  }
+
+  /**
+   * Returns the steps that write the group. Its entries replace the log from `entries[0].index` onward. The steps' buffers are valid until
+   * the next call.
+   */
+  plan(group: WriteGroup): WalStep[] {
+    const state = this.#state;
+    const hardState = group.hardState ?? state.hardState;
+    const voteCopy = hardState.term !== state.hardState.term || hardState.vote !== state.hardState.vote;
+    const last = this.#checkEntries(group);
+    assert(hardState.commit <= last.index, 'S1: the commit saved is within the log saved');
+
+    const sizeBytes = groupSizeBytes(group.entries, voteCopy);
+    const steps: WalStep[] = [];
+    if (sizeBytes > this.freeBytes) this.#rollOver(sizeBytes, steps);
+    assert(state.position === SECTOR_BYTES || state.position % PAGE_BYTES === 0, 'S1: no write touches an older page');
+    steps.push(this.#append(group, hardState, voteCopy, false));
+
+    const segment = state.segments.at(-1);
+    assert(segment !== undefined, 'a group is in a segment');
+    const first = group.entries[0];
+    if (first !== undefined) segment.lowestIndex = Math.min(segment.lowestIndex, first.index);
+    state.last = last;
+    state.hardState = hardState;
+    return steps;
+  }
+
+  /**
+   * Fills the last page of a log whose last write was cut short or came from an older version, or seals the segment if no space for a seal
+   * would remain. `page` is the page's contents before `position`, and is written again.
+   */
+  planRestOfPage(page: Buffer): WalStep[] {
+    const state = this.#state;
+    const current = state.segments.at(-1);
+    assert(current !== undefined && page.length === state.position % PAGE_BYTES, 'the page up to the end of the log');
+    const steps: WalStep[] = [];
+    const offset = pageStart(state.position);
+    if (offset + PAGE_BYTES + SECTOR_BYTES > current.sizeBytes) {
+      this.#rollOver(0, steps);
+      return steps;
+    }
+    const bytes = Buffer.concat([page], PAGE_BYTES);
+    const fields = this.#groupFields(state.hardState, false, false);
+    const { chainAfter, nextNumber } = encodeFillers(bytes, page.length, fields, offset);
+    this.#moveTo(offset + PAGE_BYTES, nextNumber, chainAfter);
+    return [{ type: 'write', segment: current.number, offset, bytes }];
+  }
+
+  /** Marks entries up to `index` as unneeded; the next group records that. Idempotent. */
+  dropUpTo(index: Index): void {
+    const state = this.#state;
+    let lowestIndex: Index = Number.POSITIVE_INFINITY;
+    for (let i = state.segments.length - 1; i >= 0; i--) {
+      const info = state.segments[i];
+      assert(info !== undefined, 'a segment below the count');
+      lowestIndex = Math.min(lowestIndex, info.lowestIndex);
+      // A later segment overwrote entries below this one's base, so the recorded term of the base is wrong.
+      if (info.base.index > index || lowestIndex <= info.base.index) continue;
+      state.firstSegment = Math.max(state.firstSegment, info.number);
+      return;
+    }
+  }
+
+  /**
+   * Call when the last plan is on disk: forgets and returns the segments that may be deleted, oldest first. Sync the directory after each
+   * deletion, so that no gap can remain.
+   */
+  takeDroppable(): number[] {
+    const state = this.#state;
+    const dropped: number[] = [];
+    while ((state.segments[0]?.number ?? this.#recordedFirstSegment) < this.#recordedFirstSegment) {
+      dropped.push(state.segments.shift()?.number ?? 0);
+    }
+    return dropped;
+  }
+
+  #checkEntries(group: WriteGroup): LogBase {
+    const state = this.#state;
+    let last = state.last;
+    const first = group.entries[0];
+    if (first === undefined) return last;
+    const base = state.segments[0]?.base ?? state.last;
+    assert(
+      first.index > base.index && first.index <= last.index + 1,
+      'R5: entries overwrite or follow what the log holds',
+    );
+    let index = first.index;
+    for (const entry of group.entries) {
+      assert(entry.index === index, 'R5: the entries of a group have no gap');
+      index += 1;
+      last = entry;
+    }
+    return { index: last.index, term: last.term };
+  }
+
+  #rollOver(sizeBytes: number, steps: WalStep[]): void {
+    const state = this.#state;
+    const number = this.segment + 1;
+    const needed = roundUpToPage(SECTOR_BYTES + sizeBytes) + PAGE_BYTES;
+    const creation = this.#planCreate(number, Math.max(needed, state.segmentBytes));
+    steps.push(creation);
+    if (!state.sealed) steps.push(this.#append({ hardState: undefined, entries: [] }, state.hardState, false, true));
+    state.segments.push({
+      number,
+      sizeBytes: creation.sizeBytes,
+      base: state.last,
+      lowestIndex: Number.POSITIVE_INFINITY,
+    });
+    state.key = segmentKey(creation.header);
+    state.position = SECTOR_BYTES;
+    state.sealed = false;
+  }
+
+  /** Bytes after a seal are ignored, so a seal needs no fillers. */
+  #append(group: WriteGroup, hardState: HardState, voteCopy: boolean, seal: boolean): WalStep {
+    const offset = this.#state.position;
+    const fields = this.#groupFields(hardState, voteCopy, seal);
+    // A seal is planned together with the next group, so it cannot use the shared buffer.
+    const { bytes, nextNumber, chainAfter } = encodeGroup(fields, group.entries, seal ? undefined : this.#buffer);
+    this.#moveTo(offset + bytes.length, nextNumber, chainAfter);
+    this.#state.sealed = seal;
+    return { type: 'write', segment: this.segment, offset, bytes };
+  }
+
+  #groupFields(hardState: HardState, voteCopy: boolean, seal: boolean): GroupFields {
+    const state = this.#state;
+    return {
+      key: state.key,
+      segment: this.segment,
+      offset: state.position,
+      firstSegment: state.firstSegment,
+      number: state.nextGroup,
+      chainBefore: state.chain,
+      base: state.last,
+      hardState,
+      seal,
+      voteCopy,
+      filled: !seal,
+    };
+  }
+
+  #moveTo(position: number, nextGroup: number, chain: number): void {
+    const state = this.#state;
+    state.position = position;
+    state.nextGroup = nextGroup;
+    state.chain = chain;
+    this.#recordedFirstSegment = state.firstSegment;
+  }
+
+  #planCreate(number: number, sizeBytes: number): WalStep & { readonly type: 'create' } {
+    // The first page holds the header and a group, the last one the seal.
+    const alignedBytes = Math.max(roundUpToPage(sizeBytes), 2 * PAGE_BYTES);
+    return {
+      type: 'create',
+      segment: number,
+      sizeBytes: alignedBytes,
+      header: this.encodeHeader(number, alignedBytes),
+    };
+  }
+
+  /** The first sector of a segment of this log. */
+  encodeHeader(number: number, sizeBytes: number): Buffer {
+    return encodeSegmentHeader({ ...this.#state.identity, salt: this.#state.salt, number, sizeBytes });
+  }
+}

@@ -1,0 +1,27 @@
+/**
+ * Retries operations that fail for lack of file descriptors. That is often temporary: unauthenticated connections are closed within
+ * seconds.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { classifyBackendError } from '../backend/errors.ts';
+
+const triesMax = 300;
+const pauseMs = 100;
+
+/** Whether a Node or LevelDB error means that the limit on open files was reached. */
+export function isOutOfDescriptors(error: unknown): boolean {
+  const code = error instanceof Error && 'code' in error ? error.code : undefined;
+  return code === 'EMFILE' || code === 'ENFILE' || /too many open files/i.test(classifyBackendError(error).text);
+}
+
+/** Retries `work` for up to 30 s while there are no free descriptors. A failed attempt must have no side effects. */
+export async function withDescriptorRetry<T>(work: () => Promise<T>): Promise<T> {
+  for (let tries = 1; ; tries++) {
+    try {
+      return await work();
+    } catch (error) {
+      if (tries === triesMax || !isOutOfDescriptors(error)) throw error;
+      await pause(pauseMs);
+    }
+  }
+}

@@ -1,0 +1,82 @@
+/**
+ * Creates and removes directories durably (S1), and reads files that may be missing. Directories have mode 0700 and files 0600, because
+ * they hold clients' secrets.
+ */
+import { mkdir, readFile, stat } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
+import { removePath, syncDirectory } from '../../platform/files.ts';
+
+/** Called with a step's name just before the step. Tests throw here to simulate a crash. */
+export type StepHook = (step: string) => void;
+
+/** Called before a change to the data directory. Rejects if another process has taken the directory over. */
+export type Guard = () => Promise<void>;
+
+/** Reads a whole file. */
+export type ReadFile = (path: string) => Promise<Buffer>;
+
+export const noHook: StepHook = () => undefined;
+
+/**
+ * Durably creates a directory and any missing parents. It works one level at a time, because Node's recursive mkdir loops forever if the
+ * file system returns ENOENT below an existing directory (/proc/x).
+ */
+export async function makeDirectory(directory: string): Promise<void> {
+  const path = resolve(directory);
+  let ancestor = dirname(path);
+  const missing = [path];
+  for (; ancestor !== dirname(ancestor) && !(await pathExists(ancestor)); ancestor = dirname(ancestor))
+    missing.push(ancestor);
+  for (const level of missing.reverse()) await makeLevel(level);
+  // Syncs up to the nearest existing parent, and at least one level, as an earlier process may have died before this sync.
+  for (let parent = dirname(path); parent.length >= ancestor.length; parent = dirname(parent)) {
+    await syncDirectory(parent);
+    if (parent === dirname(parent)) return;
+  }
+}
+
+async function makeLevel(path: string): Promise<void> {
+  try {
+    await mkdir(path, { mode: 0o700 });
+  } catch (error) {
+    if (!(await isDirectory(path))) throw error;
+  }
+}
+
+/** Durably removes a directory tree, if it exists. */
+export async function removeTree(path: string): Promise<void> {
+  await removePath(path);
+  await syncDirectory(dirname(path));
+}
+
+/** The bytes of a file, or undefined if it is missing. Other errors are thrown unchanged. */
+export async function readIfExists(path: string, read: ReadFile = readFile): Promise<Buffer | undefined> {
+  try {
+    return await read(path);
+  } catch (error) {
+    if (isNotFoundError(error)) return undefined;
+    throw error;
+  }
+}
+
+export async function pathExists(path: string): Promise<boolean> {
+  try {
+    await stat(path);
+    return true;
+  } catch (error) {
+    if (isNotFoundError(error)) return false;
+    throw error;
+  }
+}
+
+async function isDirectory(path: string): Promise<boolean> {
+  try {
+    return (await stat(path)).isDirectory();
+  } catch {
+    return false;
+  }
+}
+
+export function isNotFoundError(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && error.code === 'ENOENT';
+}

@@ -1,0 +1,228 @@
+/**
+ * Finds damage in an open data directory and repairs it from memory (decision 0052). Small files are replaced one by one. Any damage to log
+ * or backend is repaired by writing the next generation, which takes effect with the rename of IDENTITY; until then the old one stays in
+ * use. `server/maintenance/self-repair.ts` decides when this happens. Invariants: S7, S10, S11.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { walSegmentBytes } from '../base/limits.ts';
+import type { SnapshotHeader } from '../raft/message.ts';
+import type { StateSnapshot } from '../state/snapshot.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import { type DataPaths, generationPaths } from './datadir/paths.ts';
+import type { RecordOrPack } from './format/backend.ts';
+import { recordsByteLength } from './format/contiguous-record.ts';
+import { makeDirectory, pathExists } from './fs/durable.ts';
+import { measureSpace } from './fs/space.ts';
+import { scrubBackend } from './scrub/backend.ts';
+import { ScrubReader } from './scrub/reader.ts';
+import { findDamagedFiles, type SmallFile } from './scrub/small-files.ts';
+import { openSnapshotFile, type SnapshotFile } from './snapshot/backup.ts';
+import { type BackendSource, openSnapshot, type SnapshotSource } from './snapshot/source.ts';
+import type { SnapshotStage } from './snapshot/stage.ts';
+import type { MemberStorage } from './storage.ts';
+import { TimeSlice } from './time-slice.ts';
+
+const pollMs = 5;
+/** How long a repair waits for the backend to catch up with the state. It normally does so every second. */
+const catchUpMsMax = 10_000;
+
+/** The running member. */
+export interface RepairHost {
+  /** The applied state; undefined while the member has no valid one. */
+  state(): StateMachine | undefined;
+  /** Damage was found on disk. */
+  onDamage(description: string): void;
+  /** The state in memory does not match its digest. */
+  onMemoryDamage(): void;
+}
+
+export class DiskRepair {
+  host: RepairHost = { state: () => undefined, onDamage: () => undefined, onMemoryDamage: () => undefined };
+  /** Progress of the current repair. */
+  writtenBytes = 0;
+  readonly #storage: MemberStorage;
+  readonly #paths: DataPaths;
+  readonly #smallFiles: readonly SmallFile[];
+
+  constructor(storage: MemberStorage, paths: DataPaths, smallFiles: readonly SmallFile[]) {
+    this.#storage = storage;
+    this.#paths = paths;
+    this.#smallFiles = smallFiles;
+    storage.onDamage = (description) => this.host.onDamage(description);
+  }
+
+  /** Describes damage that is not repaired yet. */
+  get damage(): string | undefined {
+    return this.#storage.current.damage ?? this.#storage.smallFileDamage;
+  }
+
+  /** Verifies all files, and reports damage to the host. Rejects if that was not possible for another reason. */
+  async scrub(throttle: ScrubReader['throttle']): Promise<void> {
+    // During a repair of these files, a finding could be outdated by the time it is reported.
+    const [first] = this.#storage.smallFileDamage === undefined ? await findDamagedFiles(this.#smallFiles) : [];
+    if (first !== undefined) {
+      this.#storage.smallFileDamage = first.description;
+      this.host.onDamage(first.description);
+    }
+    const { current, identity } = this.#storage;
+    const isObsolete = (): boolean => current !== this.#storage.current || current.damage !== undefined;
+    const reader = new ScrubReader((bytes) =>
+      isObsolete() ? Promise.reject(new Error('the generation is being replaced')) : throttle(bytes),
+    );
+    try {
+      await current.wal.scrub(reader);
+      // A member without a valid state waits for a snapshot, which replaces the backend.
+      if (this.host.state() !== undefined) await scrubBackend(current.backend, identity, reader);
+    } catch (error) {
+      if (!isObsolete()) throw error;
+    }
+  }
+
+  /** Makes one attempt to repair all known damage. One call at a time. */
+  async run(): Promise<void> {
+    this.writtenBytes = 0;
+    await this.#restoreDirectories();
+    for (const { file } of await findDamagedFiles(this.#smallFiles)) await file.rewrite();
+    this.#storage.smallFileDamage = undefined;
+    if (this.#storage.current.damage === undefined) return;
+    const machine = this.#state();
+    // The quota size of a state is at least its size on disk.
+    await this.#requireSpace(machine.sizeBytes + 2 * walSegmentBytes);
+    const release = await this.#storage.stage.reserve();
+    if (release === undefined) throw new Error('a snapshot is arriving, which will replace the damaged files');
+    await this.#rewrite(machine).finally(release);
+  }
+
+  /** Opens a snapshot for a peer, from disk or, if the disk is damaged, from memory. */
+  openSnapshot(): Promise<SnapshotSource> {
+    return this.#openIntact(openSnapshot);
+  }
+
+  /** Like `openSnapshot`, but in the file format of a backup. */
+  openSnapshotFile(): Promise<SnapshotFile> {
+    return this.#openIntact(openSnapshotFile);
+  }
+
+  async #openIntact<T>(open: (source: BackendSource) => Promise<T>): Promise<T> {
+    const { current } = this.#storage;
+    try {
+      if (current.damage === undefined) return await open(current.backend);
+    } catch (error) {
+      if (current.damage === undefined) throw error;
+    }
+    while (!this.#state().isBetweenEntries) await sleep(pollMs);
+    return open(this.#toSource(this.#state().snapshot()));
+  }
+
+  async #restoreDirectories(): Promise<void> {
+    const { root, member } = this.#paths;
+    // It may have been moved or unmounted on purpose.
+    if (!(await pathExists(root))) throw new Error(`${root} does not exist; put it back or create it`);
+    await this.#storage.assertOwned();
+    // The old log is written until the new one takes over.
+    if (this.#storage.current.damage === undefined) await makeDirectory(member);
+    else await makeDirectory(generationPaths(member, this.#storage.identity.generation).log);
+  }
+
+  /** The reserve stays free, so that a repair raises no NOSPACE alarm. */
+  async #requireSpace(bytes: number): Promise<void> {
+    const { freeBytes, reserveBytes } = await measureSpace(this.#paths.root);
+    const missing = Math.ceil((bytes + reserveBytes - freeBytes) / 2 ** 20);
+    if (missing > 0) throw new Error(`not enough disk space; free another ${missing} MiB for ${this.#paths.root}`);
+  }
+
+  async #rewrite(machine: StateMachine): Promise<void> {
+    const storage = this.#storage;
+    const stage = storage.newStage();
+    try {
+      const header = await this.#stageBackend(await this.#pauseBackend(machine), stage, machine);
+      await storage.replaceDamaged(header, stage, () => this.#assertStillValid(machine));
+    } finally {
+      storage.backendWrites.open();
+      await stage.discard();
+    }
+  }
+
+  /** Takes a snapshot exactly at the end of a backend batch, and holds back the next one. That batch then fits either backend. */
+  async #pauseBackend(machine: StateMachine): Promise<StateSnapshot> {
+    const storage = this.#storage;
+    let snapshot: StateSnapshot | undefined;
+    const takeIfAligned = (): void => {
+      if (snapshot !== undefined || !machine.isBetweenEntries || machine.appliedIndex !== storage.current.suffix.base)
+        return;
+      snapshot = machine.snapshot();
+      void storage.backendWrites.close();
+    };
+    storage.onBackendWrite = takeIfAligned;
+    try {
+      for (let waitedMs = 0; ; waitedMs += pollMs) {
+        takeIfAligned();
+        if (snapshot !== undefined) return snapshot;
+        this.#assertStillValid(machine);
+        if (waitedMs > catchUpMsMax) throw new Error('earlier writes have not completed; check the disk');
+        await sleep(pollMs);
+      }
+    } finally {
+      storage.onBackendWrite = undefined;
+    }
+  }
+
+  async #stageBackend(snapshot: StateSnapshot, stage: SnapshotStage, machine: StateMachine): Promise<SnapshotHeader> {
+    const { meta, chunks, close } = await openSnapshot(this.#toSource(snapshot));
+    const { memberId } = this.#storage.identity;
+    const header = { from: memberId, to: memberId, term: meta.term, meta };
+    try {
+      await stage.begin(header);
+      for await (const chunk of chunks) {
+        this.#assertStillValid(machine);
+        await stage.chunk(chunk);
+        await this.#countWritten(chunk.reduce((sum, piece) => sum + recordsByteLength(piece), 0));
+      }
+      await stage.end();
+      return header;
+    } finally {
+      await close();
+    }
+  }
+
+  /** Gives up if something else fills the disk meanwhile. */
+  async #countWritten(bytes: number): Promise<void> {
+    this.writtenBytes += bytes;
+    if (this.writtenBytes % walSegmentBytes < bytes) await this.#requireSpace(0);
+  }
+
+  #toSource(snapshot: StateSnapshot): BackendSource {
+    return memorySource(snapshot, () => this.host.onMemoryDamage());
+  }
+
+  #state(): StateMachine {
+    const machine = this.host.state();
+    if (machine !== undefined && machine.appliedIndex > 0) return machine;
+    throw new Error('this member has no valid state, and waits for that of the leader');
+  }
+
+  #assertStillValid(machine: StateMachine): void {
+    if (this.#state() !== machine) throw new Error('a snapshot has replaced the state');
+  }
+}
+
+/**
+ * Presents an in-memory snapshot as a backend, for a single reader that closes it. `damaged` is called if the records do not match the
+ * digest.
+ */
+export function memorySource(snapshot: StateSnapshot, damaged: () => void): BackendSource {
+  return {
+    directory: 'memory',
+    isOpen: true,
+    owner: { damaged },
+    snapshot: () => ({ chunks: () => readStateChunks(snapshot), close: async () => snapshot.close() }),
+  };
+}
+
+async function* readStateChunks(snapshot: StateSnapshot): AsyncGenerator<RecordOrPack[]> {
+  const slice = new TimeSlice();
+  for (const chunk of snapshot.chunks()) {
+    if (chunk.length > 0) yield chunk;
+    if (slice.isOver(Number.POSITIVE_INFINITY)) await slice.next();
+  }
+}

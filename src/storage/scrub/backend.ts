@@ -1,0 +1,51 @@
+/** Verifies an open backend as a start would: LevelDB's files first, then every record against the digest. Invariants: S2, S11. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { DiskBackend } from '../backend/backend.ts';
+import { findOwnerMismatch } from '../backend/owner-file.ts';
+import { recordsByteLength } from '../format/contiguous-record.ts';
+import { RecordPack } from '../format/record-pack.ts';
+import type { WalIdentity } from '../format/wal-segment.ts';
+import { BackendEmptyError, BackendUnreadableError, openSnapshot, reportIfDamage } from '../snapshot/source.ts';
+import { findMetadataDamage } from './level-metadata.ts';
+import { describeReadError } from './read-error.ts';
+import type { ScrubReader } from './reader.ts';
+
+/** Delays after which a finding in LevelDB's metadata must still hold. */
+const confirmAfterMs = [20, 100];
+
+/** Reports any damage to the backend's owner, and rejects with `BackendUnreadableError`. */
+export async function scrubBackend(backend: DiskBackend, identity: WalIdentity, reader: ScrubReader): Promise<void> {
+  try {
+    const description =
+      (await findOwnerMismatch(backend.directory, identity, reader.read).catch(
+        (error) => `OWNER: ${describeReadError(error)}`,
+      )) ?? (await confirmedMetadataDamage(backend));
+    if (description !== undefined) throw new BackendUnreadableError(backend, description);
+    await verifyRecords(backend, reader);
+  } catch (error) {
+    if (!(error instanceof BackendEmptyError)) throw reportIfDamage(backend, error);
+  }
+}
+
+async function confirmedMetadataDamage(backend: DiskBackend): Promise<string | undefined> {
+  const find = (): Promise<string | undefined> =>
+    backend.betweenWrites(() => findMetadataDamage(backend.level.expected()));
+  for (const delayMs of confirmAfterMs) {
+    if ((await find()) === undefined) return undefined;
+    await sleep(delayMs);
+  }
+  return find();
+}
+
+async function verifyRecords(backend: DiskBackend, reader: ScrubReader): Promise<void> {
+  const source = await openSnapshot(backend, reader.read);
+  try {
+    // Packs come from version files, which the reader has counted already.
+    for await (const chunk of source.chunks)
+      await reader.throttle(
+        chunk.reduce((sum, piece) => sum + (piece instanceof RecordPack ? 0 : recordsByteLength(piece)), 0),
+      );
+  } finally {
+    await source.close();
+  }
+}

@@ -1,0 +1,46 @@
+/** Verifies a segment of an open log. Unlike recovery, this knows where the log ends, so it also detects damage to the last write. */
+import { stat } from 'node:fs/promises';
+import { decodeEntries, decodeGroupHeader } from '../format/wal-group.ts';
+import { findDataEnd, PAGE_BYTES, SECTOR_BYTES, segmentKey } from '../format/wal-segment.ts';
+import { runInSlices } from '../time-slice.ts';
+import { describeReadError } from './read-error.ts';
+import type { ScrubReader } from './reader.ts';
+
+export interface ExpectedSegment {
+  readonly path: string;
+  readonly header: Buffer;
+  readonly sizeBytes: number;
+  /** Where its synced groups end: at an offset, or with a seal. The spare has none. */
+  readonly end: number | 'sealed' | 'spare';
+}
+
+/** Describes the first damage, if there is any. */
+export function findSegmentDamage(segment: ExpectedSegment, reader: ScrubReader): Promise<string | undefined> {
+  return verify(segment, reader).catch(describeReadError);
+}
+
+async function verify(
+  { path, header, sizeBytes, end }: ExpectedSegment,
+  reader: ScrubReader,
+): Promise<string | undefined> {
+  const { size } = await stat(path);
+  if (size !== sizeBytes) return `it has ${size} bytes instead of ${sizeBytes}`;
+  const length = typeof end === 'number' ? end : { sealed: sizeBytes, spare: PAGE_BYTES }[end];
+  const bytes = await reader.read(path, length);
+  if (!header.equals(bytes.subarray(0, SECTOR_BYTES))) return 'its header is corrupt';
+  if (end === 'spare') return findDataEnd(bytes, SECTOR_BYTES) > SECTOR_BYTES ? 'it should be empty' : undefined;
+  return runInSlices(verifyGroups(bytes, length));
+}
+
+function* verifyGroups(bytes: Buffer, end: number): Generator<undefined, string | undefined> {
+  const key = segmentKey(bytes);
+  for (let at = SECTOR_BYTES; at < end; ) {
+    const header = decodeGroupHeader(bytes, at, key);
+    if (header?.offset !== at || decodeEntries(bytes, at, header) === undefined)
+      return `the write at byte ${at} is corrupt`;
+    if (header.seal) break;
+    at += header.sizeBytes;
+    yield;
+  }
+  return undefined;
+}

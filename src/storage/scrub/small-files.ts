@@ -1,0 +1,32 @@
+/** Verifies the small files of a member's directory. They are replaced atomically, so they can be read at any time. */
+import { parseChecksummed } from '../datadir/checksummed-text.ts';
+import { describeReadError } from './read-error.ts';
+import { ScrubReader } from './reader.ts';
+
+export interface SmallFile {
+  readonly path: string;
+  /** The title of its checksummed text. Undefined for a marker file, which only has to exist. */
+  readonly title?: string;
+  /** Writes it again from memory. */
+  rewrite(): Promise<void>;
+}
+
+export interface DamagedFile {
+  readonly file: SmallFile;
+  readonly description: string;
+}
+
+export async function findDamagedFiles(files: readonly SmallFile[]): Promise<DamagedFile[]> {
+  const reader = new ScrubReader();
+  const damaged: DamagedFile[] = [];
+  for (const file of files) {
+    const description = await reader.read(file.path).then((bytes) => findDamage(file, bytes), describeReadError);
+    if (description !== undefined) damaged.push({ file, description: `${file.path}: ${description}` });
+  }
+  return damaged;
+}
+
+function findDamage({ title }: SmallFile, bytes: Buffer): string | undefined {
+  const parsed = title === undefined ? undefined : parseChecksummed(title, Number.POSITIVE_INFINITY, bytes);
+  return parsed?.type === 'damaged' ? parsed.reason : undefined;
+}

@@ -1,0 +1,232 @@
+/**
+ * Streams a consistent view of the backend as a snapshot file in etcd's format (formats.md), which the tools of both projects can read. The
+ * first pass verifies the records, so that a damaged backend is never sent (S2), and counts the pages. The second pass encodes them.
+ * However slow the reader is, memory is limited to a few pages, a few tables and about a million leases.
+ */
+
+import { PauseCounter, type Steps } from '../../base/steps.ts';
+import type { AuthRecord } from '../../state/auth/codec.ts';
+import type { BackendMeta } from '../../state/schema/meta-record.ts';
+import { RecordChecker, type VerifiedRecord } from '../../state/schema/record-checker.ts';
+import { countLeases, decodeRecord } from '../../state/schema/records.ts';
+import { BackendCorruption, BackendVerifier } from '../../state/schema/verifier.ts';
+import { unpackRecords } from '../../state/schema/version-pack.ts';
+import { readVersion } from '../../state/schema/version-record.ts';
+import type { BackendSnapshot } from '../backend/leveldb/store.ts';
+import { type AuthItems, authItems } from '../bbolt/auth-records.ts';
+import {
+  changeItem,
+  countChange,
+  emptyBuckets,
+  firstLeaseId,
+  LeaseRange,
+  leaseItemBytes,
+  metaItems,
+} from '../bbolt/buckets.ts';
+import { FileLayout, TreeSize, TreeWriter } from '../bbolt/writer.ts';
+import type { BackendRecord, RecordOrPack } from '../format/backend.ts';
+import { recordsByteLength } from '../format/contiguous-record.ts';
+import { type BackendSource, BackendUnreadableError, checkReadable, reportIfDamage } from './source.ts';
+
+/** Size of a piece, as in etcd. */
+export const snapshotPieceBytes = 32 * 1024;
+/** The approximate number of leases that are sorted at a time. */
+const leasesPerRange = 2 ** 20;
+/** One lease ID is sampled per this many lease pages, to choose the ranges. */
+const pagesPerSample = 32;
+/** The work between yields to the event loop, counted as record bytes plus a fixed cost per record. */
+const workPerStep = 128 * 1024;
+const recordWork = 1_024;
+const piecesPerStep = 2;
+
+/** A file to be read once. Always close it. */
+export interface SnapshotFile {
+  /** Size without the hash at the end. */
+  readonly totalBytes: number;
+  /** Pieces of `snapshotPieceBytes`, the last one shorter. The reader may keep them. */
+  pieces(): AsyncIterable<Buffer>;
+  close(): Promise<void>;
+}
+
+/** The result of the first pass. */
+interface Plan {
+  readonly meta: BackendMeta;
+  readonly keys: TreeSize;
+  readonly leases: TreeSize;
+  /** The lowest ID of each lease range, ascending from 0. */
+  readonly leaseStarts: readonly bigint[];
+  readonly auth: AuthItems;
+}
+
+/** Rejects with `BackendUnreadableError` if the backend is damaged. */
+export async function openSnapshotFile(backend: BackendSource, perRange = leasesPerRange): Promise<SnapshotFile> {
+  await checkReadable(backend);
+  const snapshot = backend.snapshot();
+  try {
+    const plan = await planFile(backend, snapshot, perRange);
+    const meta = new TreeSize();
+    for (const [key, value] of metaItems(plan.meta)) meta.add(key.length, value.length);
+    const layout = new FileLayout();
+    // The order must match `encodePages`.
+    const trees = {
+      leases: new TreeWriter(layout.allocate('lease', plan.leases)),
+      keys: new TreeWriter(layout.allocate('key', plan.keys)),
+      meta: new TreeWriter(layout.allocate('meta', meta)),
+    };
+    const auth = (['auth', 'authRoles', 'authUsers'] as const).map((name) => {
+      const size = new TreeSize();
+      for (const [key, value] of plan.auth[name]) size.add(key.length, value.length);
+      return { items: plan.auth[name], tree: new TreeWriter(layout.allocate(name, size)) };
+    });
+    for (const name of emptyBuckets) layout.allocate(name, new TreeSize());
+    const frame = layout.frame();
+    return {
+      totalBytes: frame.bytes,
+      pieces: () => splitIntoPieces(encodePages(frame, { ...trees, auth }, plan, snapshot)),
+      close: () => snapshot.close(),
+    };
+  } catch (error) {
+    await snapshot.close();
+    throw reportIfDamage(backend, error);
+  }
+}
+
+async function planFile(
+  backend: BackendSource,
+  snapshot: BackendSnapshot<RecordOrPack>,
+  perRange: number,
+): Promise<Plan> {
+  const verifier = new BackendVerifier();
+  const [keys, leases] = [new TreeSize(), new TreeSize()];
+  const samples: bigint[] = [];
+  const auth: AuthRecord[] = [];
+  const pauses = new PauseCounter(workPerStep);
+  let [count, pages] = [0, 0];
+  for await (const chunk of snapshot.chunks()) {
+    for (const record of unpackRecords(chunk)) {
+      if (pauses.due(recordCost(record))) await new Promise(setImmediate);
+      const decoded = verifier.read(record);
+      if (decoded instanceof BackendCorruption) throw new BackendUnreadableError(backend, decoded.message);
+      if (decoded.type === 'version') countChange(keys, decoded);
+      if (decoded.type === 'auth') auth.push(decoded);
+      if (decoded.type !== 'lease') continue;
+      for (let i = countLeases(decoded); i > 0; i--, count++) leases.add(leaseItemBytes.key, leaseItemBytes.value);
+      if (pages++ % pagesPerSample === 0) samples.push(firstLeaseId(decoded));
+    }
+  }
+  const meta = verifier.finish();
+  if (meta instanceof BackendCorruption) throw new BackendUnreadableError(backend, meta.message);
+  samples.sort((a, b) => (a < b ? -1 : 1));
+  const ranges = Math.ceil(count / perRange);
+  const leaseStarts = Array.from({ length: ranges }, (_, i) =>
+    i === 0 ? 0n : (samples[Math.floor((samples.length * i) / ranges)] ?? 0n),
+  );
+  return { meta, keys, leases, leaseStarts, auth: authItems(auth) };
+}
+
+interface Trees {
+  readonly leases: TreeWriter;
+  readonly keys: TreeWriter;
+  readonly meta: TreeWriter;
+  /** Users and roles, which are few. */
+  readonly auth: readonly { readonly items: AuthItems['auth']; readonly tree: TreeWriter }[];
+}
+
+async function* encodePages(
+  { header, tail }: { readonly header: Buffer; readonly tail: Buffer },
+  trees: Trees,
+  { meta, leaseStarts }: Plan,
+  snapshot: BackendSnapshot<RecordOrPack>,
+): AsyncGenerator<Buffer> {
+  yield header;
+  for (const [i, from] of leaseStarts.entries())
+    yield* encodeLeasePages(trees.leases, new LeaseRange(from, leaseStarts[i + 1] ?? 2n ** 64n), snapshot);
+  yield* trees.leases.finish();
+  const opener = new RecordChecker();
+  const pauses = new PauseCounter(workPerStep);
+  for await (const chunk of snapshot.chunks()) {
+    for (const record of unpackRecords(chunk)) {
+      if (pauses.due(recordCost(record))) await new Promise(setImmediate);
+      const version = readVersion(openVerified(opener, record));
+      const page = version === undefined ? undefined : trees.keys.add(...changeItem(version));
+      if (page !== undefined) yield page;
+    }
+  }
+  yield* trees.keys.finish();
+  for (const [key, value] of metaItems(meta)) trees.meta.add(key, value);
+  yield* trees.meta.finish();
+  for (const { items, tree } of trees.auth) {
+    for (const [key, value] of items) {
+      const page = tree.add(key, value);
+      if (page !== undefined) yield page;
+    }
+    yield* tree.finish();
+  }
+  yield tail;
+}
+
+async function* encodeLeasePages(
+  tree: TreeWriter,
+  range: LeaseRange,
+  snapshot: BackendSnapshot<RecordOrPack>,
+): AsyncGenerator<Buffer> {
+  const opener = new RecordChecker();
+  const pauses = new PauseCounter(workPerStep);
+  let isDone = false;
+  for await (const chunk of snapshot.chunks()) {
+    for (const record of unpackRecords(chunk)) {
+      if (pauses.due(recordCost(record))) await new Promise(setImmediate);
+      const decoded = decodeRecord(openVerified(opener, record));
+      if (typeof decoded === 'object' && decoded.type === 'lease') range.add(decoded);
+      // Leases come before keys.
+      isDone = typeof decoded === 'object' && decoded.type === 'version';
+      if (isDone) break;
+    }
+    if (isDone) break;
+  }
+  for (const i of await runSteps(range.sort())) {
+    if (pauses.due(recordWork)) await new Promise(setImmediate);
+    const [key, value] = range.itemAt(i);
+    const page = tree.add(key, value, leaseItemBytes.value);
+    if (page !== undefined) yield page;
+  }
+}
+
+function recordCost(record: BackendRecord): number {
+  return recordWork + recordsByteLength(record);
+}
+
+/** Opens a record that the first pass has verified. The result is valid until the next call. */
+function openVerified(opener: RecordChecker, record: BackendRecord): VerifiedRecord {
+  const bytes = opener.verify(record);
+  if (bytes === undefined) throw new Error('the backend changed while it was read');
+  return bytes;
+}
+
+async function runSteps<T>(steps: Steps<T>): Promise<T> {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    await new Promise(setImmediate);
+  }
+}
+
+/** Cuts pages into pieces of one size, the last one shorter. */
+async function* splitIntoPieces(pages: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let piece = Buffer.allocUnsafeSlow(snapshotPieceBytes);
+  let [end, pieces] = [0, 0];
+  for await (const page of pages) {
+    for (let from = 0; from < page.length; ) {
+      const count = page.copy(piece, end, from);
+      from += count;
+      end += count;
+      if (end < snapshotPieceBytes) continue;
+      yield piece;
+      // Branch pages come from memory, so nothing else would yield to the event loop.
+      if (++pieces % piecesPerStep === 0) await new Promise(setImmediate);
+      piece = Buffer.allocUnsafeSlow(snapshotPieceBytes);
+      end = 0;
+    }
+  }
+  if (end > 0) yield piece.subarray(0, end);
+}

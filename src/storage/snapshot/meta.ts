@@ -1,0 +1,25 @@
+/**
+ * Converts the backend's meta record to Raft's snapshot metadata, so that the index, term and configuration come from the same read as the
+ * records.
+ */
+
+import type { SnapshotMeta } from '../../raft/types.ts';
+import { RecordChecker } from '../../state/schema/record-checker.ts';
+import { decodeRecord } from '../../state/schema/records.ts';
+import { BackendCorruption, UnsupportedBackend } from '../../state/schema/verifier.ts';
+import type { BackendRecord } from '../format/backend.ts';
+import { decodeMembership } from '../format/membership.ts';
+
+/** Decodes a backend's first record, which is the meta record because its key sorts first. */
+export function decodeSnapshotMeta(first: BackendRecord): SnapshotMeta | BackendCorruption {
+  const bytes = new RecordChecker().verify(first);
+  if (bytes === undefined) return new BackendCorruption('the checksum of the first record does not match');
+  const decoded = decodeRecord(bytes);
+  if (typeof decoded === 'string') return new BackendCorruption(decoded);
+  if (decoded.type === 'unknown') return new UnsupportedBackend(decoded.message);
+  if (decoded.type !== 'meta') return new BackendCorruption('the meta record is missing');
+  const { appliedIndex: index, appliedTerm: term, configuration } = decoded.meta;
+  const membership = decodeMembership(configuration);
+  if (membership === undefined) return new BackendCorruption('the configuration in the meta record cannot be read');
+  return { index, term, configuration: membership.configuration };
+}

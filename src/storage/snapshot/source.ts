@@ -1,0 +1,137 @@
+/**
+ * The sending side of a snapshot: streams a consistent view of the backend. The metadata and the records come from one iterator (R11), a
+ * damaged backend is never sent completely (S2), and damage is reported (V4).
+ */
+
+import type { SnapshotMeta } from '../../raft/types.ts';
+import { BackendCorruption, BackendVerifier } from '../../state/schema/verifier.ts';
+import { unpackRecords } from '../../state/schema/version-pack.ts';
+import { DiskBackend } from '../backend/backend.ts';
+import { classifyBackendError } from '../backend/errors.ts';
+import type { RecordOrPack } from '../format/backend.ts';
+import type { ReadFile } from '../fs/durable.ts';
+import { TimeSlice } from '../time-slice.ts';
+import { decodeSnapshotMeta } from './meta.ts';
+import { findUnreadableTable } from './tables.ts';
+
+/** The backend on disk, or the state in memory. */
+export interface BackendSource extends Pick<DiskBackend, 'directory' | 'isOpen' | 'snapshot'> {
+  readonly owner: Pick<DiskBackend['owner'], 'damaged'>;
+}
+
+/** A whole backend, to be read once. Always close it. */
+export interface SnapshotSource {
+  readonly meta: SnapshotMeta;
+  /** All records in key order, starting with the meta record. Throws `BackendUnreadableError` before it ends if the backend is damaged. */
+  readonly chunks: AsyncIterable<RecordOrPack[]>;
+  /** The damage that `chunks` found. */
+  readonly damage: BackendUnreadableError | undefined;
+  close(): Promise<void>;
+}
+
+/** This member's own backend is damaged. */
+export class BackendUnreadableError extends Error {
+  override readonly name = 'BackendUnreadableError';
+  readonly description: string;
+
+  constructor(backend: BackendSource, description: string, cause?: unknown) {
+    super(`${backend.directory}: the backend is damaged (${description})`, cause === undefined ? undefined : { cause });
+    this.description = description;
+  }
+}
+
+/** The backend has not been written yet: retry in a second. */
+export class BackendEmptyError extends Error {
+  override readonly name = 'BackendEmptyError';
+}
+
+/** Opens the backend for streaming. Rejects with `BackendEmptyError` or `BackendUnreadableError`. */
+export async function openSnapshot(backend: BackendSource, read?: ReadFile): Promise<SnapshotSource> {
+  await checkReadable(backend, read);
+  const snapshot = backend.snapshot(read);
+  const iterator = snapshot.chunks()[Symbol.asyncIterator]();
+  const close = async (): Promise<void> => {
+    await iterator.return?.();
+    await snapshot.close();
+  };
+  let damage: BackendUnreadableError | undefined;
+  const recordError = (error: unknown): unknown => {
+    const classified = reportIfDamage(backend, error);
+    if (classified instanceof BackendUnreadableError) damage = classified;
+    return classified;
+  };
+  try {
+    const first = await iterator.next();
+    const [firstRecord] = first.done === true ? [] : unpackRecords(first.value);
+    if (first.done === true || firstRecord === undefined) throw new BackendEmptyError('the backend is empty');
+    const meta = decodeSnapshotMeta(firstRecord);
+    if (meta instanceof BackendCorruption) throw new BackendUnreadableError(backend, meta.message);
+    return {
+      meta,
+      chunks: verifyChunks(backend, first.value, iterator, recordError),
+      get damage() {
+        return damage;
+      },
+      close,
+    };
+  } catch (error) {
+    await close();
+    throw recordError(error);
+  }
+}
+
+/** Call this before LevelDB reads much of the backend. Throws `BackendUnreadableError` if such a read could crash the process. */
+export async function checkReadable(backend: BackendSource, read?: ReadFile): Promise<void> {
+  if (!(backend instanceof DiskBackend)) return;
+  const description = await findUnreadableTable(backend, read);
+  if (description === undefined || !backend.isOpen) return;
+  const damage = new BackendUnreadableError(backend, description);
+  // A write could make LevelDB compact the table, and so read it.
+  backend.rejectWrites(damage);
+  throw reportIfDamage(backend, damage);
+}
+
+async function* verifyChunks(
+  backend: BackendSource,
+  first: RecordOrPack[],
+  rest: AsyncIterator<RecordOrPack[]>,
+  recordError: (error: unknown) => unknown,
+): AsyncIterable<RecordOrPack[]> {
+  const verifier = new BackendVerifier();
+  const slice = new TimeSlice();
+  let chunk: RecordOrPack[] | undefined = first;
+  try {
+    while (chunk !== undefined) {
+      for (const piece of chunk) {
+        throwIfDamage(backend, verifier.check(piece));
+        if (slice.isOver()) await slice.next();
+      }
+      yield chunk;
+      const next = await rest.next();
+      chunk = next.done === true ? undefined : next.value;
+    }
+    // A missing record shows only in the digest.
+    throwIfDamage(backend, verifier.finish());
+  } catch (error) {
+    throw recordError(error);
+  }
+}
+
+function throwIfDamage(backend: BackendSource, result: unknown): void {
+  if (result instanceof BackendCorruption) throw new BackendUnreadableError(backend, result.message);
+}
+
+/**
+ * If the error means damage, notifies the backend's owner and returns a `BackendUnreadableError`. Other errors, and all errors after a
+ * close, are returned unchanged.
+ */
+export function reportIfDamage(backend: BackendSource, error: unknown): unknown {
+  if (!backend.isOpen) return error;
+  const { kind, text } = classifyBackendError(error);
+  const result =
+    kind === 'damaged' && !(error instanceof BackendUnreadableError)
+      ? new BackendUnreadableError(backend, text, error)
+      : error;
+  if (result instanceof BackendUnreadableError) backend.owner.damaged(result.description);
+  return result;
+}

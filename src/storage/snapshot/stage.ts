@@ -1,0 +1,293 @@
+/**
+ * The receiving side of a snapshot: verifies incoming records and writes them to the backend of the next generation. The node loads its
+ * state from there, which also verifies what is on disk. The directory has no effect until it is installed, and an interrupted or damaged
+ * stream leaves nothing behind. Invariants: S2, R11.
+ *
+ * There is at most one snapshot. It is first received, and then staged until the node installs or discards it. Calls run one at a time, in
+ * order.
+ */
+
+import { assert } from '../../base/assert.ts';
+import { allowsVersionFiles, oldestDataFormat, versionFilesDataFormat } from '../../base/data-format.ts';
+import { snapshotStageBytesMax } from '../../base/limits.ts';
+import type { SnapshotHeader } from '../../raft/message.ts';
+import { PackedOps, toOpsPart } from '../../state/schema/packed-ops.ts';
+import { BackendCorruption, BackendVerifier, UnsupportedBackend } from '../../state/schema/verifier.ts';
+import { unpackRecords } from '../../state/schema/version-pack.ts';
+import type { DiskBackend } from '../backend/backend.ts';
+import { createBackend } from '../backend/open.ts';
+import type { Identity } from '../datadir/identity.ts';
+import type { GenerationPaths } from '../datadir/paths.ts';
+import type { BackendRecord, RecordOrPack } from '../format/backend.ts';
+import { countRecords, recordsByteLength } from '../format/contiguous-record.ts';
+import { decodeMembership, type Membership } from '../format/membership.ts';
+import { type Guard, makeDirectory, removeTree, type StepHook } from '../fs/durable.ts';
+import { decodeSnapshotMeta } from './meta.ts';
+
+export interface NextGeneration {
+  readonly paths: GenerationPaths;
+  readonly owner: Identity;
+}
+
+/** A complete, verified backend, ready for `Input{snapshotStaged}`. */
+export interface StagedSnapshot {
+  readonly header: SnapshotHeader;
+  readonly recordCount: number;
+  /** The total size of the keys and values. */
+  readonly sizeBytes: number;
+  /** Reads the records from disk in key order. Fails if the snapshot is discarded meanwhile. */
+  readonly chunks: AsyncIterable<readonly RecordOrPack[]>;
+}
+
+/** The stream was damaged or interrupted, or another snapshot is already staged. This is not fatal. */
+export class SnapshotRejectedError extends Error {
+  override readonly name = 'SnapshotRejectedError';
+}
+
+/** A staged snapshot for the installer. */
+export interface StagedBackend {
+  readonly backend: DiskBackend;
+  /** The backend's format. */
+  readonly format: number;
+  /** The data format that its records and files need. */
+  readonly dataFormat: number;
+  readonly membership: Membership;
+}
+
+interface IncomingSnapshot {
+  readonly header: SnapshotHeader;
+  readonly generation: NextGeneration;
+  readonly backend: DiskBackend;
+  readonly verifier: BackendVerifier;
+  /** The first damage found. */
+  damage: BackendCorruption | undefined;
+  recordCount: number;
+  sizeBytes: number;
+  buffered: RecordOrPack[];
+  bufferedBytes: number;
+  /** The write of the previous batch. */
+  written: Promise<void>;
+}
+
+export class SnapshotStage {
+  readonly #next: () => NextGeneration;
+  readonly #hook: StepHook;
+  readonly #guard: Guard;
+  #incoming: IncomingSnapshot | undefined;
+  #staged: (StagedBackend & { readonly header: SnapshotHeader; readonly generation: NextGeneration }) | undefined;
+  /** An install has taken the staged backend and is not finished: its directory must not be touched. */
+  #isInstalling = false;
+  #isReserved = false;
+  #queue: Promise<unknown> = Promise.resolve();
+  /** Callers of `settled`. */
+  #waiters: (() => void)[] = [];
+
+  /** `guard` is needed because this process's next generation may be the current one of a process that has taken over. */
+  constructor(next: () => NextGeneration, hook: StepHook, guard: Guard) {
+    this.#guard = guard;
+    this.#next = next;
+    this.#hook = hook;
+  }
+
+  /** Starts a stream. It replaces one that is still arriving, but not a staged snapshot. `senderFormat` is the sender's data format. */
+  begin(header: SnapshotHeader, senderFormat = oldestDataFormat): Promise<void> {
+    return this.#enqueue(async () => {
+      if (this.#staged !== undefined || this.#isInstalling) {
+        throw new SnapshotRejectedError('another snapshot waits to be installed');
+      }
+      if (this.#isReserved) throw new SnapshotRejectedError('this member is repairing its data directory');
+      await this.#drop();
+      const generation = this.#next();
+      await this.#guard();
+      await removeTree(generation.paths.directory);
+      this.#hook('stage directory');
+      await makeDirectory(generation.paths.directory);
+      const backend = await createBackend(generation.paths.backend, generation.owner);
+      backend.owner = { ...backend.owner, guard: this.#guard };
+      backend.mayUseFiles = allowsVersionFiles(Math.max(generation.owner.dataFormat, senderFormat));
+      this.#incoming = {
+        header,
+        generation,
+        backend,
+        verifier: new BackendVerifier(),
+        damage: undefined,
+        recordCount: 0,
+        sizeBytes: 0,
+        buffered: [],
+        bufferedBytes: 0,
+        written: Promise.resolve(),
+      };
+    });
+  }
+
+  /** Adds the next records. Resolves when more can be accepted: one batch is collected while the previous one is written. */
+  chunk(pieces: readonly RecordOrPack[]): Promise<void> {
+    return this.#enqueue(async () => {
+      const incoming = this.#incoming;
+      if (incoming === undefined) throw new SnapshotRejectedError('no snapshot is being received');
+      const first = incoming.recordCount > 0 ? undefined : unpackRecords(pieces)[0];
+      if (first !== undefined) await this.#dropOnError(async () => checkFormat(first));
+      for (const piece of pieces) {
+        incoming.damage ??= incoming.verifier.check(piece);
+        incoming.recordCount += countRecords(piece);
+        if (incoming.damage !== undefined) return;
+        const bytes = recordsByteLength(piece);
+        incoming.sizeBytes += bytes;
+        incoming.buffered.push(piece);
+        incoming.bufferedBytes += bytes;
+        if (incoming.bufferedBytes >= snapshotStageBytesMax) await this.#dropOnError(() => this.#flush(incoming));
+      }
+    });
+  }
+
+  /** Ends the stream. Rejects and leaves nothing behind unless each record and the digest are valid, and the backend matches its header. */
+  end(): Promise<StagedSnapshot> {
+    return this.#enqueue(async () => {
+      const incoming = this.#incoming;
+      if (incoming === undefined) throw new SnapshotRejectedError('no snapshot is being received');
+      return this.#dropOnError(async () => {
+        await this.#flush(incoming);
+        await incoming.written;
+        this.#hook('verify stage');
+        const verified = verifyComplete(incoming);
+        const { header, generation, backend, recordCount, sizeBytes } = incoming;
+        this.#incoming = undefined;
+        this.#staged = { header, generation, backend, ...verified };
+        return { header, recordCount, sizeBytes, chunks: backend.pieces() };
+      });
+    });
+  }
+
+  /** Ends an interrupted stream and removes its data. A staged snapshot stays. */
+  abort(): Promise<void> {
+    return this.#enqueue(() => this.#drop());
+  }
+
+  /** Removes a staged snapshot that the node did not want or that did not load, and one that is arriving. */
+  discard(): Promise<void> {
+    return this.#enqueue(async () => {
+      await this.#drop();
+      const staged = this.#staged;
+      this.#staged = undefined;
+      if (staged !== undefined) await this.#remove(staged.generation, staged.backend);
+      this.#settle();
+    });
+  }
+
+  /** Rejects streams until the returned function is called, so that a repair can use the directory. Undefined if it is in use. */
+  reserve(): Promise<(() => void) | undefined> {
+    return this.#enqueue(async () => {
+      if (this.#incoming !== undefined || this.#staged !== undefined || this.#isInstalling) return undefined;
+      this.#isReserved = true;
+      return () => {
+        this.#isReserved = false;
+      };
+    });
+  }
+
+  /** The staged snapshot, which `discard` can still remove. */
+  get staged(): StagedBackend {
+    assert(this.#staged !== undefined, 'R11: a snapshot is staged');
+    return this.#staged;
+  }
+
+  /** Transfers ownership of the staged backend to the installer. */
+  takeStaged(header: SnapshotHeader): StagedBackend {
+    const staged = this.#staged;
+    assert(staged !== undefined, 'R11: only a staged snapshot is installed');
+    const { index, term } = staged.header.meta;
+    assert(index === header.meta.index && term === header.meta.term, 'R11: the snapshot installed is the one staged');
+    this.#staged = undefined;
+    this.#isInstalling = true;
+    return staged;
+  }
+
+  /** Reports the end of the install: the next snapshot is for the generation after it. */
+  installed(): void {
+    assert(this.#isInstalling, 'R11: an install is in progress');
+    this.#isInstalling = false;
+    this.#settle();
+  }
+
+  /** Resolves when the staged snapshot is installed or discarded. */
+  settled(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#waiters.push(resolve);
+      this.#settle();
+    });
+  }
+
+  #settle(): void {
+    if (this.#staged !== undefined || this.#isInstalling) return;
+    for (const notify of this.#waiters.splice(0)) notify();
+  }
+
+  /** Waits for the previous write, then starts writing the buffered records. */
+  async #flush(incoming: IncomingSnapshot): Promise<void> {
+    await incoming.written;
+    const ops = new PackedOps([toOpsPart(incoming.buffered)]);
+    if (ops.length === 0) return;
+    await this.#guard();
+    incoming.buffered = [];
+    incoming.bufferedBytes = 0;
+    this.#hook('write stage');
+    incoming.written = new Promise<void>((resolve, reject) => {
+      const batch = { ops, appliedIndex: incoming.header.meta.index };
+      incoming.backend.write(batch, (error) => (error === undefined ? resolve() : reject(error)));
+    });
+    // The next flush or `end` reports a failure.
+    incoming.written.catch(() => undefined);
+  }
+
+  async #drop(): Promise<void> {
+    const incoming = this.#incoming;
+    this.#incoming = undefined;
+    if (incoming !== undefined) await this.#remove(incoming.generation, incoming.backend);
+  }
+
+  async #remove(generation: NextGeneration, backend: DiskBackend): Promise<void> {
+    await backend.close();
+    await this.#guard().then(
+      () => removeTree(generation.paths.directory),
+      // Another process owns the directory, so the next write will be fatal.
+      () => undefined,
+    );
+  }
+
+  async #dropOnError<T>(work: () => Promise<T>): Promise<T> {
+    try {
+      return await work();
+    } catch (error) {
+      await this.#drop();
+      throw error;
+    }
+  }
+
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#queue.then(work);
+    this.#queue = result.catch(() => undefined);
+    return result;
+  }
+}
+
+/** Rejects a backend of a later release at its first record, before hundreds of megabytes arrive. */
+function checkFormat(first: BackendRecord): void {
+  const meta = decodeSnapshotMeta(first);
+  if (meta instanceof UnsupportedBackend) throw new SnapshotRejectedError(`the image it sends is ${meta.message}`);
+}
+
+function verifyComplete({ header, backend, verifier, damage }: IncomingSnapshot): Omit<StagedBackend, 'backend'> {
+  const meta = damage ?? verifier.finish();
+  if (meta instanceof BackendCorruption) throw new SnapshotRejectedError(meta.message);
+  const membership = decodeMembership(meta.configuration);
+  if (membership === undefined) throw new SnapshotRejectedError('its configuration cannot be read');
+  const { appliedIndex, appliedTerm } = meta;
+  const { index, term } = header.meta;
+  if (appliedIndex !== index || appliedTerm !== term) {
+    throw new SnapshotRejectedError(
+      `the image is of (${appliedIndex}, ${appliedTerm}), its head said (${index}, ${term})`,
+    );
+  }
+  const dataFormat = Math.max(verifier.dataFormat, backend.mayUseFiles ? versionFilesDataFormat : oldestDataFormat);
+  return { format: verifier.format, dataFormat, membership };
+}

@@ -1,0 +1,525 @@
+/**
+ * The durable state of a member. Requests are served from memory; storage exists so that the member can rebuild that memory after a
+ * restart, and so that it keeps its promises to Raft.
+ *
+ * As in etcd, there are two parts:
+ * - The write-ahead log (`wal/`) holds Raft's entries and hard state. A write is synced before it is acknowledged (S1).
+ * - The backend (`backend/`) holds the applied state as of some log index. Leases, users and metadata are in LevelDB, and key versions are
+ *   in append-only files next to it. The node writes it in atomic batches (D3), and then trims the WAL.
+ *
+ * At startup, `bootMember` loads the whole backend into memory, and the node replays the rest of the WAL. Everything is checksummed (S2). A
+ * damaged backend is rebuilt from the WAL or from a peer. A damaged WAL stops the member from starting, because it may have lost a vote or
+ * an acknowledged entry (R13).
+ *
+ * A WAL and its backend form a generation, the directory `gen-<n>`. The IDENTITY file (`datadir/`) names the current one. Installing a
+ * snapshot (`snapshot/`) or repairing damage (`scrub/`, `DiskRepair`) builds the next generation, and then commits it by atomically
+ * replacing IDENTITY. After a crash, exactly one complete generation is therefore in effect (R11, S10).
+ *
+ * IDENTITY also records the data format. It is raised before anything in a newer format is written (D5), so that an older release refuses
+ * to start instead of treating the data as damaged (S7).
+ *
+ * Two folders do no I/O: `format/` has the WAL's encoding and recovery, the storage interfaces and their in-memory implementations for the
+ * simulator, and `bbolt/` reads and writes etcd's file format for backups.
+ *
+ * `MemberStorage`, in this file, holds the open generation and switches to the next one. The node decides what to write. A failed write is
+ * normally fatal (S4), except while the generation is known to be damaged, when memory may hold the only intact copy.
+ */
+
+import { readFile } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { assert } from '../base/assert.ts';
+import {
+  allowsVersionFiles,
+  migratedBackendDataFormat,
+  oldestDataFormat,
+  versionFilesDataFormat,
+} from '../base/data-format.ts';
+import { logWaitingBytesMax } from '../base/limits.ts';
+import { syncDirectory } from '../platform/files.ts';
+import type { SnapshotHeader } from '../raft/message.ts';
+import { BACKEND_FORMAT } from '../state/schema/meta-record.ts';
+import type { DiskBackend } from './backend/backend.ts';
+import { classifyBackendError, isCausedByDamage } from './backend/errors.ts';
+import type { BackendQuarantine } from './backend/quarantine.ts';
+import { type Identity, writeIdentity } from './datadir/identity.ts';
+import { refreshMembers, writeMembers } from './datadir/members-file.ts';
+import type { Ownership } from './datadir/ownership.ts';
+import { type DataPaths, generationPaths, memberPaths } from './datadir/paths.ts';
+import type { BackendBatch } from './format/backend.ts';
+import type { Entry, Index, WriteGroup } from './format/entry.ts';
+import {
+  dataFormatOfEntries,
+  dataFormatOfMembership,
+  decodeMembership,
+  type Membership,
+  membershipVersion,
+} from './format/membership.ts';
+import type { WriteCallback } from './format/wal.ts';
+import { removeTree, type StepHook } from './fs/durable.ts';
+import { type DiskSpace, measureSpace } from './fs/space.ts';
+import { scrubBackend } from './scrub/backend.ts';
+import { ScrubReader } from './scrub/reader.ts';
+import { checkReadable, openSnapshot, type SnapshotSource } from './snapshot/source.ts';
+import { SnapshotStage, type StagedBackend } from './snapshot/stage.ts';
+import { LogSuffix } from './wal/log-suffix.ts';
+import type { ClosableWal, WalProvider } from './wal/provider.ts';
+import { WriteGate } from './write-gate.ts';
+
+export interface Generation {
+  readonly wal: ClosableWal;
+  readonly suffix: LogSuffix;
+  readonly backend: DiskBackend;
+  backendFormat: number;
+  /** The first damage found in this generation. It is never cleared: a repair creates a new generation. */
+  damage?: string;
+  /** The damaged backend accepts no more writes, so the log is the only record of later changes. */
+  isBackendAbandoned?: boolean;
+  /** Repeats a write of the log that failed while there was damage. It is acknowledged only once the next generation has it (S4). */
+  repeatLogWrite?: () => void;
+}
+
+const commitRetryMs = 1_000;
+const readersPollMs = 100;
+
+export interface MemberStorageOptions {
+  readonly paths: DataPaths;
+  readonly identity: Identity;
+  readonly ownership: Ownership;
+  readonly membership: Membership;
+  readonly quarantine: BackendQuarantine;
+  readonly logs: WalProvider;
+  readonly notice: (line: string, urgent?: boolean) => void;
+  /** Called before each step of an install or a repair. */
+  readonly hook: StepHook;
+}
+
+export class MemberStorage {
+  readonly #options: MemberStorageOptions;
+  /** Receives snapshots for the next generation. */
+  readonly stage: SnapshotStage;
+  readonly backendWrites = new WriteGate();
+  /** Damage to IDENTITY or another small file that is not repaired yet. */
+  smallFileDamage: string | undefined;
+  /** Called once for a generation that is found damaged. */
+  onDamage: (description: string) => void = () => undefined;
+  /** Called synchronously when a write of the backend has started. */
+  onBackendWrite: (() => void) | undefined;
+  readonly #logWrites = new WriteGate();
+  readonly #ownership: Ownership;
+  #identity: Identity;
+  #clusterId: bigint;
+  #current: Generation;
+  /** The newest member list seen. */
+  #membership: Membership;
+  #quarantine: BackendQuarantine | undefined;
+  /** Serializes rewrites of IDENTITY; after a failed one all later ones fail (S4). */
+  #identityWrites: Promise<void> = Promise.resolve();
+  #installing = false;
+  /** Resolves when the last install has finished. Never rejects. */
+  #lastInstall: Promise<unknown> = Promise.resolve();
+  /** Resolves when the generations replaced by repairs have been removed. Never rejects. */
+  #removals: Promise<unknown> = Promise.resolve();
+  #isClosing = false;
+  #hasSpareSpace = true;
+  /** Serializes writes of MEMBERS. Never rejects. */
+  #membersWrites: Promise<void> = Promise.resolve();
+
+  constructor(options: MemberStorageOptions, current: Generation) {
+    this.#options = options;
+    this.#identity = options.identity;
+    this.#clusterId = options.identity.clusterId;
+    this.#ownership = options.ownership;
+    this.#current = this.#adopt(current);
+    this.#membership = options.membership;
+    this.#quarantine = options.quarantine;
+    this.stage = this.newStage();
+  }
+
+  /** All stages share one directory: reserve `stage` before using another one. */
+  newStage(): SnapshotStage {
+    const { paths, hook, ownership } = this.#options;
+    return new SnapshotStage(
+      () => ({ paths: generationPaths(paths.member, this.#nextIdentity().generation), owner: this.#nextIdentity() }),
+      hook,
+      ownership.assertOwned,
+    );
+  }
+
+  /** See `Ownership.assertOwned`. */
+  assertOwned(): Promise<void> {
+    return this.#ownership.assertOwned();
+  }
+
+  /** The contents of IDENTITY. Each installed snapshot and each repair increments the generation. */
+  get identity(): Identity {
+    return this.#identity;
+  }
+
+  /** Returns the identity of the next generation. */
+  #nextIdentity(): Identity {
+    return { ...this.#identity, clusterId: this.#clusterId, generation: this.#identity.generation + 1 };
+  }
+
+  /** Sets the cluster ID that the next install writes to IDENTITY. */
+  setNextClusterId(clusterId: bigint): void {
+    this.#clusterId = clusterId;
+  }
+
+  /** For reading only. Write through `writeLog` and `writeBackend`. */
+  get current(): Readonly<Generation> {
+    return this.#current;
+  }
+
+  /** See `Wal.write`. Must not be called during an install. `dataFormat` is the highest format that any entry in the group needs. */
+  writeLog(group: WriteGroup, done: WriteCallback, dataFormat = oldestDataFormat): void {
+    this.#assertNotInstalling();
+    const onWritten: WriteCallback = (error) => {
+      const current = this.#current;
+      if (error === undefined) current.suffix.append(group);
+      this.#logWrites.finished();
+      if (error === undefined) done();
+      else if (this.#canSurvive(error)) current.repeatLogWrite = () => this.writeLog(group, done, dataFormat);
+      else done(this.#ownership.rootCause(error));
+    };
+    // A write that was suspended may have gone to a file that another process has fenced off.
+    const onSynced: WriteCallback = (error) =>
+      error === undefined ? this.#ownership.ifOwned(onWritten, onWritten) : onWritten(error);
+    this.#logWrites.start(() =>
+      this.#withDataFormat(dataFormat, onWritten, () => this.#current.wal.write(group, onSynced)),
+    );
+  }
+
+  /**
+   * See `Wal.dropUpTo`. While there is damage, the log is kept as long as space allows, because a restart may need it to rebuild the
+   * backend.
+   */
+  dropLogUpTo(index: Index): void {
+    this.#assertNotInstalling();
+    const { wal, damage, isBackendAbandoned } = this.#current;
+    const keepsLog = damage !== undefined && this.#hasSpareSpace && wal.sizeBytes < logWaitingBytesMax;
+    if (!keepsLog && isBackendAbandoned !== true) wal.dropUpTo(index);
+  }
+
+  /**
+   * See `Backend.write`. Must not be called during an install. If a damaged backend fails the write, it is abandoned and the log is kept
+   * instead.
+   */
+  writeBackend(batch: BackendBatch, done: WriteCallback): void {
+    this.#assertNotInstalling();
+    const onWritten: WriteCallback = (error) => {
+      this.backendWrites.finished();
+      if (error === undefined) {
+        this.#current.backendFormat = BACKEND_FORMAT;
+        this.#quarantine?.writtenUpTo(batch.appliedIndex);
+      } else if (this.#canSurvive(error)) {
+        this.#current.isBackendAbandoned = true;
+        this.#current.backend.rejectWrites(error);
+      } else return done(this.#ownership.rootCause(error));
+      done();
+    };
+    this.backendWrites.start(() => {
+      const { backend, backendFormat, suffix } = this.#current;
+      const usesFiles = allowsVersionFiles(this.#identity.dataFormat);
+      this.#withDataFormat(usesFiles ? versionFilesDataFormat : dataFormatOfBackend(backendFormat), onWritten, () => {
+        backend.mayUseFiles = usesFiles;
+        backend.write(batch, onWritten);
+      });
+      suffix.dropUpTo(batch.appliedIndex);
+      this.onBackendWrite?.();
+    });
+  }
+
+  /** Whether the process continues after a failed write. */
+  #canSurvive(error: Error): boolean {
+    if (this.#ownership.isLost()) return false;
+    if (isCausedByDamage(error) || this.smallFileDamage !== undefined)
+      this.#reportDamage(this.#current, classifyBackendError(error).text);
+    return this.#current.damage !== undefined;
+  }
+
+  /** Updates MEMBERS in the background from the payload of the configuration entry that was just applied. */
+  updateMembers(payload: Uint8Array): void {
+    const membership = decodeMembership(payload);
+    assert(membership !== undefined, 'R10: an unreadable configuration was applied');
+    void this.#refreshMembers(membership);
+  }
+
+  #refreshMembers(membership: Membership): Promise<void> {
+    const { paths, notice } = this.#options;
+    if (membershipVersion(membership) >= membershipVersion(this.#membership)) this.#membership = membership;
+    this.#membersWrites = this.#membersWrites.then(async () => {
+      const warning = await refreshMembers(memberPaths(paths.member).members, membership, this.#ownership.assertOwned);
+      if (warning !== undefined) notice(warning);
+    });
+    return this.#membersWrites;
+  }
+
+  /** Replaces a damaged MEMBERS file. */
+  rewriteMembers(): Promise<void> {
+    const { members } = memberPaths(this.#options.paths.member);
+    const written = this.#membersWrites.then(() =>
+      writeMembers(members, this.#membership, this.#ownership.assertOwned),
+    );
+    this.#membersWrites = written.catch(() => undefined);
+    return written;
+  }
+
+  /** Replaces a damaged IDENTITY file, unless an install is doing so. */
+  async rewriteIdentity(): Promise<void> {
+    if (this.#installing) return void (await this.#lastInstall);
+    const written = this.#identityWrites.catch(() => undefined).then(() => this.#writeIdentity(this.#identity));
+    this.#identityWrites = written.catch(() => undefined);
+    await written;
+  }
+
+  /**
+   * Measures the free space. Reports zero once the WAL has run out of space, whatever the file system says (for example under a user
+   * quota).
+   */
+  async space(): Promise<DiskSpace> {
+    const measured = await measureSpace(this.#options.paths.root);
+    const space = this.#current.wal.spaceLow ? { ...measured, freeBytes: 0 } : measured;
+    this.#hasSpareSpace = space.freeBytes > 2 * space.reserveBytes;
+    return space;
+  }
+
+  /** Whether the last measurement found at least twice the reserve free. */
+  get hasSpareSpace(): boolean {
+    return this.#hasSpareSpace;
+  }
+
+  /** Opens the backend on disk as a stream. Rejects if it is empty or damaged. */
+  openSnapshot(): Promise<SnapshotSource> {
+    return openSnapshot(this.#current.backend);
+  }
+
+  /** See `DiskBackend.compact`. Rejects if a table is damaged. */
+  async compactBackend(): Promise<boolean> {
+    const { backend } = this.#current;
+    await checkReadable(backend, readFile);
+    return backend.compact();
+  }
+
+  /**
+   * Replaces the current generation with the staged backend and a new WAL that begins at `header.meta` and contains `log`. The rename of
+   * IDENTITY is the commit point. If this rejects, the process must exit; the next start finds either the old or the new generation.
+   */
+  install(header: SnapshotHeader, log: WriteGroup): Promise<void> {
+    const installing = this.#install(header, log).catch((error: Error) =>
+      Promise.reject(this.#ownership.rootCause(error)),
+    );
+    this.#lastInstall = installing.catch(() => undefined);
+    return installing;
+  }
+
+  async #install(header: SnapshotHeader, log: WriteGroup): Promise<void> {
+    this.#assertNotInstalling();
+    assert(
+      this.#logWrites.isIdle && this.backendWrites.isIdle,
+      'R11: a snapshot is installed while no write is outstanding',
+    );
+    assert(log.hardState !== undefined, 'R11: the new log begins with the hard state');
+    this.#installing = true;
+    const { paths, logs, hook } = this.#options;
+    const staged = this.stage.takeStaged(header);
+    await this.#identityWrites.catch(() => undefined);
+    // 1. Make the new generation durable, including its directory entries.
+    const identity = this.#identityWith(staged, log.entries);
+    const base = { index: header.meta.index, term: header.meta.term };
+    hook('make log');
+    const wal = await logs.create(generationPaths(paths.member, identity.generation).log, identity, base, log);
+    await this.#syncNextGeneration();
+    // 2. Commit.
+    await this.#writeIdentity(identity);
+    // 3. Clean up. After a crash, the next start does this.
+    const suffix = new LogSuffix({ base, hardState: log.hardState, entries: log.entries }, base.index);
+    const removeOld = this.#switchTo(identity, { wal, suffix, backend: staged.backend, backendFormat: staged.format });
+    this.#installing = false;
+    await this.#refreshMembers(staged.membership);
+    await removeOld();
+    // Last, so that the node learns of this install before the next staged snapshot reaches it.
+    this.stage.installed();
+  }
+
+  /**
+   * Replaces a damaged generation by the backend in `stage` and a copy of the log after it. Backend writes must be paused at that backend's
+   * index. Log writes pause only for the last part of the copy and the commit. `check` throws to cancel. After a rejection the old
+   * generation is still in use, and the caller discards the stage.
+   */
+  async replaceDamaged(header: SnapshotHeader, stage: SnapshotStage, check: () => void): Promise<void> {
+    const { paths, logs, hook } = this.#options;
+    const old = this.#current;
+    const { suffix } = old;
+    const base = { index: header.meta.index, term: header.meta.term };
+    assert(base.index === suffix.base, 'S10: the new log begins where the new image ends');
+    const next = this.#nextIdentity();
+    await scrubBackend(stage.staged.backend, next, new ScrubReader(async () => check()));
+    await this.backendWrites.close();
+    hook('make log');
+    suffix.beginCopy();
+    const wal = await logs.create(generationPaths(paths.member, next.generation).log, next, base, suffix.nextGroup());
+    try {
+      await this.#syncNextGeneration();
+      await copyLog(suffix, wal);
+      await this.#logWrites.close();
+      await copyLog(suffix, wal);
+      check();
+      const { backend, format } = stage.staged;
+      const identity = this.#identityWith(stage.staged, []);
+      await this.#commitRepair(identity, () => stage.takeStaged(header));
+      const removeOld = this.#switchTo(identity, { wal, suffix, backend, backendFormat: format });
+      this.#removals = Promise.allSettled([this.#removals, this.#waitForReaders(old.backend).then(removeOld)]);
+    } catch (error) {
+      await wal.close();
+      throw error;
+    } finally {
+      this.#logWrites.open();
+    }
+    this.#identityWrites = this.#identityWrites.catch(() => undefined);
+    old.repeatLogWrite?.();
+  }
+
+  /**
+   * Once the rename was attempted, a start might find either generation, so neither may be written or removed. The commit is then
+   * repeated until it succeeds or the process ends. `keepNew` is called at that point.
+   */
+  async #commitRepair(identity: Identity, keepNew: () => void): Promise<void> {
+    let isInDoubt = false;
+    const hook: StepHook = (step) => {
+      this.#options.hook(step);
+      if (step !== 'rename' || isInDoubt) return;
+      isInDoubt = true;
+      keepNew();
+    };
+    for (;;) {
+      try {
+        return await this.#writeIdentity(identity, hook);
+      } catch (error) {
+        if (!isInDoubt || this.#ownership.isLost()) throw error;
+        this.#options.notice(`cannot commit the repair (${String(error)}); writes wait while it is retried`, true);
+        await sleep(commitRetryMs);
+      }
+    }
+  }
+
+  /** Lets backups and snapshots that are reading the backend finish. */
+  async #waitForReaders(backend: DiskBackend): Promise<void> {
+    while (backend.hasReaders && !this.#isClosing) await sleep(readersPollMs);
+  }
+
+  /** The identity of the next generation, with the data format that its contents need. */
+  #identityWith(staged: StagedBackend, entries: readonly Entry[]): Identity {
+    const dataFormat = Math.max(
+      this.#identity.dataFormat,
+      staged.dataFormat,
+      dataFormatOfBackend(staged.format),
+      dataFormatOfMembership(staged.membership),
+      dataFormatOfEntries(entries),
+    );
+    return { ...this.#nextIdentity(), dataFormat };
+  }
+
+  async #syncNextGeneration(): Promise<void> {
+    const { paths, hook } = this.#options;
+    const next = generationPaths(paths.member, this.#nextIdentity().generation);
+    hook('sync generation');
+    for (const directory of [next.log, next.backend, next.directory, paths.member]) await syncDirectory(directory);
+  }
+
+  /** Starts using a committed generation. Returns a function that closes and removes the old one. */
+  #switchTo(identity: Identity, next: Generation): () => Promise<void> {
+    const { paths, notice, hook } = this.#options;
+    const [old, quarantine] = [this.#current, this.#quarantine];
+    const { directory } = generationPaths(paths.member, this.#identity.generation);
+    hook('switch');
+    this.#identity = identity;
+    this.#current = this.#adopt(next);
+    // Quarantined backends are removed with their generation, because the new one has everything that this member ever applied.
+    this.#quarantine = undefined;
+    return async () => {
+      await old.wal.close();
+      await old.backend.close();
+      await quarantine?.settled();
+      hook('remove old generation');
+      await removeTree(directory).catch((error: unknown) => {
+        notice(`${directory}: could not be removed (${String(error)}); the next start tries again`);
+      });
+    };
+  }
+
+  /** Waits for pending writes and installs, then closes all files. Drops a staged snapshot. Not during a repair. */
+  async close(): Promise<void> {
+    this.#isClosing = true;
+    await this.#lastInstall;
+    await this.#removals;
+    await this.#membersWrites;
+    await this.#identityWrites.catch(() => undefined);
+    await this.#ownership.settled();
+    await this.stage.discard();
+    await this.#quarantine?.settled();
+    await this.#current.wal.close();
+    await this.#current.backend.close();
+  }
+
+  #adopt(generation: Generation): Generation {
+    const { wal, backend } = generation;
+    const guard = this.#ownership.assertOwned;
+    wal.setOwner({
+      guard,
+      damaged: (description) => this.#reportDamage(generation, description),
+      // A repair that waits for this write lets it fail, and repeats it in the new log.
+      shouldRetry: (error) => generation === this.#current && !this.#logWrites.isClosed && this.#canSurvive(error),
+    });
+    backend.owner = {
+      guard,
+      damaged: (description) => this.#reportDamage(generation, `${backend.directory}: ${description}`),
+    };
+    return generation;
+  }
+
+  #reportDamage(generation: Generation, description: string): void {
+    if (generation !== this.#current || generation.damage !== undefined) return;
+    generation.damage = description;
+    this.onDamage(description);
+  }
+
+  /** Runs `write` once IDENTITY records at least `dataFormat`, provided that this process still owns the directory. */
+  #withDataFormat(dataFormat: number, onError: WriteCallback, write: () => void): void {
+    if (dataFormat <= this.#identity.dataFormat) {
+      this.#ownership.ifOwned(write, onError);
+      return;
+    }
+    this.#identityWrites = this.#identityWrites.then(async () => {
+      if (dataFormat <= this.#identity.dataFormat) return;
+      const identity = { ...this.#identity, dataFormat };
+      await this.#writeIdentity(identity);
+      this.#identity = identity;
+    });
+    this.#identityWrites.then(write, (error: unknown) =>
+      onError(error instanceof Error ? error : new Error(String(error))),
+    );
+  }
+
+  #writeIdentity(identity: Identity, hook = this.#options.hook): Promise<void> {
+    const { paths } = this.#options;
+    return writeIdentity(memberPaths(paths.member).identity, identity, { guard: this.#ownership.assertOwned, hook });
+  }
+
+  #assertNotInstalling(): void {
+    assert(!this.#installing, 'R11: nothing is written while a snapshot is installed');
+  }
+}
+
+/** Brings `wal` up to date with the entries and the hard state that `suffix` had when the last write began. */
+async function copyLog(suffix: LogSuffix, wal: ClosableWal): Promise<void> {
+  for (let isCopied = false; !isCopied; ) {
+    const group = suffix.nextGroup();
+    isCopied = suffix.isCopied;
+    await new Promise<void>((resolve, reject) => wal.write(group, (error) => (error ? reject(error) : resolve())));
+  }
+}
+
+/** Returns the data format that IDENTITY must record before a backend in `backendFormat` is written to. */
+function dataFormatOfBackend(backendFormat: number): number {
+  return backendFormat < BACKEND_FORMAT ? migratedBackendDataFormat : oldestDataFormat;
+}

@@ -1,0 +1,337 @@
+/**
+ * The file-based WAL. It executes the steps that `WalTail` plans as synced writes, and manages the file descriptors and the spare segment.
+ * After a write fails, all later ones fail too. Invariants: S1, S2, S4, S5, R6, R13.
+ *
+ * The spare is the next segment, preallocated in the background so that a rollover costs only two syncs. It also reserves disk space. If it
+ * cannot be allocated, `spaceLow` is set and `onSpaceLow` is called, so that the node rejects requests that grow the state. Allocation is
+ * retried, and writes continue until the current segment is full (`reserveBytes`). Copy-on-write file systems (ZFS, and btrfs without
+ * `chattr +C` or with a snapshot) reserve nothing, so a full disk fails the next write there.
+ *
+ * Running out of file descriptors does not count as low space: allocation is retried, and a rollover waits for a limited time.
+ */
+
+import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { assert, unreachable } from '../../base/assert.ts';
+import { walSegmentBytes } from '../../base/limits.ts';
+import type { Index, LogBase, WriteGroup } from '../format/entry.ts';
+import type { LoadedLog, Wal, WriteCallback } from '../format/wal.ts';
+import { PAGE_BYTES, SECTOR_BYTES, type WalIdentity, type WalStep } from '../format/wal-segment.ts';
+import { freshTail, WalTail } from '../format/wal-tail.ts';
+import { isOutOfDescriptors } from '../fs/descriptors.ts';
+import type { ScrubReader } from '../scrub/reader.ts';
+import { type ExpectedSegment, findSegmentDamage } from '../scrub/segment.ts';
+import { makeLogDirectory } from './directory.ts';
+import { openSegments } from './open.ts';
+import type { WalOwner, WalProvider } from './provider.ts';
+import { isNoSpace, realWalCalls, SegmentFiles, type WalCalls } from './segment-files.ts';
+
+/** Delay before a spare is retried, for lack of space or of a descriptor. */
+const SPARE_RETRY_MS = 1_000;
+/** Delay and number of retries for a descriptor when a write needs the next segment. */
+const DESCRIPTOR_RETRY_MS = 100;
+const DESCRIPTOR_TRIES_MAX = 100;
+
+export interface FsWalOptions {
+  /** Size of new segments; default 16 MiB. Existing ones keep theirs. */
+  readonly segmentBytes?: number;
+  /** Called whenever there is no space for a spare segment. The node should then reject requests that grow the state. */
+  readonly onSpaceLow?: () => void;
+  /** System calls; tests make some fail. */
+  readonly calls?: WalCalls;
+}
+
+/** Contents of a new log: for a first boot, or a snapshot's new generation. */
+export interface FsWalCreateOptions extends FsWalOptions {
+  readonly identity: WalIdentity;
+  readonly base: LogBase;
+  readonly initial: WriteGroup;
+}
+
+/** Expectations for an existing log. */
+export interface FsWalOpenOptions extends FsWalOptions {
+  readonly identity: WalIdentity;
+  /** The log must reach this index: the backend's applied index. */
+  readonly lastAtLeast?: Index;
+  /** The log must not begin after this index: the backend's applied index. Leave out if the backend is lost. */
+  readonly baseAtMost?: Index;
+  /** Whether to cut off a previous process that may still be writing to the log. */
+  readonly fences?: boolean;
+}
+
+/** An opened log. */
+export interface OpenedFsWal {
+  readonly wal: FsWal;
+  readonly loaded: LoadedLog;
+  /** The last group was incomplete and was dropped as a torn write. The caller should log this. */
+  readonly droppedTornGroup: boolean;
+}
+
+interface Spare {
+  readonly segment: number;
+  readonly sizeBytes: number;
+  readonly fd: number;
+}
+
+export class FsWal implements Wal {
+  readonly #files: SegmentFiles;
+  readonly #tail: WalTail;
+  readonly #onSpaceLow: () => void;
+  #fd: number;
+  #spare: Spare | undefined;
+  #owner: WalOwner | undefined;
+  /** The end of the last synced write. `#tail` is ahead of it during a write. */
+  #synced: { readonly segment: number; readonly position: number };
+  #isWriting = false;
+  #failed: Error | undefined;
+  /** Serialized work on files other than the current segment; never rejects. */
+  #background: Promise<void> = Promise.resolve();
+  #isSpareScheduled = false;
+  #spaceLow = false;
+  #retryTimer: NodeJS.Timeout | undefined;
+  #onWriteDone: (() => void) | undefined;
+  #closed = false;
+
+  private constructor(files: SegmentFiles, tail: WalTail, fd: number, spare: Spare | undefined, options: FsWalOptions) {
+    this.#files = files;
+    this.#tail = tail;
+    this.#synced = { segment: tail.segment, position: tail.position };
+    this.#fd = fd;
+    this.#spare = spare;
+    this.#onSpaceLow = options.onSpaceLow ?? (() => undefined);
+    this.#scheduleSpare();
+    this.#deleteDropped();
+  }
+
+  /** Creates a log that contains `initial`, and its `directory`, whose parent exists. Resolves when all is on disk. */
+  static async create(directory: string, creation: FsWalCreateOptions): Promise<FsWal> {
+    await makeLogDirectory(directory);
+    const files = new SegmentFiles(directory, creation.calls ?? realWalCalls);
+    if ((await files.list()).length > 0) throw new Error(`${directory} already holds a log`);
+    const salt = randomBytes(8).readBigUInt64LE();
+    const segmentBytes = creation.segmentBytes ?? walSegmentBytes;
+    const tail = new WalTail(freshTail(creation.identity, salt, creation.base, segmentBytes));
+    const [create, write, ...others] = tail.plan(creation.initial);
+    assert(
+      create?.type === 'create' && write?.type === 'write' && others.length === 0,
+      'a log begins with one file, one group',
+    );
+    assert(write.offset === SECTOR_BYTES, 'the first group follows the header');
+    const fd = await files.create(create, write.bytes);
+    return new FsWal(files, tail, fd, undefined, creation);
+  }
+
+  /** Opens the log in `directory` and repairs its end. Rejects with `WalDamageError` if it is damaged. */
+  static async open(directory: string, options: FsWalOpenOptions): Promise<OpenedFsWal> {
+    const files = new SegmentFiles(directory, options.calls ?? realWalCalls);
+    const expected = { segmentBytes: walSegmentBytes, ...options };
+    const recovered = await openSegments(files, expected, options.fences);
+    const fd = await files.open(recovered.tail.segment);
+    const spareFd = recovered.spare === undefined ? undefined : await files.open(recovered.spare.segment);
+    const spare =
+      recovered.spare === undefined || spareFd === undefined ? undefined : { ...recovered.spare, fd: spareFd };
+    const wal = new FsWal(files, recovered.tail, fd, spare, options);
+    return { wal, loaded: recovered.loaded, droppedTornGroup: recovered.droppedTornGroup };
+  }
+
+  get sizeBytes(): number {
+    let bytes = this.#spare?.sizeBytes ?? 0;
+    for (const segment of this.#tail.segments) bytes += segment.sizeBytes;
+    return bytes;
+  }
+
+  /** Bytes that need no new block on a file system that writes in place: the rest of the current segment, and the spare. */
+  get reserveBytes(): number {
+    return this.#tail.freeBytes + (this.#spare === undefined ? 0 : this.#spare.sizeBytes - PAGE_BYTES - SECTOR_BYTES);
+  }
+
+  /** The last attempt to create a spare found no space. */
+  get spaceLow(): boolean {
+    return this.#spaceLow;
+  }
+
+  /** The first failed write or sync: the process must exit (S4). */
+  get failed(): Error | undefined {
+    return this.#failed;
+  }
+
+  write(group: WriteGroup, done: WriteCallback): void {
+    assert(!this.#closed, 'nothing is written to a closed log');
+    assert(!this.#isWriting, 'one write is outstanding at most');
+    const error = this.#failed;
+    const steps = error === undefined ? this.#tail.plan(group) : [];
+    this.#isWriting = true;
+    if (error === undefined) this.#runSteps(steps, 0, done);
+    else setImmediate(() => this.#finish(done, error));
+  }
+
+  dropUpTo(index: Index): void {
+    this.#tail.dropUpTo(index);
+  }
+
+  setOwner(owner: WalOwner): void {
+    this.#owner = owner;
+    this.#files.guard = owner.guard;
+  }
+
+  /** See `ClosableWal.scrub`. */
+  async scrub(reader: ScrubReader): Promise<void> {
+    const verify = async (number: number, sizeBytes: number, end: ExpectedSegment['end'], isInUse: () => boolean) => {
+      const path = this.#files.path(number);
+      const description = await findSegmentDamage(
+        { path, header: this.#tail.encodeHeader(number, sizeBytes), sizeBytes, end },
+        reader,
+      );
+      if (description !== undefined && isInUse()) this.#owner?.damaged(`${path}: ${description}`);
+    };
+    const spare = this.#spare;
+    if (spare !== undefined) await verify(spare.segment, spare.sizeBytes, 'spare', () => this.#spare === spare);
+    for (const info of [...this.#tail.segments]) {
+      const { segment, position } = this.#synced;
+      if (info.number > segment) break;
+      const end = info.number === segment ? position : 'sealed';
+      await verify(info.number, info.sizeBytes, end, () => this.#tail.segments.includes(info));
+    }
+  }
+
+  /** Waits for pending work, then closes all files. Durability does not depend on this call. */
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    this.#closed = true;
+    clearTimeout(this.#retryTimer);
+    if (this.#isWriting) {
+      await new Promise<void>((resolve) => {
+        this.#onWriteDone = resolve;
+      });
+    }
+    await this.#background;
+    await this.#files.close(this.#fd);
+    if (this.#spare !== undefined) await this.#files.close(this.#spare.fd);
+    this.#spare = undefined;
+    await this.#files.closeDirectory();
+  }
+
+  /** Executes the steps from index `at`, syncing each before the next. */
+  #runSteps(steps: readonly WalStep[], at: number, done: WriteCallback): void {
+    const step = steps[at];
+    if (step === undefined) {
+      this.#synced = { segment: this.#tail.segment, position: this.#tail.position };
+      this.#deleteDropped();
+      this.#finish(done, undefined);
+      return;
+    }
+    const next = (error?: Error | null): void => {
+      if (error) this.#fail(done, error);
+      else this.#runSteps(steps, at + 1, done);
+    };
+    switch (step.type) {
+      case 'create':
+        this.#ensureSpare(step).then(() => next(), next);
+        return;
+      case 'write':
+        this.#files.writeSynced(this.#descriptorFor(step.segment), step.bytes, step.offset, next);
+        return;
+      default:
+        unreachable(step);
+    }
+  }
+
+  /** Returns the descriptor for a write to `segment`. The first write to the spare makes it the current segment. */
+  #descriptorFor(segment: number): number {
+    if (this.#spare?.segment === segment) {
+      void this.#files.close(this.#fd);
+      this.#fd = this.#spare.fd;
+      this.#spare = undefined;
+      this.#scheduleSpare();
+    }
+    return this.#fd;
+  }
+
+  /** Ensures that `#spare` is the planned segment. Usually it already exists or is being created. */
+  #ensureSpare(creation: WalStep & { readonly type: 'create' }): Promise<void> {
+    const taken = this.#background.then(async () => {
+      if (this.#spare?.segment === creation.segment && this.#spare.sizeBytes === creation.sizeBytes) return;
+      const old = this.#spare;
+      this.#spare = undefined;
+      if (old !== undefined) await this.#files.close(old.fd);
+      for (let triesLeft = DESCRIPTOR_TRIES_MAX; this.#spare === undefined; triesLeft--) {
+        await this.#createSpare(creation).catch((error: Error) => {
+          if (!(isOutOfDescriptors(error) && triesLeft > 1) && !this.#ownerRetries(error)) throw error;
+          return sleep(DESCRIPTOR_RETRY_MS);
+        });
+      }
+    });
+    this.#background = taken.catch(() => undefined);
+    return taken;
+  }
+
+  /** Creates the next segment in the background. Its number is fixed here, as the plan may have moved on by the time it runs. */
+  #scheduleSpare(): void {
+    if (this.#spare !== undefined || this.#isSpareScheduled || this.#closed) return;
+    this.#isSpareScheduled = true;
+    const creation = this.#tail.spare;
+    this.#runInBackground(async () => {
+      this.#isSpareScheduled = false;
+      if (this.#spare === undefined && !this.#closed) await this.#createSpare(creation);
+    });
+  }
+
+  async #createSpare(creation: WalStep & { readonly type: 'create' }): Promise<void> {
+    const fd = await this.#files.create(creation);
+    this.#spare = { segment: creation.segment, sizeBytes: creation.sizeBytes, fd };
+    this.#spaceLow = false;
+  }
+
+  #deleteDropped(): void {
+    for (const segment of this.#tail.takeDroppable()) this.#runInBackground(() => this.#files.remove(segment));
+  }
+
+  /** Queues background work. Lack of space or descriptors is retried; other errors fail the next write, unless the owner retries. */
+  #runInBackground(work: () => Promise<void>): void {
+    this.#background = this.#background.then(work).catch((error: Error) => {
+      if (isNoSpace(error)) {
+        this.#spaceLow = true;
+        this.#onSpaceLow();
+      } else if (!isOutOfDescriptors(error) && !this.#ownerRetries(error)) {
+        this.#failed ??= error;
+        return;
+      }
+      if (this.#closed) return;
+      clearTimeout(this.#retryTimer);
+      this.#retryTimer = setTimeout(() => this.#scheduleSpare(), SPARE_RETRY_MS).unref();
+    });
+  }
+
+  #ownerRetries(error: Error): boolean {
+    return !this.#closed && this.#owner?.shouldRetry(error) === true;
+  }
+
+  #fail(done: WriteCallback, error: Error): void {
+    this.#failed ??= error;
+    this.#finish(done, this.#failed);
+  }
+
+  #finish(done: WriteCallback, error: Error | undefined): void {
+    this.#isWriting = false;
+    this.#onWriteDone?.();
+    if (error === undefined) done();
+    else done(error);
+  }
+}
+
+/** Returns a provider that creates and opens each `FsWal` with the same options. */
+export function fsWalProvider(options: FsWalOptions = {}): WalProvider {
+  return {
+    create: (directory, identity, base, initial) => FsWal.create(directory, { ...options, identity, base, initial }),
+    async open(directory, identity, lastIndexMin, fences = false) {
+      const { wal, loaded, droppedTornGroup } = await FsWal.open(directory, {
+        ...options,
+        identity,
+        lastAtLeast: lastIndexMin,
+        fences,
+      });
+      const torn = `${directory}: the last write was torn and is dropped; nothing in it was acknowledged`;
+      return { wal, loaded, notices: droppedTornGroup ? [torn] : [] };
+    },
+  };
+}

@@ -1,0 +1,73 @@
+/**
+ * The synced part of the log that the backend does not cover yet. A repair writes its new log from this, because Raft's log in memory may
+ * already differ from what is on disk. The entries are shared with Raft. Invariants: R6, S10.
+ */
+import { assert } from '../../base/assert.ts';
+import type { Entry, HardState, Index, WriteGroup } from '../format/entry.ts';
+import type { LoadedLog } from '../format/wal.ts';
+
+/** Limits of one write of a copy. */
+const groupBytes = 1024 * 1024;
+const groupEntriesMax = 2_048;
+
+export class LogSuffix {
+  #base: Index;
+  #hardState: HardState;
+  readonly #entries: Entry[];
+  /** The copy matches the log up to this index. */
+  #copied: Index = 0;
+
+  constructor({ base, hardState, entries }: LoadedLog, backendIndex: Index) {
+    this.#base = base.index;
+    this.#hardState = hardState;
+    this.#entries = [...entries];
+    this.dropUpTo(backendIndex);
+  }
+
+  /** The index before the first entry. */
+  get base(): Index {
+    return this.#base;
+  }
+
+  /** Records a write that is synced. */
+  append({ hardState, entries }: WriteGroup): void {
+    this.#hardState = hardState ?? this.#hardState;
+    const first = entries[0];
+    if (first === undefined) return;
+    while ((this.#entries.at(-1)?.index ?? 0) >= first.index) this.#entries.pop();
+    for (const entry of entries) this.#entries.push(entry);
+    this.#copied = Math.min(this.#copied, first.index - 1);
+  }
+
+  dropUpTo(index: Index): void {
+    if (index <= this.#base) return;
+    this.#entries.splice(0, index - this.#base);
+    this.#base = index;
+  }
+
+  /** Starts a copy at `base`. Nothing may be dropped until it is complete. */
+  beginCopy(): void {
+    this.#copied = this.#base;
+  }
+
+  /** Whether the copy has all entries so far. */
+  get isCopied(): boolean {
+    return this.#copied === this.#base + this.#entries.length;
+  }
+
+  /** The next write of the copy. It replaces entries that the log has replaced since they were copied. */
+  nextGroup(): WriteGroup {
+    const from = this.#copied - this.#base;
+    assert(from >= 0, 'S10: no entry is dropped while the log is copied');
+    const entries: Entry[] = [];
+    let bytes = 0;
+    for (const entry of this.#entries.slice(from, from + groupEntriesMax)) {
+      entries.push(entry);
+      bytes += entry.payload.length;
+      if (bytes >= groupBytes) break;
+    }
+    this.#copied += entries.length;
+    const commit = Math.max(this.#base, Math.min(this.#hardState.commit, this.#copied));
+    return { hardState: { ...this.#hardState, commit }, entries };
+  }
+}

@@ -1,0 +1,158 @@
+/**
+ * Reads the WAL of a stopped member without locking, repairing or changing anything. It omits entries that a later leader overwrote, and
+ * those before the log's base. Each pass rereads the files, and holds at most two segments and one entry in memory.
+ */
+import { readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { walSegmentBytes } from '../../base/limits.ts';
+import { runToCompletion } from '../../base/steps.ts';
+import { DataDirError, fileSystemError } from '../datadir/error.ts';
+import type { Identity } from '../datadir/identity.ts';
+import { readMemberIdentity } from '../datadir/inspect.ts';
+import { findLockHolder } from '../datadir/lock-holder.ts';
+import { type DataPaths, dataPaths, generationPaths } from '../datadir/paths.ts';
+import type { Entry, Index } from '../format/entry.ts';
+import { type RecoveredLog, WalRecovery } from '../format/wal-recovery.ts';
+import { decodeRepairJournal, findMissingSegment, type RepairStep, repairJournalName } from '../format/wal-repair.ts';
+import { type Damage, parseSegmentName, segmentName } from '../format/wal-segment.ts';
+import { pathExists } from '../fs/durable.ts';
+import { checkWalFormat } from './format-check.ts';
+import { WalDamageError } from './open.ts';
+
+/** After `read` entries on disk, the log was truncated at `index`. */
+interface Truncation {
+  readonly read: number;
+  readonly index: Index;
+}
+
+/** Placeholder for entries that recovery would keep. */
+const placeholder: Entry = { index: 0, term: 0, kind: 'empty', payload: new Uint8Array() };
+
+/** Opens the WAL of the member whose --data-dir is `root`. Throws a `DataDirError` if it is missing or must not be read. */
+export async function openOfflineWal(root: string): Promise<OfflineWal> {
+  const paths = dataPaths(root);
+  try {
+    const identity = await readStoppedIdentity(paths);
+    const { log } = generationPaths(paths.member, identity.generation);
+    await checkWalFormat(log);
+    const opened = new OfflineWal(log, identity, (await readdir(log)).filter(isSegment).sort());
+    await opened.findBounds();
+    return opened;
+  } catch (error) {
+    throw error instanceof Error && 'code' in error ? fileSystemError(root, 'read the log in it', error) : error;
+  }
+}
+
+async function readStoppedIdentity(paths: DataPaths): Promise<Identity> {
+  if (!(await pathExists(paths.member))) {
+    throw new DataDirError('missing', paths.root, "no member found; specify the member's --data-dir");
+  }
+  const identity = await readMemberIdentity(paths.member);
+  const holder = await findLockHolder(paths);
+  if (holder === undefined) return identity;
+  throw new DataDirError(
+    'locked',
+    paths.root,
+    `in use by ${holder}; stop it first, as a member changes its log while it runs`,
+  );
+}
+
+function isSegment(name: string): boolean {
+  return parseSegmentName(name) !== undefined;
+}
+
+/** Created by `openOfflineWal`. */
+export class OfflineWal {
+  readonly #directory: string;
+  readonly #identity: Identity;
+  readonly #names: readonly string[];
+  /** Repairs that an interrupted start left to do; they are applied to the bytes in memory. */
+  #pendingRepairs: readonly RepairStep[] = [];
+  /** Ascending in both fields, because a later truncation at a lower index supersedes earlier ones. */
+  readonly #truncations: Truncation[] = [];
+  #first: Index = 1;
+  #last: Index = 0;
+  #damage: WalDamageError | undefined;
+
+  constructor(directory: string, identity: Identity, names: readonly string[]) {
+    this.#directory = directory;
+    this.#identity = identity;
+    this.#names = names;
+  }
+
+  /** Index of the first entry; above `last` in an empty log. */
+  get first(): Index {
+    return this.#first;
+  }
+
+  get last(): Index {
+    return this.#last;
+  }
+
+  /** The damage that ends the log; entries before it are readable. */
+  get damage(): WalDamageError | undefined {
+    return this.#damage;
+  }
+
+  /** Reads the whole log once to find its beginning and end. */
+  async findBounds(): Promise<void> {
+    let read = 0;
+    let lowest = Number.POSITIVE_INFINITY;
+    const end = await this.#scan(({ index }) => {
+      if (read > 0 && index <= this.#last) {
+        while ((this.#truncations.at(-1)?.index ?? -1) >= index) this.#truncations.pop();
+        this.#truncations.push({ read, index });
+      }
+      lowest = Math.min(lowest, index);
+      this.#last = index;
+      read += 1;
+    });
+    if (end.type === 'damage') {
+      this.#damage = new WalDamageError(this.#directory, end);
+      this.#first = read === 0 ? 1 : lowest;
+      return;
+    }
+    const { base } = end.loaded;
+    this.#first = base.index + 1;
+    this.#last = Math.max(this.#last, base.index);
+  }
+
+  /** Passes the entries from index `from` to `to` to `take`, in order. */
+  async read(from: Index, to: Index, take: (entry: Entry) => void): Promise<void> {
+    const lowest = Math.max(from, this.#first);
+    let read = 0;
+    let passed = 0;
+    const visit = (entry: Entry): void => {
+      while ((this.#truncations[passed]?.read ?? Number.POSITIVE_INFINITY) <= read) passed += 1;
+      read += 1;
+      const isReplaced = entry.index >= (this.#truncations[passed]?.index ?? Number.POSITIVE_INFINITY);
+      if (!isReplaced && entry.index >= lowest && entry.index <= to) take(entry);
+    };
+    await this.#scan(visit);
+  }
+
+  /** Runs the whole log through a recovery, and passes each accepted entry to `take`. */
+  async #scan(take: (entry: Entry) => void): Promise<RecoveredLog | Damage> {
+    const recovery = new WalRecovery({ identity: this.#identity, segmentBytes: walSegmentBytes }, (entry) => {
+      take(entry);
+      return placeholder;
+    });
+    const names = this.#names.filter((name) => name !== repairJournalName);
+    if (names.length < this.#names.length)
+      this.#pendingRepairs = decodeRepairJournal(await this.#readFile(repairJournalName));
+    const lost = findMissingSegment(this.#pendingRepairs, names);
+    if (lost !== undefined) return lost;
+    for (const name of names) {
+      const bytes = await this.#readFile(name);
+      for (const step of this.#pendingRepairs)
+        if (step.type === 'write' && segmentName(step.segment) === name) step.bytes.copy(bytes, step.offset);
+      const damage = runToCompletion(recovery.feed(name, bytes));
+      if (damage !== undefined) return damage;
+    }
+    return recovery.finish();
+  }
+
+  #readFile(name: string): Promise<Buffer> {
+    return readFile(join(this.#directory, name));
+  }
+}

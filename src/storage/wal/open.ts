@@ -1,0 +1,76 @@
+/**
+ * Opens a WAL's files: passes each segment to `WalRecovery`, and then applies the repairs that it plans. Invariants: S4 (a page cache that
+ * a failed sync marked clean is never trusted), S6, R13.
+ */
+import { join } from 'node:path';
+import { allocStateMemory } from '../../base/bytes.ts';
+import { DataDirError, rejoinRemedy } from '../datadir/error.ts';
+import { type RecoveredLog, type WalExpectation, WalRecovery } from '../format/wal-recovery.ts';
+import { decodeRepairJournal, findMissingSegment, repairJournalName } from '../format/wal-repair.ts';
+import type { Damage } from '../format/wal-segment.ts';
+import { FileReader } from '../fs/file-reader.ts';
+import { runInSlices } from '../time-slice.ts';
+import type { SegmentFiles } from './segment-files.ts';
+
+/** A process has the current segment and the spare open. */
+const openSegmentsMax = 2;
+
+/** The WAL is damaged, so the member must not serve or vote. The message gives the file, the offset and the remedy. */
+export class WalDamageError extends DataDirError {
+  /** The byte offset in the file at `path`. */
+  readonly offset: number;
+  /** The damage, without path and remedy. */
+  readonly description: string;
+
+  constructor(directory: string, damage: Damage) {
+    super('damaged', join(directory, damage.file), `byte ${damage.offset}: ${damage.description}; ${rejoinRemedy}`);
+    this.offset = damage.offset;
+    this.description = damage.description;
+  }
+}
+
+/**
+ * Reads, verifies and repairs the segments, or rejects with `WalDamageError`. Well-filled segments stay in memory, because the entries are
+ * views of them.
+ */
+export async function openSegments(
+  files: SegmentFiles,
+  expected: WalExpectation,
+  fences = false,
+): Promise<RecoveredLog> {
+  try {
+    return await recoverSegments(files, expected, fences);
+  } catch (error) {
+    await files.closeDirectory();
+    throw error;
+  }
+}
+
+async function recoverSegments(files: SegmentFiles, expected: WalExpectation, fences: boolean): Promise<RecoveredLog> {
+  const recovery = new WalRecovery(expected);
+  // Syncs the directory first, so that names created by a crashed process survive power loss.
+  await files.syncDirectory();
+  const names = await files.list();
+  if (names.at(-1) === repairJournalName) {
+    names.pop();
+    const pendingRepairs = decodeRepairJournal(await files.read(repairJournalName));
+    const lost = findMissingSegment(pendingRepairs, names);
+    if (lost !== undefined) throw new WalDamageError(files.directory, lost);
+    for (const step of pendingRepairs) await files.applyRepair(step);
+  }
+  const fenced: [name: string, bytes: Buffer][] = [];
+  const paths = names.map((name) => join(files.directory, name));
+  // Use memory that V8 does not count. Otherwise three or four segments would make it mark its whole heap in one pause.
+  const reader = new FileReader(paths, allocStateMemory);
+  for (const [at, name] of names.entries()) {
+    const bytes = await reader.next();
+    if (fences && at >= names.length - openSegmentsMax) fenced.push([name, bytes]);
+    const damage = await runInSlices(recovery.feed(name, bytes));
+    if (damage !== undefined) throw new WalDamageError(files.directory, damage);
+  }
+  const found = recovery.finish();
+  if (found.type === 'damage') throw new WalDamageError(files.directory, found);
+  for (const [name, bytes] of fenced) await files.fence(name, bytes);
+  for (const step of found.repairs) await files.applyRepair(step);
+  return found;
+}

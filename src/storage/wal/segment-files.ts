@@ -1,0 +1,201 @@
+/**
+ * Preallocates, reads, writes and removes WAL segment files, in the order that durability requires: write, sync, rename, sync the directory
+ * (S1, M21). Tests can replace the system calls.
+ */
+import * as fs from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { assert } from '../../base/assert.ts';
+import { walFillBytes } from '../../base/limits.ts';
+import {
+  directorySyncFlag,
+  durableWriteFlag,
+  ignoreUnsupportedDirectorySync,
+  needsSyncAfterWrite,
+  retryWhileInUse,
+} from '../../platform/files.ts';
+import type { RepairStep } from '../format/wal-repair.ts';
+import { parseSegmentName, segmentName, type WalStep } from '../format/wal-segment.ts';
+
+/** Completes a call; `error` is undefined or null on success. */
+type SyscallCallback = (error?: Error | null) => void;
+
+/** The system calls whose failure matters. Tests replace single ones: `{ ...realWalCalls, write: … }`. */
+export interface WalCalls {
+  open(path: string, flags: number, mode: number, done: (error: Error | null, fd: number) => void): void;
+  /** One pwrite; may write less than asked. */
+  write(
+    fd: number,
+    bytes: Buffer,
+    offset: number,
+    length: number,
+    position: number,
+    done: (error: Error | null, written: number) => void,
+  ): void;
+  fsync(fd: number, done: SyscallCallback): void;
+  rename(from: string, to: string, done: SyscallCallback): void;
+  unlink(path: string, done: SyscallCallback): void;
+  close(fd: number, done: SyscallCallback): void;
+}
+
+/** libuv's calls. */
+export const realWalCalls: WalCalls = {
+  open: fs.open,
+  write: fs.write,
+  fsync: fs.fsync,
+  rename: fs.rename,
+  unlink: fs.unlink,
+  close: fs.close,
+};
+
+const TEMPORARY_SUFFIX = '.new';
+
+const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
+
+/** Whether the disk is full or the user's quota is exceeded. */
+export function isNoSpace(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
+}
+
+/** The segment files of one directory. */
+export class SegmentFiles {
+  readonly directory: string;
+  /** Rejects if another process has taken over the directory. Fencing does not stop operations that use a path. */
+  guard: () => Promise<void> = () => Promise.resolve();
+  readonly #calls: WalCalls;
+  /** Kept open after the first sync, so that the directory can be synced even if descriptors run out. */
+  #directoryFd: number | undefined;
+
+  constructor(directory: string, calls: WalCalls) {
+    this.directory = directory;
+    this.#calls = calls;
+  }
+
+  path(segment: number): string {
+    return join(this.directory, segmentName(segment));
+  }
+
+  /** Names of the segments, ascending. Removes unfinished ones left by an earlier process. */
+  async list(): Promise<string[]> {
+    const all = await promisify(fs.readdir)(this.directory);
+    for (const name of all) {
+      const finalName = name.endsWith(TEMPORARY_SUFFIX) ? name.slice(0, -TEMPORARY_SUFFIX.length) : '';
+      if (parseSegmentName(finalName) !== undefined) await this.#unlink(join(this.directory, name));
+    }
+    return all.filter((name) => parseSegmentName(name) !== undefined).sort();
+  }
+
+  read(name: string): Promise<Buffer> {
+    return promisify(fs.readFile)(join(this.directory, name));
+  }
+
+  /** Opens a segment for writing. */
+  open(segment: number): Promise<number> {
+    return promisify(this.#calls.open)(this.path(segment), O_RDWR | durableWriteFlag, 0);
+  }
+
+  /**
+   * Creates a segment from its header, `firstWrite` and zeros, and returns a descriptor for writing. It syncs in small pieces, so that a
+   * concurrent WAL write waits for at most one. The file is renamed into place when it is complete. A failure may leave a temporary file,
+   * which `list` removes.
+   */
+  async create(creation: WalStep & { readonly type: 'create' }, firstWrite: Buffer = Buffer.alloc(0)): Promise<number> {
+    const tempPath = this.path(creation.segment) + TEMPORARY_SUFFIX;
+    await this.guard();
+    const fd = await promisify(this.#calls.open)(tempPath, O_WRONLY | O_CREAT | O_TRUNC | durableWriteFlag, 0o600);
+    try {
+      const written = Buffer.concat([creation.header, firstWrite]);
+      await this.#writeSynced(fd, written, 0);
+      const zeros = Buffer.alloc(walFillBytes);
+      for (let at = written.length; at < creation.sizeBytes; at += zeros.length) {
+        await this.#writeSynced(fd, zeros.subarray(0, creation.sizeBytes - at), at);
+      }
+      await promisify(this.#calls.fsync)(fd);
+      await this.guard();
+      await retryWhileInUse(() => promisify(this.#calls.rename)(tempPath, this.path(creation.segment)));
+      await this.syncDirectory();
+      return fd;
+    } catch (error) {
+      await this.close(fd);
+      await this.#unlink(tempPath).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  /**
+   * Replaces a segment with a new file of the same `bytes`, so that writes by another process go to an unlinked file. This is skipped on a
+   * full disk, where a member must still be able to start.
+   */
+  async fence(name: string, bytes: Buffer): Promise<void> {
+    const segment = parseSegmentName(name);
+    assert(segment !== undefined, 'a segment is fenced');
+    try {
+      await this.close(await this.create({ type: 'create', segment, sizeBytes: bytes.length, header: bytes }));
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+    }
+  }
+
+  /** Executes and syncs one repair step. */
+  async applyRepair(step: RepairStep): Promise<void> {
+    if (step.type === 'remove') return this.remove(step.segment);
+    const fd = step.type === 'create' ? await this.create(step) : await this.open(step.segment);
+    try {
+      if (step.type === 'write') await this.#writeSynced(fd, step.bytes, step.offset);
+    } finally {
+      await this.close(fd);
+    }
+  }
+
+  /** Removes a segment's file durably. */
+  async remove(segment: number): Promise<void> {
+    await this.guard();
+    await this.#unlink(this.path(segment));
+    await this.syncDirectory();
+  }
+
+  /** Makes the creation and removal of files durable. */
+  async syncDirectory(): Promise<void> {
+    try {
+      this.#directoryFd ??= await promisify(this.#calls.open)(this.directory, directorySyncFlag, 0);
+      await promisify(this.#calls.fsync)(this.#directoryFd);
+    } catch (error) {
+      ignoreUnsupportedDirectorySync(error);
+    }
+  }
+
+  async closeDirectory(): Promise<void> {
+    const fd = this.#directoryFd;
+    this.#directoryFd = undefined;
+    if (fd !== undefined) await this.close(fd);
+  }
+
+  /** Writes and syncs all of `bytes`. This is the WAL's hot path, so it uses callbacks instead of promises. */
+  writeSynced(fd: number, bytes: Buffer, position: number, done: SyscallCallback): void {
+    const writeFrom = (offset: number): void => {
+      this.#calls.write(fd, bytes, offset, bytes.length - offset, position + offset, (error, written) => {
+        if (error !== null && error !== undefined) done(error);
+        else if (written <= 0) done(new Error('the write made no progress'));
+        else if (offset + written < bytes.length) writeFrom(offset + written);
+        else if (needsSyncAfterWrite) this.#calls.fsync(fd, done);
+        else done();
+      });
+    };
+    writeFrom(0);
+  }
+
+  /** Closes a descriptor. Its data was synced before, so an error here does not matter. */
+  close(fd: number): Promise<void> {
+    return new Promise((resolve) => this.#calls.close(fd, () => resolve()));
+  }
+
+  #unlink(path: string): Promise<void> {
+    return retryWhileInUse(() => promisify(this.#calls.unlink)(path));
+  }
+
+  #writeSynced(fd: number, bytes: Buffer, position: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.writeSynced(fd, bytes, position, (error) => (error ? reject(error) : resolve()));
+    });
+  }
+}

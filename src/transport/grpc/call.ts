@@ -1,0 +1,352 @@
+/**
+ * One RPC on one HTTP/2 stream. It parses request messages, invokes the method, enforces the deadline, and queues response messages and the
+ * status.
+ */
+
+import { callEnded, codes, RpcError, rpcError, TryAnotherMember, toRpcError } from '../../api/wire/errors.ts';
+import { deliver, totalLength } from '../../api/wire/framed-messages.ts';
+import type {
+  CallContext,
+  ConnectionLiveness,
+  Incoming,
+  Method,
+  Outgoing,
+  Reply,
+  Sink,
+  UnaryResponse,
+} from '../../api/wire/transport.ts';
+import { errorCodes } from '../http2/protocol.ts';
+import type { RequestHeaders } from '../http2/request-headers.ts';
+import type { Stream, StreamHandler } from '../http2/stream.ts';
+import { afterNextPoll } from './after-next-poll.ts';
+import { canCompressSync, compressSync, isIdentityEncoding } from './compression.ts';
+import type { DeadlineListener, Deadlines } from './deadlines.ts';
+import { MessageReader, type MessageSink, parseTimeoutMs } from './framing.ts';
+import { InputBuffer } from './input-buffer.ts';
+import { type ResponseTarget, resetCode, sendLargeResponse } from './large-response.ts';
+
+export interface CallOptions {
+  readonly receiveBytesMax: number;
+  /** `bufferedBytes` of one stream at which `write` returns false. */
+  readonly streamBufferBytesMax: number;
+  /** Called with unexpected errors, which indicate a server bug. */
+  readonly onBug: (error: unknown) => void;
+  /** Whether the common name of a client certificate authenticates a user. */
+  readonly certificatesNameUsers?: boolean;
+}
+
+export interface CallConnection {
+  /** `host:port`. */
+  readonly name: string;
+  readonly options: CallOptions;
+  readonly deadlines: Deadlines;
+  /** When the chunk being read arrived, by `performance.now()`. */
+  readonly nowMs: number;
+  /** The connection's liveness record, which stays valid after it closes. */
+  readonly liveness: ConnectionLiveness;
+  /** Charges response or partial request bytes to the send budget. Returns false if they do not fit. */
+  tryReserve(bytes: number, pieces?: number): boolean;
+  /** Adjusts the number of buffered bytes of incomplete requests. `bytes` may be negative. */
+  addPartialBytes(bytes: number): void;
+  /**
+   * Whether an RPC may be refused so that the client retries it elsewhere. False shortly after a redirect, because that RPC is the retry.
+   */
+  mayRedirect(): boolean;
+  /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
+  addBacklog(bytes: number): void;
+  encodeStatusMessage(message: string): string;
+  /** The send budget is nearly exhausted, so the next response need not be produced. */
+  readonly full: boolean;
+  /** Calls `run` after the current chunk has been parsed. */
+  scheduleRun(call: { run(): void }): void;
+}
+
+const okStatus = { code: codes.OK, text: '' };
+const noSlot = -1;
+/** Longer timeouts count as no deadline. */
+const deadlineMsMax = 2 ** 31 - 1;
+
+/** Created when the request headers arrive. Call `begin` or `fail` next. */
+export class Call
+  implements CallContext, Reply, Outgoing, Incoming, StreamHandler, MessageSink, DeadlineListener, ResponseTarget
+{
+  readonly #stream: Stream;
+  readonly connection: CallConnection;
+  readonly metadata: RequestHeaders;
+  timeoutMs: number | undefined;
+  readonly #arrivedMs: number;
+  /** The client compresses its messages, so responses are compressed too. */
+  readonly #compresses: boolean;
+  #deadlineSlot = noSlot;
+  #abort: AbortController | undefined;
+  /** The RPC has completed, failed, been cancelled or timed out. Later input is ignored. */
+  #finished = false;
+  #listeners: ((reason: unknown) => void)[] | undefined;
+  /** A message is only partly written. */
+  isMidMessage = false;
+  #method: Method | undefined;
+  #reader: MessageReader | undefined;
+  /** The request of a unary or server-streaming RPC, until it runs. */
+  #request: Uint8Array | undefined;
+  #requestReceived = false;
+  /** Receives the requests of a `bidi` call. */
+  #sink: Sink | undefined;
+  #paused = false;
+  /** Bytes that arrived during a pause, if any. */
+  #pausedInput: InputBuffer | undefined;
+  /** Buffered bytes of an incomplete message. */
+  #partialBytes = 0;
+  #halfClosed = false;
+  #inputEnded = false;
+  #waiters: (() => void)[] = [];
+
+  constructor(stream: Stream, headers: RequestHeaders, peer: CallConnection) {
+    this.#stream = stream;
+    this.connection = peer;
+    this.metadata = headers;
+    this.#compresses = !isIdentityEncoding(headers.grpcEncoding);
+    this.#arrivedMs = peer.nowMs;
+    this.timeoutMs = headers.grpcTimeout === undefined ? undefined : parseTimeoutMs(headers.grpcTimeout);
+    if (this.timeoutMs !== undefined && this.timeoutMs < deadlineMsMax)
+      this.#deadlineSlot = peer.deadlines.add(this, this.#arrivedMs + this.timeoutMs);
+  }
+
+  get peer(): string {
+    return this.connection.name;
+  }
+
+  get isBacklogged(): boolean {
+    return this.connection.full;
+  }
+
+  get signal(): AbortSignal {
+    this.#abort ??= new AbortController();
+    if (this.#finished) this.#abort.abort(callEnded);
+    return this.#abort.signal;
+  }
+
+  /** Calls a `bidi` method; others wait for their request. */
+  begin(method: Method): void {
+    if (this.#compresses) this.#stream.extraHeader = ['grpc-encoding', 'gzip'];
+    const header = this.metadata.grpcTimeout;
+    this.#method = method;
+    if (header !== undefined && this.timeoutMs === undefined)
+      this.fail(new RpcError('Internal', `malformed grpc-timeout: ${JSON.stringify(header)}`));
+    else if (method.kind === 'bidi') this.#runGuarded(() => method.call(this, this, this));
+  }
+
+  /** Calls the method with its one request. */
+  run(): void {
+    const method = this.#method;
+    const request = this.#request;
+    // An RPC that has ended gets no response, so it must have no effect either.
+    if (this.#finished || method === undefined || request === undefined) return;
+    this.#request = undefined;
+    if (this.timeoutMs !== undefined && performance.now() - this.#arrivedMs >= this.timeoutMs)
+      this.fail(rpcError('deadlineExceeded'));
+    else if (method.kind !== 'bidi') this.#runGuarded(() => method.call(request, this, this));
+  }
+
+  done(response: UnaryResponse): void {
+    if (response instanceof Uint8Array && !this.#compresses) {
+      // The response counts against the budget but is never rejected, because the command has already been applied.
+      this.tryReserve(response.length);
+      if (!this.#finished) this.#stream.message(response);
+      this.end();
+    } else this.writeLarge(response).then(() => this.#finished || this.end(), this.failed.bind(this));
+  }
+
+  failed(error: unknown): void {
+    this.fail(toRpcError(error, this.connection.options.onBug));
+  }
+
+  get hasEnded(): boolean {
+    return this.#finished;
+  }
+
+  onEnd(listener: (reason: unknown) => void): void {
+    this.#listeners ??= [];
+    this.#listeners.push(listener);
+  }
+
+  // ── Outgoing, Incoming ──────────────────────────────────────────────────────────────────────────────────────────────────
+
+  write(message: Uint8Array): boolean {
+    if (this.#compresses && canCompressSync(message)) return this.writeFramed([compressSync(message)]);
+    if (this.#mayWrite(message.length)) this.#stream.message(message);
+    return this.#isWritable();
+  }
+
+  writeFramed(pieces: readonly Uint8Array[]): boolean {
+    if (this.#mayWrite(totalLength(pieces), pieces.length)) for (const piece of pieces) this.#stream.sendRaw(piece);
+    return this.#isWritable();
+  }
+
+  trySend(framed: DataView, bytes: number): boolean {
+    return this.#mayWrite(bytes) && this.#stream.trySend(framed, bytes);
+  }
+
+  writeLarge(message: UnaryResponse): Promise<void> {
+    return sendLargeResponse(message, this, this.#stream, this.#compresses);
+  }
+
+  #isWritable(): boolean {
+    return this.#finished || this.#stream.bufferedBytes < this.connection.options.streamBufferBytesMax;
+  }
+
+  tryReserve(bytes: number): boolean {
+    return this.connection.tryReserve(bytes);
+  }
+
+  #mayWrite(bytes: number, pieces = 1): boolean {
+    if (!this.#finished && !this.connection.tryReserve(bytes, pieces)) this.fail(rpcError('tooManyRequests'));
+    return !this.#finished;
+  }
+
+  whenWritable(threshold = this.connection.options.streamBufferBytesMax / 2): Promise<void> {
+    if (this.#finished || this.#stream.bufferedBytes <= threshold) return Promise.resolve();
+    this.#stream.setDrainThreshold(threshold);
+    return new Promise((resolve) => this.#waiters.push(resolve));
+  }
+
+  end(): void {
+    this.#stream.end(okStatus);
+    this.#finish();
+  }
+
+  fail(error: RpcError): void {
+    if (this.#finished) return;
+    // After part of a message a status would look like a bug to the client.
+    if (this.isMidMessage) this.#stream.reset(resetCode(error));
+    // gRPC clients retry a refused stream transparently, at the next endpoint of their load balancer.
+    else if (error instanceof TryAnotherMember && this.connection.mayRedirect())
+      this.#stream.reset(errorCodes.refusedStream);
+    else this.#stream.end({ code: codes[error.code], text: this.connection.encodeStatusMessage(error.message) });
+    this.#finish(error);
+  }
+
+  listen(sink: Sink): void {
+    this.#sink = sink;
+  }
+
+  pause(): void {
+    this.#paused = true;
+  }
+
+  resume(): void {
+    if (!this.#paused) return;
+    this.#paused = false;
+    if (this.#pausedInput !== undefined || this.#halfClosed) queueMicrotask(() => this.#readBuffered());
+  }
+
+  // StreamHandler, DeadlineListener, MessageSink
+
+  onData(bytes: Uint8Array, from: number, to: number): void {
+    const offset =
+      this.#finished || this.#paused || this.#pausedInput !== undefined ? from : this.#read(bytes, from, to);
+    if (this.#finished) this.#stream.consume(to - offset);
+    else if (offset < to) this.#pausedInput = (this.#pausedInput ?? new InputBuffer()).add(bytes, offset, to);
+  }
+
+  onHalfClose(): void {
+    this.#halfClosed = true;
+    if (this.#paused || this.#pausedInput !== undefined) return;
+    if (this.#sink === undefined) this.#endInput();
+    // Node's HTTP/2, and so grpc-js, half-closes a stream just before it resets it. This waits for both.
+    else afterNextPoll(() => this.#endInput());
+  }
+
+  onAbort(): void {
+    this.#finish();
+  }
+
+  onDrain(): void {
+    if (this.#waiters.length > 0) for (const wake of this.#waiters.splice(0)) wake();
+  }
+
+  onDeadline(): void {
+    this.#deadlineSlot = noSlot;
+    this.fail(rpcError('deadlineExceeded'));
+  }
+
+  message(bytes: Uint8Array, from: number, to: number): boolean {
+    if (this.#finished) return true;
+    if (this.#method?.kind === 'bidi') {
+      if (this.#sink !== undefined) deliver(this.#sink, bytes, from, to);
+      return !this.#paused;
+    }
+    // Only the first request counts.
+    if (!this.#requestReceived) {
+      this.#requestReceived = true;
+      this.#request = bytes.subarray(from, to);
+      this.connection.scheduleRun(this);
+    }
+    return true;
+  }
+
+  /** Returns the offset at which it stopped: `to`, unless the call was paused. */
+  #read(bytes: Uint8Array, from: number, to: number): number {
+    // `#reader` is cleared if a message ends the call.
+    const reader = this.#reader ?? new MessageReader(this.connection.options.receiveBytesMax, this, this.#compresses);
+    this.#reader = reader;
+    let offset = to;
+    try {
+      offset = reader.push(bytes, from, to);
+    } catch (error) {
+      this.failed(error);
+    }
+    this.#stream.consume(offset - from);
+    this.#chargePartial(reader.partialBytes);
+    return offset;
+  }
+
+  /** Flow control no longer covers the bytes of an incomplete message, so they count against the send budget. */
+  #chargePartial(bytes: number): void {
+    const delta = bytes - this.#partialBytes;
+    if (this.#finished || delta === 0) return;
+    if (delta > 0 && !this.connection.tryReserve(delta)) this.fail(rpcError('tooManyRequests'));
+    else {
+      this.#partialBytes = bytes;
+      this.connection.addPartialBytes(delta);
+    }
+  }
+
+  /** Parses buffered input until the next pause. */
+  #readBuffered(): void {
+    while (this.#pausedInput !== undefined && !this.#paused && !this.#finished)
+      if (this.#pausedInput.read((bytes, from, to) => this.#read(bytes, from, to))) this.#pausedInput = undefined;
+    if (this.#halfClosed && !this.#paused && this.#pausedInput === undefined) this.#endInput();
+  }
+
+  /** Handles the end of the client's messages. */
+  #endInput(): void {
+    if (this.#finished || this.#inputEnded || this.#requestReceived) return;
+    this.#inputEnded = true;
+    if (this.#reader?.hasPartialMessage === true) this.fail(new RpcError('Internal', 'unexpected EOF'));
+    else if (this.#method?.kind === 'bidi') this.#runGuarded(() => this.#sink?.end());
+    else this.fail(new RpcError('Internal', 'no request was sent'));
+  }
+
+  /** An exception in `action` fails the RPC instead of the process. */
+  #runGuarded(action: () => void): void {
+    try {
+      if (!this.#finished) action();
+    } catch (error) {
+      this.failed(error);
+    }
+  }
+
+  #finish(reason?: RpcError): void {
+    if (this.#finished) return;
+    this.#finished = true;
+    if (this.#deadlineSlot !== noSlot) this.connection.deadlines.remove(this.#deadlineSlot);
+    this.#abort?.abort(reason ?? callEnded);
+    if (this.#listeners !== undefined) for (const listener of this.#listeners) listener(reason ?? callEnded);
+    this.#pausedInput = undefined;
+    this.#reader = undefined;
+    this.connection.addPartialBytes(-this.#partialBytes);
+    this.#partialBytes = 0;
+    this.#request = undefined;
+    this.onDrain();
+  }
+}

@@ -1,0 +1,295 @@
+/**
+ * Connects a client's socket to an HTTP/2 `Connection`. It reads input, runs RPCs, and sends output in as few writes as possible.
+ * `GrpcServer` decides when to write.
+ */
+import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { append } from '../../base/collections/append.ts';
+import { grpcGoawayMsMax, statusTextCongestedBytesMax, waitingMessageBytes } from '../../base/limits.ts';
+import type { SharedLimit } from '../../base/shared-limit.ts';
+import { Connection, type ConnectionHost, writerBytes } from '../http2/connection.ts';
+import type { FrameWriter } from '../http2/frame-writer.ts';
+import type { RequestHeaders } from '../http2/request-headers.ts';
+import type { Stream } from '../http2/stream.ts';
+import { DirectSocket, largeChunkBytesMin } from '../socket/direct-socket.ts';
+import { remoteHost } from '../socket/remote-host.ts';
+import type { Call, CallConnection, CallOptions } from './call.ts';
+import type { Deadlines } from './deadlines.ts';
+import { encodeStatusMessage } from './framing.ts';
+import type { AcceptedConnection } from './listener/protocol-server.ts';
+import { LivenessTracker } from './liveness-tracker.ts';
+
+/** Frames parsed before yielding to the event loop. HEADERS and RST_STREAM count as several. */
+const frameWorkMax = 384;
+/** RPCs of a closed connection that are aborted before yielding to the event loop. */
+const abortsPerIterationMax = 128;
+/** Smaller output is copied, because passing it by reference would pin the whole write buffer. */
+const zeroCopyBytesMin = writerBytes / 4;
+
+/** Shared by all connections. */
+export interface GrpcHost {
+  readonly options: CallOptions & { readonly streamsPerConnectionMax: number };
+  readonly deadlines: Deadlines;
+  readonly streamLimit: SharedLimit;
+  /** Calls `send` at the end of this event loop iteration. A connection requests this at most once until then. */
+  scheduleSend(connection: GrpcConnection): void;
+  /** Records that a socket has received bytes. */
+  recordRead(bytes: number, nowMs: number): void;
+  /** Whether connections that deliver large chunks should wait for the next event loop iteration. */
+  readonly isReadBudgetSpent: boolean;
+  onRequest(connection: GrpcConnection, stream: Stream, headers: RequestHeaders): void;
+}
+
+/** An RPC within this time after a redirect is assumed to be the retry of a client that has no other endpoint. */
+const retryMsMax = 400;
+
+export class GrpcConnection implements ConnectionHost, CallConnection {
+  readonly accepted: AcceptedConnection;
+  readonly certificateName: string | undefined;
+  readonly #host: GrpcHost;
+  #redirectedMs = Number.NEGATIVE_INFINITY;
+  readonly #socket: Socket;
+  readonly #direct: DirectSocket;
+  readonly #http2: Connection;
+  #name: string | undefined;
+  #liveness: LivenessTracker | undefined;
+  /** Calls whose request arrived in the chunk being read. */
+  #readyCalls: Call[] = [];
+  #sendScheduled = false;
+  /** The unused part of a write buffer that the socket references. It is charged until the socket has drained. */
+  #pinned = 0;
+  /** Buffered bytes of incomplete requests. */
+  #partialBytes = 0;
+  nowMs: number;
+  pingedMs: number;
+  /** When its last call ended. */
+  idleSinceMs: number;
+
+  constructor(accepted: AcceptedConnection, host: GrpcHost) {
+    this.accepted = accepted;
+    this.certificateName = host.options.certificatesNameUsers ? clientCommonName(accepted.socket) : undefined;
+    this.#socket = accepted.socket;
+    this.#direct = new DirectSocket(accepted.socket);
+    this.#host = host;
+    this.nowMs = performance.now();
+    this.pingedMs = this.nowMs;
+    this.idleSinceMs = this.nowMs;
+    const account = host.streamLimit.account(remoteHost(accepted.socket) ?? 'unix');
+    this.#http2 = new Connection(this, host.options.streamsPerConnectionMax, account);
+    accepted.trackBufferedBytes(
+      () =>
+        this.#http2.bufferedBytes +
+        this.#http2.unconsumedBytes +
+        this.#socket.writableLength +
+        this.#pinnedBytes() +
+        this.#partialBytes,
+    );
+  }
+
+  /** Starts reading. */
+  listen(): void {
+    const onData = (chunk: Buffer): void => {
+      this.nowMs = performance.now();
+      this.#host.recordRead(chunk.length, this.nowMs);
+      this.#read(chunk, chunk.length >= largeChunkBytesMin);
+    };
+    this.#socket.on('data', onData);
+    this.#direct.readInto(onData);
+    this.#socket.on('drain', () => this.scheduleSend());
+    this.#socket.resume();
+  }
+
+  get name(): string {
+    this.#name ??= `${remoteHost(this.#socket) ?? 'unix'}:${this.#socket.remotePort}`;
+    return this.#name;
+  }
+
+  get liveness(): LivenessTracker {
+    this.#liveness ??= new LivenessTracker(this, this.#socket);
+    return this.#liveness;
+  }
+
+  get options(): CallOptions {
+    return this.#host.options;
+  }
+
+  get deadlines(): Deadlines {
+    return this.#host.deadlines;
+  }
+
+  get streamCount(): number {
+    return this.#http2.streamCount;
+  }
+
+  /** The client has acknowledged the last PING. */
+  get alive(): boolean {
+    return this.#http2.alive;
+  }
+
+  tryReserve(bytes: number, pieces = 1): boolean {
+    return this.accepted.tryReserve(bytes + pieces * waitingMessageBytes);
+  }
+
+  mayRedirect(): boolean {
+    if (this.nowMs - this.#redirectedMs < retryMsMax) return false;
+    this.#redirectedMs = this.nowMs;
+    return true;
+  }
+
+  encodeStatusMessage(message: string): string {
+    const text = encodeStatusMessage(message);
+    const fits = text.length <= statusTextCongestedBytesMax || this.tryReserve(text.length);
+    return fits ? text : encodeStatusMessage(message, statusTextCongestedBytesMax);
+  }
+
+  addPartialBytes(bytes: number): void {
+    this.#partialBytes += bytes;
+  }
+
+  addBacklog(bytes: number): void {
+    this.#http2.addBacklog(bytes);
+  }
+
+  get full(): boolean {
+    return this.accepted.full;
+  }
+
+  ping(nowMs: number): void {
+    this.pingedMs = nowMs;
+    this.#http2.ping();
+  }
+
+  shutdown(): void {
+    this.#http2.shutdown();
+  }
+
+  /** Shuts down an idle connection, and destroys it after a timeout unless the client has started an RPC meanwhile. */
+  shutdownIdle(): void {
+    this.shutdown();
+    this.accepted.setTimeout(grpcGoawayMsMax);
+    this.accepted.onTimeout(() => {
+      if (this.streamCount === 0) this.destroy();
+      else this.accepted.setTimeout(Number.POSITIVE_INFINITY);
+    });
+  }
+
+  destroy(): void {
+    this.#socket.destroy();
+  }
+
+  /** Aborts the RPCs of a closed socket, a limited number per event loop iteration. */
+  onClose(): void {
+    // Creates the record if necessary. One created later, by a late response, would appear open and retain this connection.
+    this.liveness.markClosed();
+    if (this.#http2.abortStreams(abortsPerIterationMax)) setImmediate(() => this.onClose());
+  }
+
+  /** Writes pending output until the socket buffers `socketBytesMax`. The rest follows on 'drain'. */
+  send(writer: FrameWriter, socketBytesMax: number): void {
+    this.#sendScheduled = false;
+    const socket = this.#socket;
+    if (socket.destroyed || socket.writableEnded) return;
+    // The send budget may destroy the socket during the loop.
+    for (let more = true; more && !socket.destroyed && socket.writableLength < socketBytesMax; ) {
+      more = this.#http2.write(writer);
+      if (writer.length > 0) this.#write(writer);
+    }
+    if (!this.#http2.ended) return;
+    // Disconnects a client that does not read the last frames.
+    this.accepted.onTimeout(undefined);
+    this.accepted.setTimeout(grpcGoawayMsMax);
+    socket.destroySoon();
+  }
+
+  /** Copies only what the kernel does not accept at once. With TLS, large output is passed to an empty socket by reference. */
+  #write(writer: FrameWriter): void {
+    const socket = this.#socket;
+    if (this.#direct.canWrite) {
+      const written = this.#direct.tryWrite(writer.bytes, writer.length);
+      if (written === writer.length) writer.clear();
+      else socket.write(writer.take(written));
+      return;
+    }
+    if (writer.length < zeroCopyBytesMin || socket.writableLength > 0) {
+      socket.write(writer.take());
+      return;
+    }
+    socket.write(writer.written);
+    if (socket.writableLength === 0) {
+      writer.clear();
+      return;
+    }
+    this.#pinned = writer.detach() - socket.writableLength;
+    // The result is ignored, because the output itself was already admitted.
+    this.accepted.tryReserve(this.#pinned);
+  }
+
+  #pinnedBytes(): number {
+    if (this.#socket.writableLength === 0) this.#pinned = 0;
+    return this.#pinned;
+  }
+
+  scheduleRun(call: Call): void {
+    append(this.#readyCalls, call);
+  }
+
+  // ── ConnectionHost ───────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  onRequest(stream: Stream, headers: RequestHeaders): void {
+    this.#host.onRequest(this, stream, headers);
+  }
+
+  scheduleSend(): void {
+    if (this.#sendScheduled) return;
+    this.#sendScheduled = true;
+    this.#host.scheduleSend(this);
+  }
+
+  onLingering(): void {
+    setImmediate(() => this.#http2.resetLingering());
+  }
+
+  onIdle(): void {
+    this.idleSinceMs = performance.now();
+  }
+
+  /** Parses a chunk. A chunk with thousands of frames takes several event loop iterations. */
+  #read(chunk: Buffer, isLarge: boolean): void {
+    const { unconsumedBytes } = this.#http2;
+    const read = this.#http2.read(chunk, this.nowMs, frameWorkMax);
+    // The result is ignored, because flow control has allowed these bytes.
+    if (this.#http2.unconsumedBytes > unconsumedBytes)
+      this.accepted.tryReserve(this.#http2.unconsumedBytes - unconsumedBytes);
+    if (read < chunk.length) this.#deferReading(chunk.subarray(read));
+    if (this.#readyCalls.length > 0) this.#runReadyCalls();
+    if (read === chunk.length && isLarge && this.#host.isReadBudgetSpent) this.#deferReading(undefined);
+  }
+
+  /** Pauses reading until the next event loop iteration, which starts with the `remainder` of a chunk. */
+  #deferReading(remainder: Buffer | undefined): void {
+    this.#socket.pause();
+    setImmediate(() => {
+      if (this.#socket.destroyed) return;
+      this.#socket.resume();
+      if (remainder === undefined) return;
+      this.nowMs = performance.now();
+      this.#read(remainder, false);
+    });
+  }
+
+  /** RPCs run only after the frames that arrived with them are parsed, because those may cancel them. */
+  #runReadyCalls(): void {
+    const calls = this.#readyCalls;
+    this.#readyCalls = [];
+    for (const call of calls) call.run();
+  }
+}
+
+/** Returns the common name of a verified client certificate. */
+function clientCommonName(socket: Socket): string | undefined {
+  if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
+  // The subject may have several common names, although Node's types declare one.
+  const names: unknown = socket.getPeerCertificate().subject?.CN;
+  const name: unknown = Array.isArray(names) ? names.at(-1) : names;
+  return typeof name === 'string' && name !== '' ? name : undefined;
+}

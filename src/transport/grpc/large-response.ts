@@ -1,0 +1,86 @@
+/**
+ * Sends a large response without blocking other RPCs. It is encoded in parts, interleaved with other clients' reads and no faster than its
+ * client receives it, so only a few parts are in memory. Compression runs in the thread pool. A very large response is sent uncompressed,
+ * which gRPC allows.
+ */
+
+import { recycleChunk } from '../../api/wire/encode/chunk-writer.ts';
+import { type RpcError, rpcError } from '../../api/wire/errors.ts';
+import { readScheduler } from '../../api/wire/read-scheduler.ts';
+import { grpcPrefixBytes, type Outgoing, type UnaryResponse } from '../../api/wire/transport.ts';
+import { responsePartBytes, responseStallMsMax } from '../../base/limits.ts';
+import { errorCodes } from '../http2/protocol.ts';
+import type { Stream } from '../http2/stream.ts';
+import { canCompressSync, compress } from './compression.ts';
+
+/** No further part is encoded while more than this is buffered. */
+const bufferedBytesMax = 2 * responsePartBytes;
+/** Larger responses are not compressed, because that needs the whole response in memory. */
+const compressedBytesMax = 4 * 1024 * 1024;
+
+/** The RPC that the response belongs to. */
+export interface ResponseTarget extends Outgoing {
+  /** The client's address. */
+  readonly peer: string;
+  /** The RPC has ended, so the rest of the response is not needed. */
+  readonly hasEnded: boolean;
+  /** A message is only partly written. */
+  isMidMessage: boolean;
+  /** Charges `bytes` to the send budget. Returns false if they do not fit. */
+  tryReserve(bytes: number): boolean;
+  /** Resolves when at most `bytes` are buffered. */
+  whenWritable(bytes?: number): Promise<void>;
+}
+
+/** Resolves when the message is queued on `stream` or the RPC has ended. */
+export async function sendLargeResponse(
+  response: UnaryResponse,
+  call: ResponseTarget,
+  stream: Stream,
+  useGzip: boolean,
+): Promise<void> {
+  if (!useGzip || response.length > compressedBytesMax) await sendParts(response, call, stream);
+  else if (response instanceof Uint8Array && canCompressSync(response)) call.write(response);
+  else stream.sendRaw(await compress(response instanceof Uint8Array ? response : response.toBytes()));
+}
+
+async function sendParts(response: UnaryResponse, call: ResponseTarget, stream: Stream): Promise<void> {
+  if (call.hasEnded) return;
+  call.isMidMessage = true;
+  const prefix = Buffer.alloc(grpcPrefixBytes);
+  prefix.writeUInt32BE(response.length, 1);
+  stream.sendRaw(prefix);
+  const parts = response instanceof Uint8Array ? [response].values() : response.chunks();
+  const queued: Uint8Array[] = [];
+  for (let next = parts.next(); next.done !== true && !call.hasEnded; next = parts.next()) {
+    // A short part holds many small messages, and takes as long to encode as a full one.
+    readScheduler.charge(Math.max(next.value.length, responsePartBytes));
+    // Parts are sent even over budget, or the response might never finish.
+    const bytesMax = call.tryReserve(next.value.length) ? bufferedBytesMax : 0;
+    stream.sendRaw(next.value);
+    queued.push(next.value);
+    if (stream.bufferedBytes > bytesMax) await waitForDrain(call, stream, bytesMax / 2);
+    await readScheduler.acquireLowPriority(call.peer);
+    // The stream copies parts into frames in order, after which they can be reused.
+    while (queued.length > stream.unsentMessages) recycleChunk(queued.shift() as Uint8Array);
+  }
+  call.isMidMessage = call.hasEnded;
+}
+
+/** Waits until at most `bytesMax` are buffered. Fails the RPC if the client reads nothing for `responseStallMsMax`. */
+async function waitForDrain(call: ResponseTarget, stream: Stream, bytesMax: number): Promise<void> {
+  let before = stream.bufferedBytes;
+  const checkProgress = (): void => {
+    if (stream.bufferedBytes === before) call.fail(rpcError('answerNotTaken'));
+    before = stream.bufferedBytes;
+  };
+  const timer = setInterval(checkProgress, responseStallMsMax);
+  await call.whenWritable(bytesMax);
+  clearInterval(timer);
+}
+
+/** The RST_STREAM code that aborts a response. A status after a partial message would look like a server bug to the client. */
+export function resetCode({ code }: RpcError): number {
+  // Clients do not retry after this code.
+  return code === 'ResourceExhausted' ? errorCodes.enhanceYourCalm : errorCodes.cancel;
+}

@@ -1,0 +1,242 @@
+/**
+ * Accepts connections on the client port. It performs TLS if configured, detects the protocol, and passes each socket to a `ProtocolServer`
+ * with all its bytes still unread. It enforces the connection limit, connection deadlines and the send budget.
+ */
+import { type AddressInfo, createServer, type ListenOptions, type Server, type Socket } from 'node:net';
+import {
+  clientSocketBytesMax,
+  connectionsMax,
+  firstRequestMsMax,
+  unreadBytesMax,
+  unreadBytesPerConnectionMax,
+} from '../../../base/limits.ts';
+import { SharedLimit } from '../../../base/shared-limit.ts';
+import { clientConnectionLimit } from '../../../ops/open-files.ts';
+import { remoteHost } from '../../socket/remote-host.ts';
+import type { TlsAcceptor } from '../../tls/acceptor.ts';
+import { CloseQueue } from './close-queue.ts';
+import { ConnectionRejector } from './connection-rejector.ts';
+import { detectProtocol, type Protocol } from './detect-protocol.ts';
+import type { AcceptedConnection, ProtocolServer } from './protocol-server.ts';
+import { type BudgetedConnection, SendBudget } from './send-budget.ts';
+
+export interface ListenerOptions {
+  readonly servers: Readonly<Record<Protocol, ProtocolServer>>;
+  /** Enables TLS. With `only`, plaintext connections are rejected. */
+  readonly tls?: { readonly acceptor: TlsAcceptor; readonly only: boolean };
+  /** Defaults are in base/limits.ts; tests set small ones. */
+  readonly connectionsMax?: number;
+  readonly firstRequestMs?: number;
+  readonly unreadBytesPerConnectionMax?: number;
+  readonly unreadBytesMax?: number;
+  /** Called with the client's host when a connection is refused. */
+  readonly onRejected?: (host: string) => void;
+}
+
+class Connection implements AcceptedConnection, BudgetedConnection {
+  /** The TCP socket, or the TLS socket once the handshake has completed. */
+  socket: Socket;
+  /** Undefined until it has been detected. */
+  protocol: Protocol | undefined;
+  estimate = 0;
+  #deadlineMs = 0;
+  #onTimeout: (() => void) | undefined;
+  readonly #sendBudget: SendBudget;
+  #count: () => number = () => 0;
+
+  constructor(socket: Socket, sendBudget: SendBudget) {
+    this.#sendBudget = sendBudget;
+    this.socket = socket;
+  }
+
+  setTimeout(ms: number): void {
+    this.#deadlineMs = performance.now() + ms;
+  }
+
+  onTimeout(callback: (() => void) | undefined): void {
+    this.#onTimeout = callback;
+  }
+
+  trackBufferedBytes(count: () => number): void {
+    this.#count = count;
+    this.#sendBudget.add(this);
+  }
+
+  tryReserve(bytes: number): boolean {
+    return this.#sendBudget.admit(this, bytes);
+  }
+
+  get full(): boolean {
+    return this.#sendBudget.isFull(this);
+  }
+
+  bufferedBytes(): number {
+    return this.#count();
+  }
+
+  destroy(): void {
+    this.socket.destroy();
+  }
+
+  /** `nowMs` is a `performance.now()` time. */
+  checkDeadline(nowMs: number): void {
+    if (nowMs < this.#deadlineMs) return;
+    const onTimeout = this.#onTimeout;
+    this.#onTimeout = undefined;
+    if (onTimeout === undefined) this.socket.destroy();
+    else onTimeout();
+  }
+}
+
+const socketOptions = {
+  // A half-closed client may still read. Protocol servers end finished connections.
+  allowHalfOpen: true,
+  noDelay: true,
+  keepAlive: true,
+  keepAliveInitialDelay: 30_000,
+  // Below this size writes need not wait for 'drain'.
+  highWaterMark: clientSocketBytesMax,
+};
+
+let sharedConnectionLimit: SharedLimit | undefined;
+
+/** All listeners share the process's limit on open files. */
+function processLimit(): SharedLimit {
+  sharedConnectionLimit ??= new SharedLimit(Math.min(connectionsMax, clientConnectionLimit()));
+  return sharedConnectionLimit;
+}
+
+export class ClientListener {
+  readonly #options: ListenerOptions;
+  readonly #servers: Server[] = [];
+  readonly #connections = new Map<Socket, Connection>();
+  readonly #limit: SharedLimit;
+  readonly #firstRequestMs: number;
+  readonly #sendBudget: SendBudget;
+  readonly #sweeper: NodeJS.Timeout;
+  readonly #closeQueue = new CloseQueue();
+  readonly #rejector = new ConnectionRejector();
+
+  constructor(options: ListenerOptions) {
+    this.#options = options;
+    this.#limit = options.connectionsMax === undefined ? processLimit() : new SharedLimit(options.connectionsMax);
+    this.#firstRequestMs = options.firstRequestMs ?? firstRequestMsMax;
+    this.#sendBudget = new SendBudget({
+      perConnectionBytesMax: options.unreadBytesPerConnectionMax ?? unreadBytesPerConnectionMax,
+      bytesMax: options.unreadBytesMax ?? unreadBytesMax,
+    });
+    this.#sweeper = setInterval(() => this.#sweep(), Math.min(1_000, this.#firstRequestMs / 4));
+    this.#sweeper.unref();
+  }
+
+  /** Open connections. */
+  get count(): number {
+    return this.#connections.size;
+  }
+
+  /**
+   * Listens on one more address and returns it. Port 0 selects a free port. Rejects with the system's error, such as EADDRINUSE, leaving
+   * the other addresses open.
+   */
+  async listen(host: string, port: number): Promise<AddressInfo> {
+    const address = (await this.#open({ host, port })).address();
+    if (address === null || typeof address === 'string') throw new Error('a TCP listener has an address');
+    return address;
+  }
+
+  /** Listens on a Unix socket. */
+  async listenPath(path: string): Promise<void> {
+    await this.#open({ path });
+  }
+
+  async #open(address: ListenOptions): Promise<Server> {
+    const server = createServer(socketOptions, (socket) => this.#accept(socket));
+    await new Promise<void>((resolve, reject) => {
+      server.once('error', reject);
+      server.listen(address, () => {
+        server.off('error', reject);
+        // An accept error, such as too many open files, affects only one connection.
+        server.on('error', () => {});
+        resolve();
+      });
+    });
+    this.#servers.push(server);
+    return server;
+  }
+
+  /** Stops accepting, gives open requests `graceMs` to finish, then destroys the remaining connections. */
+  async close(graceMs: number): Promise<void> {
+    const closed = this.#servers.map((server) => new Promise((resolve) => server.close(resolve)));
+    this.#rejector.close();
+    for (const { socket, protocol } of this.#connections.values()) if (protocol === undefined) socket.destroy();
+    const servers = Object.values(this.#options.servers);
+    for (const server of servers) server.drain(graceMs);
+    const graceTimer = setTimeout(() => {
+      for (const { socket } of this.#connections.values()) socket.destroy();
+    }, graceMs);
+    await Promise.all(closed);
+    clearTimeout(graceTimer);
+    clearInterval(this.#sweeper);
+    for (const server of servers) server.close();
+  }
+
+  #accept(socket: Socket): void {
+    socket.on('error', () => socket.destroy());
+    const host = remoteHost(socket) ?? 'unix';
+    const account = this.#limit.account(host);
+    if (!account.acquire()) {
+      const { used, capacity } = this.#limit;
+      const allows = capacity === clientConnectionLimit() ? 'may open files for' : 'takes';
+      const reserved = used < capacity ? ', and the last ones are reserved for other addresses' : '';
+      this.#options.onRejected?.(host);
+      this.#rejector.reject(socket, `this member ${allows} ${capacity} connections${reserved}`);
+      return;
+    }
+    const connection = new Connection(socket, this.#sendBudget);
+    connection.setTimeout(this.#firstRequestMs);
+    this.#connections.set(socket, connection);
+    socket.once('close', () => {
+      account.release();
+      this.#sendBudget.remove(connection);
+      this.#connections.delete(socket);
+    });
+    this.#dispatch(connection);
+  }
+
+  /** Passes the socket to the server for its protocol, once that is detected. */
+  #dispatch(connection: Connection, isSecure = false): void {
+    const { socket } = connection;
+    const { tls, servers } = this.#options;
+    socket.once('end', () => {
+      if (connection.protocol !== 'http1') this.#closeQueue.add(socket);
+    });
+    detectProtocol(socket, (detected) => {
+      if (detected === 'tls' && tls !== undefined && !isSecure)
+        tls.acceptor.open(socket, (secure) => this.#onSecure(connection, secure));
+      else if (detected === 'tls' || detected === 'invalid') socket.destroy();
+      else if (tls?.only === true && !isSecure) rejectPlaintext(socket, detected);
+      else {
+        connection.protocol = detected;
+        servers[detected].serve(connection);
+      }
+    });
+  }
+
+  #onSecure(connection: Connection, secure: Socket): void {
+    secure.on('error', () => secure.destroy());
+    connection.socket = secure;
+    this.#dispatch(connection, true);
+  }
+
+  #sweep(): void {
+    const nowMs = performance.now();
+    for (const connection of this.#connections.values()) connection.checkDeadline(nowMs);
+  }
+}
+
+/** Responds with the same text as Go's HTTP server. A gRPC client could not read it. */
+function rejectPlaintext(socket: Socket, detected: Protocol): void {
+  socket.resume();
+  if (detected === 'http2') socket.destroy();
+  else socket.end('HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n');
+}

@@ -1,0 +1,69 @@
+/**
+ * Rejects connections over the limit, giving the reason in an HTTP/1.1 503 response or an HTTP/2 GOAWAY, which clients show in their
+ * errors. Only a few sockets are kept open for this, briefly. The others are destroyed at once.
+ */
+import type { Socket } from 'node:net';
+import { clientConnectionLimit } from '../../../ops/open-files.ts';
+import { detectProtocol } from './detect-protocol.ts';
+
+/** Rejected sockets may use this fraction of the connection capacity, in addition to it. */
+const lingeringShare = 1 / 16;
+const lingeringMax = 100;
+/** gRPC clients reconnect without backoff once they receive the server's preface, so it is delayed. */
+const goAwayAfterMs = 1_000;
+const lingerMsMax = 2_000;
+
+const settingsType = 4;
+const goAwayType = 7;
+const enhanceYourCalm = 0xb;
+
+export class ConnectionRejector {
+  readonly #sockets = new Set<Socket>();
+
+  /** Takes ownership of a socket, which must have an 'error' listener. */
+  reject(socket: Socket, cause: string): void {
+    if (this.#sockets.size >= Math.min(lingeringMax, clientConnectionLimit() * lingeringShare)) {
+      socket.destroy();
+      return;
+    }
+    this.#sockets.add(socket);
+    const timers = [setTimeout(() => socket.destroy(), lingerMsMax)];
+    socket.once('close', () => {
+      this.#sockets.delete(socket);
+      for (const timer of timers) clearTimeout(timer);
+    });
+    detectProtocol(socket, (protocol) => {
+      // Closing a socket with unread input resets it, which discards the response.
+      socket.resume();
+      if (protocol === 'http1') socket.end(formatUnavailable(cause));
+      else if (protocol === 'http2') timers.push(setTimeout(() => socket.end(encodeGoAway(cause)), goAwayAfterMs));
+      else socket.destroy();
+    });
+  }
+
+  close(): void {
+    for (const socket of this.#sockets) socket.destroy();
+  }
+}
+
+function formatUnavailable(cause: string): string {
+  const body = `leasehold: too many connections: ${cause}\n`;
+  const header = ['HTTP/1.1 503 Service Unavailable', 'content-type: text/plain', `content-length: ${body.length}`];
+  return `${header.join('\r\n')}\r\nconnection: close\r\n\r\n${body}`;
+}
+
+/** The server preface, a SETTINGS frame, must come first. */
+function encodeGoAway(cause: string): Buffer {
+  const reason = Buffer.from(`leasehold: too many connections: ${cause}`);
+  const codes = Buffer.alloc(8);
+  codes.writeUInt32BE(enhanceYourCalm, 4);
+  return Buffer.concat([encodeFrame(settingsType), encodeFrame(goAwayType, codes, reason)]);
+}
+
+function encodeFrame(type: number, ...parts: readonly Buffer[]): Buffer {
+  const payload = Buffer.concat(parts);
+  const header = Buffer.alloc(9);
+  header.writeUIntBE(payload.length, 0, 3);
+  header[3] = type;
+  return Buffer.concat([header, payload]);
+}

@@ -1,0 +1,33 @@
+/** The interface between `ClientListener`, which manages sockets and deadlines, and the HTTP/1.1 and HTTP/2 servers (decision 0017). */
+import type { Socket } from 'node:net';
+
+/** A connection whose protocol is known. */
+export interface AcceptedConnection {
+  /**
+   * A plaintext or established TLS socket. None of its bytes have been consumed, and it has an 'error' listener. An HTTP/1.1 socket stays
+   * open when the client half-closes it.
+   */
+  readonly socket: Socket;
+  /**
+   * Moves the deadline to `ms` from now. Pass Infinity if the server detects dead clients itself. The initial deadline is that for the
+   * first request.
+   */
+  setTimeout(ms: number): void;
+  /** Sets a callback that runs once at the deadline. Without one, the connection is destroyed. */
+  onTimeout(callback: (() => void) | undefined): void;
+  /** Registers the connection with the send budget. `count` returns its buffered bytes, and is called rarely. */
+  trackBufferedBytes(count: () => number): void;
+  /** Charges `bytes` to the send budget. Returns false if they do not fit, in which case the response should be rejected. */
+  tryReserve(bytes: number): boolean;
+  /** The send budget is nearly exhausted, so the next response need not be produced. */
+  readonly full: boolean;
+}
+
+/** Serves one protocol on the connections it is given. It owns them and may end them at any time. */
+export interface ProtocolServer {
+  serve(connection: AcceptedConnection): void;
+  /** Closes idle connections and lets open requests finish. After `graceMs` the listener destroys the rest. */
+  drain(graceMs: number): void;
+  /** Called when all connections are gone. */
+  close(): void;
+}

@@ -1,0 +1,79 @@
+/**
+ * Limits the memory of unsent responses, per connection and in total. A response that exceeds its connection's limit is rejected. When the
+ * total is exceeded, the connections with the most unsent bytes are destroyed. Bytes are counted exactly only when an estimate reaches a
+ * limit.
+ */
+
+export interface BudgetedConnection {
+  /** The last exact count plus all bytes admitted since. It starts at 0, and only `SendBudget` changes it. */
+  estimate: number;
+  /** Returns the exact count. */
+  bufferedBytes(): number;
+  destroy(): void;
+}
+
+export interface SendLimits {
+  readonly perConnectionBytesMax: number;
+  readonly bytesMax: number;
+}
+
+/** Share of a connection's limit reserved for responses in progress. */
+const reservedShare = 1 / 4;
+
+export class SendBudget {
+  readonly #limits: SendLimits;
+  readonly #connections = new Set<BudgetedConnection>();
+  #estimate = 0;
+
+  constructor(limits: SendLimits) {
+    this.#limits = limits;
+  }
+
+  add(connection: BudgetedConnection): void {
+    this.#connections.add(connection);
+  }
+
+  /** Removal is permanent: admitting a late response must not register the connection again. */
+  remove(connection: BudgetedConnection): void {
+    this.#connections.delete(connection);
+  }
+
+  /** Whether `bytes` more may be buffered. A connection with an empty buffer is always admitted, whatever the size. */
+  admit(connection: BudgetedConnection, bytes: number): boolean {
+    const { perConnectionBytesMax, bytesMax } = this.#limits;
+    const estimate = connection.estimate + bytes;
+    if (estimate > perConnectionBytesMax) {
+      const bufferedBytes = connection.bufferedBytes();
+      if (bufferedBytes > 0 && bufferedBytes + bytes > perConnectionBytesMax) {
+        connection.estimate = bufferedBytes;
+        return false;
+      }
+      connection.estimate = bufferedBytes + bytes;
+    } else connection.estimate = estimate;
+    this.#estimate += bytes;
+    if (this.#estimate > bytesMax) this.#evict(bytes);
+    return true;
+  }
+
+  /** Whether the connection is so near its limit that its next response need not be produced. */
+  isFull(connection: BudgetedConnection): boolean {
+    const threshold = (1 - reservedShare) * this.#limits.perConnectionBytesMax;
+    if (connection.estimate <= threshold) return false;
+    connection.estimate = connection.bufferedBytes();
+    return connection.estimate > threshold;
+  }
+
+  /** Counts exactly, then destroys the connections with the largest buffers until the total fits. */
+  #evict(bytes: number): void {
+    const all = [...this.#connections].map((connection) => ({ connection, bufferedBytes: connection.bufferedBytes() }));
+    all.sort((a, b) => b.bufferedBytes - a.bufferedBytes);
+    this.#estimate = bytes;
+    for (const { bufferedBytes } of all) this.#estimate += bufferedBytes;
+    for (const { connection, bufferedBytes } of all) {
+      if (this.#estimate <= this.#limits.bytesMax || bufferedBytes === 0) break;
+      this.#estimate -= bufferedBytes;
+      this.#connections.delete(connection);
+      connection.destroy();
+    }
+  }
+}

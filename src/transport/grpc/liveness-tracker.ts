@@ -1,0 +1,37 @@
+/** Tracks when a client's connection was last active. The record outlives the connection, so it holds very little. */
+import type { Socket } from 'node:net';
+import type { ConnectionLiveness } from '../../api/wire/transport.ts';
+
+interface OpenConnection {
+  readonly nowMs: number;
+  readonly alive: boolean;
+  ping(nowMs: number): void;
+}
+
+export class LivenessTracker implements ConnectionLiveness {
+  readonly ports: ConnectionLiveness['ports'];
+  #connection: OpenConnection | undefined;
+  #lastReceivedMs = 0;
+  closedMs: number | undefined;
+
+  constructor(connection: OpenConnection, { localPort: here, remotePort: there }: Socket) {
+    this.#connection = connection;
+    this.ports = here === undefined || there === undefined ? undefined : { local: here, remote: there };
+  }
+
+  get lastReceivedMs(): number {
+    return this.#connection?.nowMs ?? this.#lastReceivedMs;
+  }
+
+  /** Does nothing while a PING is outstanding, because a second one would postpone the keepalive timeout. */
+  ping(): void {
+    if (this.#connection?.alive === true) this.#connection.ping(performance.now());
+  }
+
+  markClosed(): void {
+    if (this.#connection === undefined) return;
+    this.#lastReceivedMs = this.#connection.nowMs;
+    this.closedMs = performance.now();
+    this.#connection = undefined;
+  }
+}

@@ -1,0 +1,178 @@
+/**
+ * Serves a `ServiceTable` as gRPC on the connections that `ClientListener` accepts, using this project's HTTP/2 implementation (decision
+ * 0022). It routes requests, batches writes, and handles keepalive, idle timeouts and shutdown.
+ */
+
+import { RpcError } from '../../api/wire/errors.ts';
+import { type CallContext, type Method, type ServiceTable, splitMethodName } from '../../api/wire/transport.ts';
+import { clientSocketBytesMax, grpcIdleMsMax, grpcPingAckMsMax, grpcPingMs, streamsMax } from '../../base/limits.ts';
+import { SharedLimit } from '../../base/shared-limit.ts';
+import { stepsMsMax } from '../../base/steps.ts';
+import { writerBytes } from '../http2/connection.ts';
+import { FrameWriter } from '../http2/frame-writer.ts';
+import type { RequestHeaders } from '../http2/request-headers.ts';
+import type { Stream } from '../http2/stream.ts';
+import { readBytesPerIterationMax } from '../socket/direct-socket.ts';
+import { isLongTurn } from '../socket/long-turn.ts';
+import { Call, type CallOptions } from './call.ts';
+import { acceptedEncodings, encodingError } from './compression.ts';
+import { GrpcConnection, type GrpcHost } from './connection.ts';
+import { Deadlines } from './deadlines.ts';
+import { isGrpcContentType } from './framing.ts';
+import type { AcceptedConnection, ProtocolServer } from './listener/protocol-server.ts';
+
+export type HttpStreamHandler = (stream: Stream, headers: RequestHeaders, connection: AcceptedConnection) => void;
+
+export interface GrpcServerOptions extends CallOptions {
+  /** Serves requests whose content type is not gRPC's. Without it they are rejected. */
+  readonly http?: HttpStreamHandler;
+  readonly streamsPerConnectionMax: number;
+  /** The stream limit across all connections. */
+  readonly streamsMax?: number;
+  readonly onStreamRefused?: (host: string) => void;
+  /** The keepalive interval and timeout. */
+  readonly ping?: { readonly everyMs: number; readonly timeoutMs: number };
+  /** How long a connection may stay open without an RPC. */
+  readonly idleMs?: number;
+}
+
+/** Keepalive and idle checks per shortest timeout. */
+const sweepsPerPeriod = 10;
+const sweepMsMin = 5;
+
+export class GrpcServer implements ProtocolServer, GrpcHost {
+  readonly options: GrpcServerOptions;
+  readonly deadlines = new Deadlines();
+  readonly streamLimit: SharedLimit;
+  readonly #methods: ReadonlyMap<string, Method>;
+  readonly #services: ReadonlySet<string>;
+  readonly #ping: { readonly everyMs: number; readonly timeoutMs: number };
+  readonly #idleMs: number;
+  readonly #connections = new Set<GrpcConnection>();
+  readonly #writer = new FrameWriter(writerBytes);
+  /** Connections with pending output, written together at the end of this event loop iteration. */
+  #sendable: GrpcConnection[] = [];
+  /** Output waits until all sockets have been read. Batching reads and then writes keeps the TLS code in the CPU caches. */
+  #isReading = false;
+  #readingSinceMs = 0;
+  #readBytes = 0;
+  readonly #sweeper: NodeJS.Timeout;
+
+  constructor(table: ServiceTable, options: GrpcServerOptions) {
+    this.#methods = new Map(Object.entries(table));
+    this.#services = new Set(Object.keys(table).map((name) => splitMethodName(name)[0]));
+    this.options = options;
+    this.streamLimit = new SharedLimit(options.streamsMax ?? streamsMax, options.onStreamRefused);
+    this.#ping = options.ping ?? { everyMs: grpcPingMs, timeoutMs: grpcPingAckMsMax };
+    this.#idleMs = options.idleMs ?? grpcIdleMsMax;
+    const everyMs = Math.min(this.#ping.everyMs, this.#ping.timeoutMs, this.#idleMs) / sweepsPerPeriod;
+    this.#sweeper = setInterval(() => this.#sweep(performance.now()), Math.max(sweepMsMin, everyMs));
+    this.#sweeper.unref();
+  }
+
+  serve(accepted: AcceptedConnection): void {
+    // Keepalive and the idle timeout replace the listener's deadline.
+    accepted.setTimeout(Number.POSITIVE_INFINITY);
+    const connection = new GrpcConnection(accepted, this);
+    this.#connections.add(connection);
+    accepted.socket.once('close', () => {
+      this.#connections.delete(connection);
+      connection.onClose();
+    });
+    // TLS may deliver the last bytes and EOF in one read. Pending output must be sent before the listener closes the socket.
+    accepted.socket.prependOnceListener('end', () => connection.send(this.#writer, clientSocketBytesMax));
+    connection.listen();
+  }
+
+  /**
+   * Sends GOAWAY on every connection and lets open RPCs finish. After the grace period the listener destroys the remaining connections,
+   * whose clients see Unavailable and retry elsewhere.
+   */
+  drain(): void {
+    for (const connection of this.#connections) connection.shutdown();
+  }
+
+  /** Destroys all connections. */
+  close(): void {
+    clearInterval(this.#sweeper);
+    this.deadlines.close();
+    for (const connection of this.#connections) connection.destroy();
+  }
+
+  // ── GrpcHost ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  scheduleSend(connection: GrpcConnection): void {
+    if (this.#sendable.push(connection) === 1 && !this.#isReading) process.nextTick(() => this.#send());
+  }
+
+  recordRead(bytes: number, nowMs: number): void {
+    this.#readBytes += bytes;
+    if (this.#isReading) return;
+    this.#isReading = true;
+    this.#readingSinceMs = nowMs;
+    setImmediate(() => this.#endReading());
+  }
+
+  /** Time is checked as well as bytes, because code that V8 has not yet optimized is much slower. */
+  get isReadBudgetSpent(): boolean {
+    if (isLongTurn() || this.#readBytes >= readBytesPerIterationMax) return true;
+    return performance.now() - this.#readingSinceMs > stepsMsMax;
+  }
+
+  #endReading(): void {
+    this.#isReading = false;
+    this.#readBytes = 0;
+    this.#send();
+  }
+
+  onRequest(connection: GrpcConnection, stream: Stream, headers: RequestHeaders): void {
+    const { http } = this.options;
+    const hasGrpcType = isGrpcContentType(headers.contentType);
+    if (hasGrpcType && headers.method === 'POST') this.#startCall(connection, stream, headers);
+    else if (!hasGrpcType && http !== undefined) http(stream, headers, connection.accepted);
+    else stream.reject(headers.method === 'POST' ? 415 : 405);
+  }
+
+  #startCall(connection: GrpcConnection, stream: Stream, headers: RequestHeaders): void {
+    const call = new Call(stream, headers, connection);
+    stream.handler = call;
+    const { certificateName } = connection;
+    if (certificateName !== undefined) Object.assign(call, { certificateName } satisfies Partial<CallContext>);
+    const method = this.#methods.get(headers.path);
+    const error = encodingError(headers.grpcEncoding);
+    if (method === undefined) call.fail(this.#unknownMethodError(headers.path));
+    else if (error === undefined) call.begin(method);
+    else {
+      stream.extraHeader = ['grpc-accept-encoding', acceptedEncodings];
+      call.fail(error);
+    }
+  }
+
+  /** Returns grpc-go's error for an unknown method. */
+  #unknownMethodError(path: string): RpcError {
+    const [service, name] = splitMethodName(path);
+    if (!/^\/?.*\//.test(path)) return new RpcError('Unimplemented', `malformed method name: ${JSON.stringify(path)}`);
+    const known = this.#services.has(service);
+    return new RpcError(
+      'Unimplemented',
+      known ? `unknown method ${name} for service ${service}` : `unknown service ${service}`,
+    );
+  }
+
+  #send(): void {
+    const connections = this.#sendable;
+    this.#sendable = [];
+    for (const connection of connections) connection.send(this.#writer, clientSocketBytesMax);
+  }
+
+  #sweep(nowMs: number): void {
+    for (const connection of this.#connections) {
+      if (connection.streamCount === 0 && nowMs - connection.idleSinceMs >= this.#idleMs) {
+        connection.idleSinceMs = Number.POSITIVE_INFINITY;
+        connection.shutdownIdle();
+      } else if (!connection.alive) {
+        if (nowMs - connection.pingedMs >= this.#ping.timeoutMs) connection.destroy();
+      } else if (nowMs - connection.pingedMs >= this.#ping.everyMs) connection.ping(nowMs);
+    }
+  }
+}

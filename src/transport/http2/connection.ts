@@ -1,0 +1,296 @@
+/**
+ * The server side of an HTTP/2 connection (RFC 9113), without I/O: it parses received bytes into requests and serializes responses. It
+ * handles frame order, settings, pings and shutdown. A protocol error ends the stream or the connection, as the RFC specifies, and a flood
+ * ends the connection (`FloodGuard`).
+ */
+
+import type { Account } from '../../base/shared-limit.ts';
+import { ControlFrames } from './control-frames.ts';
+import { FloodGuard } from './flood-guard.ts';
+import { FrameReader, type FrameSink, readUint31, readUint32 } from './frame-reader.ts';
+import type { FrameWriter } from './frame-writer.ts';
+import { checkDependency, HeaderBlocks } from './header-blocks.ts';
+import {
+  ConnectionError,
+  errorCodes,
+  flags,
+  framePayloadBytesMax,
+  frameTypes,
+  int31Max,
+  settingIds,
+  windowBytesDefault,
+} from './protocol.ts';
+import type { RequestHeaders } from './request-headers.ts';
+import type { Stream } from './stream.ts';
+import { Streams, type StreamsHost } from './streams.ts';
+
+/** Owns the socket and serves the requests. */
+export type ConnectionHost = StreamsHost;
+
+/** Size of the writer that `write` needs. */
+export const writerBytes = 128 * 1024;
+
+export class Connection implements FrameSink, StreamsHost {
+  readonly #host: ConnectionHost;
+  readonly #reader = new FrameReader(this);
+  readonly #blocks = new HeaderBlocks();
+  readonly #control = new ControlFrames();
+  readonly #floodGuard = new FloodGuard();
+  readonly #streams: Streams;
+  #settingsReceived = false;
+  /** Latest INITIAL_WINDOW_SIZE. One frame may set it thousands of times; streams see only the last value. */
+  #initialWindowSize = windowBytesDefault;
+  #shuttingDown = false;
+  /** Reading has stopped. Only the queue of control frames is still sent. */
+  ended = false;
+  /** The client has acknowledged the last PING. */
+  alive = true;
+
+  /** `streamsMax` limits this connection, and `account` is its share of the server-wide stream limit. */
+  constructor(host: ConnectionHost, streamsMax: number, account: Account) {
+    this.#host = host;
+    this.#streams = new Streams(this, streamsMax, account, this.#control, this.#floodGuard);
+    this.#control.writePreface(streamsMax);
+    host.scheduleSend();
+  }
+
+  /** Open streams. */
+  get streamCount(): number {
+    return this.#streams.count;
+  }
+
+  /** Received bytes that paused streams have not processed. */
+  get unconsumedBytes(): number {
+    return this.#streams.unconsumedBytes;
+  }
+
+  /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
+  addBacklog(bytes: number): void {
+    if (!this.ended) this.#streams.addBacklog(bytes);
+  }
+
+  /** Response bytes not yet written into frames. */
+  get bufferedBytes(): number {
+    return this.#streams.bufferedBytes;
+  }
+
+  /**
+   * Parses received bytes and returns how many it consumed: all, unless their frames cost more than `workMax`. `nowMs` comes from any
+   * monotonic clock.
+   */
+  read(chunk: Uint8Array, nowMs: number, workMax?: number): number {
+    if (this.ended) return chunk.length;
+    this.#floodGuard.tick(nowMs);
+    let read = chunk.length;
+    try {
+      read = this.#reader.push(chunk, workMax);
+    } catch (error) {
+      if (!(error instanceof ConnectionError)) throw error;
+      this.end(error.code);
+    }
+    if (this.#control.full) this.end(errorCodes.enhanceYourCalm);
+    return read;
+  }
+
+  /** Writes pending frames into an empty writer, as far as they fit. Returns whether more are left. */
+  write(out: FrameWriter): boolean {
+    this.#control.moveTo(out);
+    if (this.ended) return false;
+    const before = out.length;
+    const more = this.#streams.queue.write(out);
+    if (out.length > before) this.#floodGuard.recordProgress();
+    return more;
+  }
+
+  /** Sends a PING. `alive` is false until it is acknowledged. */
+  ping(): void {
+    this.alive = false;
+    this.#control.ping(false);
+    this.#host.scheduleSend();
+  }
+
+  /** Starts a graceful shutdown with two GOAWAY frames (§6.8), so that open and in-flight requests still complete. */
+  shutdown(): void {
+    if (this.ended || this.#shuttingDown) return;
+    this.#shuttingDown = true;
+    this.#control.goAway(int31Max, errorCodes.noError);
+    this.#control.ping(true);
+    this.#host.scheduleSend();
+  }
+
+  /** Ends the connection at once with a GOAWAY. */
+  end(code: number): void {
+    if (this.ended) return;
+    this.abortStreams();
+    this.#control.clear();
+    this.#control.goAway(this.#streams.lastProcessedId, code);
+    this.#host.scheduleSend();
+  }
+
+  /** Stops reading and closes at most `streamsMax` streams. Returns whether any are left. */
+  abortStreams(streamsMax = Number.POSITIVE_INFINITY): boolean {
+    this.ended = true;
+    return this.#streams.end(streamsMax);
+  }
+
+  resetLingering(): void {
+    if (!this.ended) this.#streams.resetLingering();
+  }
+
+  // ── StreamsHost ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  onRequest(stream: Stream, head: RequestHeaders): void {
+    this.#host.onRequest(stream, head);
+  }
+
+  scheduleSend(): void {
+    this.#host.scheduleSend();
+  }
+
+  onLingering(): void {
+    this.#host.onLingering();
+  }
+
+  onIdle(): void {
+    this.#host.onIdle();
+    if (this.#streams.acceptedIdMax < int31Max) this.#endWhenSent();
+  }
+
+  // ── FrameSink ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  onFrame(type: number, frameFlags: number, id: number, bytes: Uint8Array, from: number, to: number): void {
+    if (!this.#settingsReceived) {
+      if (type !== frameTypes.settings || (frameFlags & flags.ack) !== 0)
+        throw protocolError('the first frame must be SETTINGS');
+      this.#settingsReceived = true;
+    }
+    const { stream: blockStream } = this.#blocks;
+    if (blockStream !== 0 && (type !== frameTypes.continuation || id !== blockStream))
+      throw protocolError('expected CONTINUATION');
+    switch (type) {
+      case frameTypes.data:
+        this.#streams.onData(frameFlags, id, bytes, from, to);
+        break;
+      case frameTypes.headers:
+        if (id % 2 === 0) throw protocolError('HEADERS on an even stream id');
+        if (this.#blocks.onHeaders(frameFlags, id, bytes, from, to)) this.#onHeaders(id);
+        break;
+      case frameTypes.continuation:
+        if (this.#blocks.onContinuation(frameFlags, bytes, from, to)) this.#onHeaders(id);
+        break;
+      case frameTypes.resetStream:
+        if (to - from !== 4) throw frameSizeError();
+        this.#streams.onReset(id);
+        break;
+      case frameTypes.windowUpdate:
+        if (to - from !== 4) throw frameSizeError();
+        this.#onWindowUpdate(id, readUint31(bytes, from));
+        break;
+      case frameTypes.settings:
+        this.#onSettings(frameFlags, id, bytes, from, to);
+        break;
+      case frameTypes.ping:
+        this.#onPing(frameFlags, id, bytes, from, to);
+        break;
+      case frameTypes.pushPromise:
+        throw protocolError('PUSH_PROMISE from a client');
+      default:
+        this.#onOther(type, id, bytes, from, to - from);
+    }
+  }
+
+  #onHeaders(id: number): void {
+    const { headers, endStream } = this.#blocks;
+    if (headers !== undefined) this.#streams.onHeaders(headers, id, endStream);
+  }
+
+  #onWindowUpdate(id: number, increment: number): void {
+    this.#floodGuard.countIdleFrame();
+    if (id !== 0) this.#streams.onWindowUpdate(id, increment);
+    else if (increment === 0) throw protocolError('zero window increment');
+    else this.#streams.increaseSendWindow(increment);
+  }
+
+  #onSettings(frameFlags: number, id: number, bytes: Uint8Array, from: number, to: number): void {
+    if (id !== 0) throw protocolError('SETTINGS on a stream');
+    const ack = (frameFlags & flags.ack) !== 0;
+    if ((to - from) % 6 !== 0 || (ack && to > from)) throw frameSizeError();
+    if (ack) {
+      this.#floodGuard.countIdleFrame();
+      return;
+    }
+    this.#floodGuard.countSettings();
+    for (let at = from; at < to; at += 6)
+      this.#applySetting(((bytes[at] as number) << 8) | (bytes[at + 1] as number), readUint32(bytes, at + 2));
+    this.#streams.setInitialWindowSize(this.#initialWindowSize);
+    this.#control.settingsAck();
+    this.#host.scheduleSend();
+  }
+
+  #applySetting(id: number, value: number): void {
+    switch (id) {
+      case settingIds.headerTableSize:
+        this.#streams.queue.encoder.setTableSize(value);
+        break;
+      case settingIds.enablePush:
+        if (value > 1) throw protocolError('invalid ENABLE_PUSH');
+        break;
+      case settingIds.initialWindowSize:
+        if (value > int31Max) throw new ConnectionError(errorCodes.flowControl, 'invalid INITIAL_WINDOW_SIZE');
+        this.#initialWindowSize = value;
+        break;
+      case settingIds.maxFrameSize:
+        if (value < framePayloadBytesMax || value >= 2 ** 24) throw protocolError('invalid MAX_FRAME_SIZE');
+    }
+  }
+
+  #onPing(frameFlags: number, id: number, bytes: Uint8Array, from: number, to: number): void {
+    if (id !== 0) throw protocolError('PING on a stream');
+    if (to - from !== 8) throw frameSizeError();
+    this.#floodGuard.countIdleFrame();
+    if ((frameFlags & flags.ack) === 0) {
+      this.#control.pingAck(bytes, from);
+      this.#host.scheduleSend();
+    } else if (!this.#control.isShutdownAck(bytes, from)) this.alive = true;
+    else if (this.#shuttingDown && this.#streams.acceptedIdMax === int31Max) this.#sendFinalGoAway();
+  }
+
+  /** Called when the client has seen the first GOAWAY, so all its earlier requests have arrived. */
+  #sendFinalGoAway(): void {
+    this.#streams.stopAccepting();
+    if (this.#streams.count === 0) this.end(errorCodes.noError);
+    else {
+      this.#control.goAway(this.#streams.lastProcessedId, errorCodes.noError);
+      this.#host.scheduleSend();
+    }
+  }
+
+  /** Ends the connection after its last response, which may still be in the writer. */
+  #endWhenSent(): void {
+    if (this.ended) return;
+    this.ended = true;
+    this.#host.scheduleSend();
+  }
+
+  /** PRIORITY, GOAWAY and unknown frames are checked and ignored. */
+  #onOther(type: number, id: number, bytes: Uint8Array, from: number, length: number): void {
+    this.#floodGuard.countIdleFrame();
+    if (type === frameTypes.priority) {
+      if (id === 0) throw protocolError('PRIORITY on stream 0');
+      // The RFC makes this a stream error, but an idle or closed stream cannot be reset.
+      if (length !== 5) throw frameSizeError();
+      checkDependency(id, bytes, from);
+    } else if (type === frameTypes.goAway) {
+      if (id !== 0) throw protocolError('GOAWAY on a stream');
+      if (length < 8) throw frameSizeError();
+    }
+  }
+}
+
+function protocolError(text: string): ConnectionError {
+  return new ConnectionError(errorCodes.protocol, text);
+}
+
+function frameSizeError(): ConnectionError {
+  return new ConnectionError(errorCodes.frameSize, 'invalid frame length');
+}

@@ -1,0 +1,109 @@
+/**
+ * Queues the control frames of a connection: SETTINGS, PING, WINDOW_UPDATE, RST_STREAM and GOAWAY. They are sent in order, ahead of all
+ * responses. A few short DATA frames may be queued here too, because with a thousand streams, scheduling them in `SendQueue` costs more
+ * than sending them.
+ */
+import { connectionWindowBytes, controlBytesMax, headerListBytesMax, streamWindowBytes } from '../../base/limits.ts';
+import { FrameWriter } from './frame-writer.ts';
+import { flags, frameHeaderBytes, frameTypes, settingIds, windowBytesDefault } from './protocol.ts';
+import { writeSpaceBytes } from './stream.ts';
+
+/** PING payloads, which distinguish the acknowledgements. */
+const keepalivePayload = Buffer.from('alive ? ');
+const shutdownPayload = Buffer.from('goodbye!');
+const settingBytes = 6;
+const goAwayBytes = 8;
+/** Longer than any frame here but our first SETTINGS. */
+const frameBytesMax = 32;
+/** DATA frames are accepted only up to this queue size, because `bufferedBytes` does not count them. */
+export const inlineDataBytesMax = 4_096;
+
+export class ControlFrames {
+  readonly #frames = new FrameWriter(2 * frameBytesMax);
+
+  /** The client triggers control frames but does not read them. */
+  get full(): boolean {
+    return this.#frames.length > controlBytesMax;
+  }
+
+  /** Moves all frames to `out`, leaving enough space for a stream to write. There may be as many resets as streams. */
+  moveTo(out: FrameWriter): void {
+    if (this.#frames.length === 0) return;
+    out.reserve(this.#frames.length + writeSpaceBytes);
+    this.#frames.moveTo(out);
+  }
+
+  clear(): void {
+    this.#frames.length = 0;
+  }
+
+  writePreface(streamsMax: number): void {
+    const settings: readonly (readonly [number, number])[] = [
+      [settingIds.maxConcurrentStreams, streamsMax],
+      [settingIds.initialWindowSize, streamWindowBytes],
+      [settingIds.maxHeaderListSize, headerListBytesMax],
+    ];
+    this.#frames.reserve(frameHeaderBytes + settings.length * settingBytes);
+    this.#frames.header(settings.length * settingBytes, frameTypes.settings, 0, 0);
+    for (const [id, value] of settings) {
+      this.#frames.byte(id >>> 8);
+      this.#frames.byte(id);
+      this.#frames.uint32(value);
+    }
+    this.windowUpdate(0, connectionWindowBytes - windowBytesDefault);
+  }
+
+  /** Queues a DATA frame with the first `bytes` of `view`. Returns false if the queue is too long. */
+  tryData(stream: number, view: DataView, bytes: number): boolean {
+    if (this.#frames.length + frameHeaderBytes + bytes > inlineDataBytesMax) return false;
+    this.#frames.reserve(frameHeaderBytes + bytes);
+    this.#frames.header(bytes, frameTypes.data, 0, stream);
+    this.#frames.copyView(view, bytes);
+    return true;
+  }
+
+  settingsAck(): void {
+    this.#frames.reserve(frameBytesMax);
+    this.#frames.header(0, frameTypes.settings, flags.ack, 0);
+  }
+
+  /** Queues a keepalive PING, or one that confirms the arrival of a GOAWAY. */
+  ping(forShutdown: boolean): void {
+    this.#ping(0, forShutdown ? shutdownPayload : keepalivePayload, 0);
+  }
+
+  /** Acknowledges a PING by echoing its payload. */
+  pingAck(bytes: Uint8Array, from: number): void {
+    this.#ping(flags.ack, bytes, from);
+  }
+
+  /** Whether this acknowledges the PING that followed a GOAWAY. */
+  isShutdownAck(bytes: Uint8Array, from: number): boolean {
+    return shutdownPayload.every((byte, at) => byte === bytes[from + at]);
+  }
+
+  windowUpdate(stream: number, bytes: number): void {
+    this.#frames.reserve(frameBytesMax);
+    this.#frames.header(4, frameTypes.windowUpdate, 0, stream);
+    this.#frames.uint32(bytes);
+  }
+
+  resetStream(stream: number, code: number): void {
+    this.#frames.reserve(frameBytesMax);
+    this.#frames.header(4, frameTypes.resetStream, 0, stream);
+    this.#frames.uint32(code);
+  }
+
+  goAway(lastStream: number, code: number): void {
+    this.#frames.reserve(frameBytesMax);
+    this.#frames.header(goAwayBytes, frameTypes.goAway, 0, 0);
+    this.#frames.uint32(lastStream);
+    this.#frames.uint32(code);
+  }
+
+  #ping(frameFlags: number, bytes: Uint8Array, from: number): void {
+    this.#frames.reserve(frameBytesMax);
+    this.#frames.header(8, frameTypes.ping, frameFlags, 0);
+    this.#frames.raw(bytes, from, from + 8);
+  }
+}

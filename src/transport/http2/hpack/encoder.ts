@@ -1,0 +1,164 @@
+/**
+ * Encodes response header blocks in HPACK (RFC 7541 §6). The first response adds the common fields to the dynamic table, and later ones
+ * refer to them by index. Blocks must therefore be sent in the order in which they are encoded.
+ */
+import { FrameWriter } from '../frame-writer.ts';
+import { flags, frameHeaderBytes, framePayloadBytesMax, frameTypes, headerTableBytesDefault } from '../protocol.ts';
+
+/** The gRPC status code and the percent-encoded `grpc-message`. */
+export interface GrpcStatus {
+  readonly code: number;
+  readonly text: string;
+}
+
+/** A lower-case field name and its value. */
+export type ResponseField = readonly [string, string];
+
+const staticContentType = 31;
+const staticStatus = 8;
+const staticStatus200 = 0x80 | staticStatus;
+/** Index of the newest entry in the dynamic table. */
+const dynamicFirst = 62;
+/** First octets of a literal with incremental indexing, a literal without indexing, and a table size update to zero. */
+const literalWithIndexing = 0x40;
+const literalWithoutIndexing = 0x00;
+const tableSizeZero = 0x20;
+const lengthPrefixMax = 127;
+/** The first octet and the two lengths of a literal field. */
+const literalOverheadMax = 11;
+const okStatus: GrpcStatus = { code: 0, text: '' };
+const headersFlags = flags.endHeaders;
+const trailersFlags = flags.endHeaders | flags.endStream;
+
+export class HpackEncoder {
+  #usesDynamicTable = true;
+  /** The next block must begin with a dynamic table size update. */
+  #sizeUpdatePending = false;
+  #contentTypeIndexed = false;
+  #statusIndexed = false;
+
+  /** Applies SETTINGS_HEADER_TABLE_SIZE. Any size below the default disables the dynamic table, from the next block on. */
+  setTableSize(bytes: number): void {
+    if (bytes >= headerTableBytesDefault || !this.#usesDynamicTable) return;
+    this.#usesDynamicTable = false;
+    this.#sizeUpdatePending = true;
+  }
+
+  /** Writes the headers of a gRPC response that has messages. */
+  writeHeaders(out: FrameWriter, stream: number, field?: ResponseField): void {
+    const offset = this.#beginFrame(out, stream, headersFlags);
+    this.#writeResponseFields(out, field);
+    out.finishFrame(offset);
+  }
+
+  writeTrailers(out: FrameWriter, stream: number, status: GrpcStatus): void {
+    const offset = this.#beginFrame(out, stream, trailersFlags);
+    this.#writeStatus(out, status);
+    out.finishFrame(offset);
+  }
+
+  /** Writes a Trailers-Only response, for an RPC that ends without a message. */
+  writeTrailersOnly(out: FrameWriter, stream: number, status: GrpcStatus, field?: ResponseField): void {
+    const offset = this.#beginFrame(out, stream, trailersFlags);
+    this.#writeResponseFields(out, field);
+    this.#writeStatus(out, status);
+    out.finishFrame(offset);
+  }
+
+  /** Writes the headers of a response that is not gRPC. They may be of any size: the writer grows as needed. */
+  writeHttpHeaders(
+    out: FrameWriter,
+    stream: number,
+    status: number,
+    fields: readonly ResponseField[] = [],
+    endStream = true,
+  ): void {
+    const block = this.#encodeHttpBlock(status, fields);
+    for (let from = 0; from < block.length; from += framePayloadBytesMax) {
+      const to = Math.min(block.length, from + framePayloadBytesMax);
+      const frameFlags = (to === block.length ? flags.endHeaders : 0) | (from === 0 && endStream ? flags.endStream : 0);
+      out.reserve(frameHeaderBytes + to - from);
+      out.header(to - from, from === 0 ? frameTypes.headers : frameTypes.continuation, frameFlags, stream);
+      out.raw(block, from, to);
+    }
+  }
+
+  #encodeHttpBlock(status: number, fields: readonly ResponseField[]): Uint8Array {
+    const block = new FrameWriter(
+      fields.reduce((sum, [name, value]) => sum + name.length + value.length + literalOverheadMax, literalOverheadMax),
+    );
+    this.#updateTableSize(block);
+    block.byte(literalWithoutIndexing | staticStatus);
+    writeString(block, String(status));
+    for (const field of fields) writeLiteral(block, field);
+    return block.written;
+  }
+
+  #updateTableSize(out: FrameWriter): void {
+    if (this.#sizeUpdatePending) out.byte(tableSizeZero);
+    this.#sizeUpdatePending = false;
+  }
+
+  #beginFrame(out: FrameWriter, stream: number, frameFlags: number): number {
+    const offset = out.length;
+    out.header(0, frameTypes.headers, frameFlags, stream);
+    this.#updateTableSize(out);
+    return offset;
+  }
+
+  #writeResponseFields(out: FrameWriter, field: ResponseField | undefined): void {
+    out.byte(staticStatus200);
+    this.#writeContentType(out);
+    if (field !== undefined) writeLiteral(out, field);
+  }
+
+  #writeContentType(out: FrameWriter): void {
+    if (this.#usesDynamicTable && this.#contentTypeIndexed) {
+      out.byte(0x80 | (this.#statusIndexed ? dynamicFirst + 2 : dynamicFirst));
+      return;
+    }
+    if (this.#usesDynamicTable) out.byte(literalWithIndexing | staticContentType);
+    else {
+      // Index 31 does not fit into 4 bits.
+      out.byte(literalWithoutIndexing | 15);
+      out.byte(staticContentType - 15);
+    }
+    writeString(out, 'application/grpc');
+    this.#contentTypeIndexed = true;
+  }
+
+  #writeStatus(out: FrameWriter, status: GrpcStatus): void {
+    const isOk = status.code === okStatus.code && status.text === okStatus.text;
+    if (isOk && this.#usesDynamicTable && this.#contentTypeIndexed && this.#statusIndexed) {
+      out.byte(0x80 | (dynamicFirst + 1));
+      out.byte(0x80 | dynamicFirst);
+      return;
+    }
+    const shouldIndex = isOk && this.#usesDynamicTable;
+    this.#statusIndexed ||= shouldIndex;
+    out.byte(shouldIndex ? literalWithIndexing : literalWithoutIndexing);
+    writeString(out, 'grpc-status');
+    writeString(out, String(status.code));
+    out.byte(shouldIndex ? literalWithIndexing : literalWithoutIndexing);
+    writeString(out, 'grpc-message');
+    writeString(out, status.text);
+  }
+}
+
+function writeLiteral(out: FrameWriter, [name, value]: ResponseField): void {
+  out.byte(literalWithoutIndexing);
+  writeString(out, name);
+  writeString(out, value);
+}
+
+/** Writes a string without Huffman coding. */
+function writeString(out: FrameWriter, value: string): void {
+  let length = value.length;
+  if (length < lengthPrefixMax) out.byte(length);
+  else {
+    out.byte(lengthPrefixMax);
+    for (length -= lengthPrefixMax; length >= 0x80; length >>>= 7) out.byte(0x80 | (length & 0x7f));
+    out.byte(length);
+  }
+  for (let offset = 0; offset < value.length; offset++) out.byte(value.charCodeAt(offset));
+}

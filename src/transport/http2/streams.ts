@@ -1,0 +1,314 @@
+/** Manages the streams of a connection: their ids and states (RFC 9113 §5.1, §8.1), and connection-level flow control (§5.2). */
+import { AscendingMap } from '../../base/collections/ascending-map.ts';
+import {
+  connectionBacklogBytesMax,
+  connectionWindowBytes,
+  streamHeaderBytes,
+  streamWindowBytes,
+} from '../../base/limits.ts';
+import type { Account } from '../../base/shared-limit.ts';
+import type { ControlFrames } from './control-frames.ts';
+import type { FloodGuard } from './flood-guard.ts';
+import { ConnectionError, errorCodes, flags, int31Max, windowBytesDefault } from './protocol.ts';
+import type { RequestHeaders } from './request-headers.ts';
+import { SendQueue } from './send-queue.ts';
+import { Stream, type StreamOwner } from './stream.ts';
+
+/** Serves the requests of a connection. */
+export interface StreamsHost {
+  /** A request has arrived. The host must set the stream's handler or respond. */
+  onRequest(stream: Stream, headers: RequestHeaders): void;
+  /** There is something to send. */
+  scheduleSend(): void;
+  /** A response has ended before its request. The host must call `resetLingering` shortly afterwards. */
+  onLingering(): void;
+  /** The last stream has ended. */
+  onIdle(): void;
+}
+
+export class Streams implements StreamOwner {
+  readonly #host: StreamsHost;
+  readonly #max: number;
+  readonly #account: Account;
+  readonly #control: ControlFrames;
+  readonly #floodGuard: FloodGuard;
+  readonly #open = new AscendingMap<Stream>();
+  readonly queue = new SendQueue();
+  #lingering: Stream[] = [];
+  /** The highest id that the client has used, and the highest that the server has processed. */
+  #lastUsedId = 0;
+  lastProcessedId = 0;
+  /** Highest id that the server has reset. Up to it, frames on closed streams may have been in flight and are discarded (§5.1). */
+  #highestResetId = 0;
+  /** Streams with higher ids are refused, as announced in GOAWAY. */
+  acceptedIdMax = int31Max;
+  /** The initial send window of a stream, and the send window of the connection. */
+  #initialWindowSize = windowBytesDefault;
+  sendWindow = windowBytesDefault;
+  #receiveWindow = connectionWindowBytes;
+  /** Received bytes that paused streams have not processed. */
+  unconsumedBytes = 0;
+  /** Bytes of complete requests that wait for admission. */
+  #backlogBytes = 0;
+  /** Response bytes not yet written into frames. */
+  bufferedBytes = 0;
+
+  constructor(host: StreamsHost, max: number, account: Account, control: ControlFrames, floodGuard: FloodGuard) {
+    this.#host = host;
+    this.#max = max;
+    this.#account = account;
+    this.#control = control;
+    this.#floodGuard = floodGuard;
+  }
+
+  get count(): number {
+    return this.#open.size;
+  }
+
+  // Frames from the client
+
+  onHeaders(headers: RequestHeaders, id: number, endStream: boolean): void {
+    const stream = this.#open.get(id);
+    if (stream !== undefined) this.#onTrailers(stream, headers, endStream);
+    else if (id > this.#lastUsedId) this.#onRequest(headers, id, endStream);
+    else if (!endStream || headers.hasPseudoFields)
+      throw new ConnectionError(errorCodes.protocol, 'a stream id is used again');
+    else if (id > this.#highestResetId)
+      throw new ConnectionError(errorCodes.streamClosed, 'HEADERS on a closed stream');
+    // These are the trailers of a stream that the server has reset.
+    else this.#floodGuard.countIdleFrame();
+  }
+
+  onData(frameFlags: number, id: number, bytes: Uint8Array, from: number, to: number): void {
+    const length = to - from;
+    const padded = (frameFlags & flags.padded) !== 0;
+    const padding = padded ? 1 + (from < to ? (bytes[from] as number) : length) : 0;
+    if (padding > length) throw new ConnectionError(errorCodes.protocol, 'padding is longer than its frame');
+    this.#receiveWindow -= length;
+    if (this.#receiveWindow < 0) throw new ConnectionError(errorCodes.flowControl, 'connection window exceeded');
+    this.#refillWindow();
+    const endStream = (frameFlags & flags.endStream) !== 0;
+    const body = length - padding;
+    if (body === 0 && !endStream) this.#floodGuard.countIdleFrame();
+    const stream = this.#open.get(id);
+    if (stream === undefined) {
+      this.#checkNotIdle(id);
+      if (id > this.#highestResetId) this.#sendReset(id, errorCodes.streamClosed);
+      else this.#floodGuard.countIdleFrame();
+      return;
+    }
+    stream.receiveWindow -= length;
+    stream.unconsumedBytes += length;
+    this.unconsumedBytes += length;
+    const errorCode = validateData(stream, body, endStream);
+    if (errorCode !== errorCodes.noError) {
+      this.reset(stream, errorCode);
+      return;
+    }
+    if (padding > 0) stream.consume(padding);
+    if (body > 0) {
+      this.#floodGuard.recordProgress();
+      const start = padded ? from + 1 : from;
+      if (stream.handler === undefined || stream.localEnded) stream.consume(body);
+      else stream.handler.onData(bytes, start, start + body);
+    }
+    if (endStream) this.#endRemote(stream);
+  }
+
+  onReset(id: number): void {
+    this.#checkNotIdle(id);
+    const stream = this.#open.get(id);
+    if (stream === undefined) {
+      this.#floodGuard.countIdleFrame();
+      return;
+    }
+    if (!stream.headersSent) this.#floodGuard.countRapidReset();
+    this.#remove(stream, true);
+  }
+
+  onWindowUpdate(id: number, increment: number): void {
+    this.#checkNotIdle(id);
+    const stream = this.#open.get(id);
+    if (stream === undefined) return;
+    if (increment === 0) this.reset(stream, errorCodes.protocol);
+    else if (stream.sendWindow + increment > int31Max) this.reset(stream, errorCodes.flowControl);
+    else {
+      stream.sendWindow += increment;
+      this.schedule(stream);
+    }
+  }
+
+  /** Applies a connection-level WINDOW_UPDATE. */
+  increaseSendWindow(increment: number): void {
+    if (this.sendWindow + increment > int31Max) throw new ConnectionError(errorCodes.flowControl, 'window overflow');
+    this.sendWindow += increment;
+    if (this.queue.unblock()) this.#host.scheduleSend();
+  }
+
+  /** Applies INITIAL_WINDOW_SIZE. Open streams' windows change by the difference. */
+  setInitialWindowSize(bytes: number): void {
+    const increment = bytes - this.#initialWindowSize;
+    if (increment === 0) return;
+    this.#initialWindowSize = bytes;
+    for (const stream of this.#open.values()) {
+      if (stream.sendWindow + increment > int31Max)
+        throw new ConnectionError(errorCodes.flowControl, 'window overflow');
+      stream.sendWindow += increment;
+      this.schedule(stream);
+    }
+  }
+
+  /** Refuses all later streams. */
+  stopAccepting(): void {
+    this.acceptedIdMax = this.lastProcessedId;
+  }
+
+  /** Resets streams whose response has ended while the client is still sending. */
+  resetLingering(): void {
+    const streams = this.#lingering;
+    this.#lingering = [];
+    for (const stream of streams) if (!stream.closed) this.reset(stream, errorCodes.noError);
+  }
+
+  /** Closes at most `streamsMax` streams when the connection ends. Returns whether any are left. */
+  end(streamsMax: number): boolean {
+    let left = streamsMax;
+    for (const stream of this.#open.values()) {
+      if (--left < 0) return true;
+      this.#remove(stream, true);
+    }
+    return false;
+  }
+
+  // StreamOwner
+
+  schedule(stream: Stream): void {
+    if (stream.queued || !stream.sendable) return;
+    this.queue.add(stream);
+    this.#host.scheduleSend();
+  }
+
+  trySend(stream: Stream, view: DataView, bytes: number): boolean {
+    // Queued messages go first: this stream's to preserve order, and those of others because they may be waiting for the window.
+    if (this.bufferedBytes > 0 || bytes > this.sendWindow || !this.#control.tryData(stream.id, view, bytes))
+      return false;
+    this.sendWindow -= bytes;
+    this.#host.scheduleSend();
+    return true;
+  }
+
+  addBuffered(bytes: number): void {
+    this.bufferedBytes += bytes;
+  }
+
+  consume(stream: Stream, bytes: number): void {
+    stream.unconsumedBytes -= bytes;
+    this.#release(bytes);
+    stream.uncreditedBytes += bytes;
+    if (stream.remoteEnded || stream.localEnded || stream.uncreditedBytes < streamWindowBytes / 2) return;
+    this.#control.windowUpdate(stream.id, stream.uncreditedBytes);
+    this.#host.scheduleSend();
+    stream.receiveWindow += stream.uncreditedBytes;
+    stream.uncreditedBytes = 0;
+  }
+
+  onResponseEnd(stream: Stream): void {
+    if (stream.remoteEnded) this.#remove(stream, false);
+    else if (this.#lingering.push(stream) === 1) this.#host.onLingering();
+  }
+
+  /** Resets an open stream. */
+  reset(stream: Stream, code: number): void {
+    this.#remove(stream, true);
+    this.#sendReset(stream.id, code);
+  }
+
+  #onRequest(headers: RequestHeaders, id: number, endStream: boolean): void {
+    this.#lastUsedId = id;
+    if (id > this.acceptedIdMax) {
+      this.#sendReset(id, errorCodes.refusedStream);
+      return;
+    }
+    this.lastProcessedId = id;
+    const weight = Math.ceil(headers.bytes / streamHeaderBytes);
+    if (headers.tooLarge) this.#sendReset(id, errorCodes.enhanceYourCalm);
+    else if (!headers.wellFormed || (endStream && (headers.contentLength ?? 0) > 0))
+      this.#sendReset(id, errorCodes.protocol);
+    else if (this.#open.size >= this.#max || !this.#account.acquire(weight))
+      this.#sendReset(id, errorCodes.refusedStream);
+    else {
+      const stream = new Stream(id, this, weight, streamWindowBytes, this.#initialWindowSize);
+      stream.remainingBodyBytes = headers.contentLength;
+      this.#open.add(id, stream);
+      this.#host.onRequest(stream, headers);
+      if (endStream) this.#endRemote(stream);
+    }
+  }
+
+  /** Sends a reset for a stream that is refused or closed. */
+  #sendReset(id: number, code: number): void {
+    if (code !== errorCodes.noError) this.#floodGuard.countIdleFrame();
+    this.#highestResetId = Math.max(this.#highestResetId, id);
+    this.#control.resetStream(id, code);
+    this.#host.scheduleSend();
+  }
+
+  #onTrailers(stream: Stream, headers: RequestHeaders, endStream: boolean): void {
+    if (stream.remoteEnded) this.reset(stream, errorCodes.streamClosed);
+    else if (!endStream || headers.hasPseudoFields || headers.malformed || (stream.remainingBodyBytes ?? 0) > 0)
+      this.reset(stream, errorCodes.protocol);
+    else this.#endRemote(stream);
+  }
+
+  #endRemote(stream: Stream): void {
+    stream.remoteEnded = true;
+    if (stream.localEnded) this.#remove(stream, false);
+    else stream.handler?.onHalfClose();
+  }
+
+  #release(bytes: number): void {
+    this.unconsumedBytes -= bytes;
+    this.#refillWindow();
+  }
+
+  addBacklog(bytes: number): void {
+    this.#backlogBytes += bytes;
+    this.#refillWindow();
+  }
+
+  /** Bytes are credited on arrival, so that paused streams do not stall others, unless too many of them wait on this connection. */
+  #refillWindow(): void {
+    if (this.#receiveWindow > connectionWindowBytes / 2) return;
+    if (this.unconsumedBytes + this.#backlogBytes >= connectionBacklogBytesMax) return;
+    this.#control.windowUpdate(0, connectionWindowBytes - this.#receiveWindow);
+    this.#host.scheduleSend();
+    this.#receiveWindow = connectionWindowBytes;
+  }
+
+  /** Throws if the stream is idle: only HEADERS may start one. */
+  #checkNotIdle(id: number): void {
+    if (id > this.#lastUsedId || id % 2 === 0)
+      throw new ConnectionError(errorCodes.protocol, 'frame on an idle stream');
+  }
+
+  #remove(stream: Stream, aborted: boolean): void {
+    if (!this.#open.delete(stream.id)) return;
+    this.#account.release(stream.weight);
+    this.#release(stream.unconsumedBytes);
+    stream.drop();
+    if (aborted && stream.queued) this.queue.onStreamClosed();
+    if (aborted) stream.handler?.onAbort();
+    if (this.#open.size === 0) this.#host.onIdle();
+  }
+}
+
+/** Checks a data frame of an open stream. Returns an error code, or `noError`. */
+function validateData(stream: Stream, body: number, endStream: boolean): number {
+  if (stream.remoteEnded) return errorCodes.streamClosed;
+  if (stream.receiveWindow < 0) return errorCodes.flowControl;
+  if (stream.remainingBodyBytes === undefined) return errorCodes.noError;
+  stream.remainingBodyBytes -= body;
+  return stream.remainingBodyBytes < 0 || (endStream && stream.remainingBodyBytes > 0)
+    ? errorCodes.protocol
+    : errorCodes.noError;
+}

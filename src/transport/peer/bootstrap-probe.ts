@@ -1,0 +1,145 @@
+/**
+ * Before a member starts with an empty data directory, it probes its peers to learn whether it has run before. A member that has lost its
+ * hard state must never return under its old id, or it could vote twice in one term. Invariants: S6, R13.
+ */
+import type { MemberId } from '../../storage/format/entry.ts';
+import { type Dialer, dial } from './dial.ts';
+import type { PeerEndpoints } from './endpoints.ts';
+import type { Rejection } from './handshake/rejection.ts';
+import { hex, replaceMemberAdvice } from './handshake/validate.ts';
+import { ByteReader } from './wire/byte-reader.ts';
+import type { ByteWriter } from './wire/byte-writer.ts';
+
+export interface ProbeResponse {
+  /** The highest boot of the probing member that the peer has seen; 0 if none. */
+  readonly knownBoot: number;
+  /** The peer itself has no data yet that the cluster could have acknowledged. */
+  readonly fresh: boolean;
+}
+
+export type ProbeResult =
+  | ({ readonly type: 'response' } & ProbeResponse)
+  | { readonly type: 'rejected'; readonly rejection: Rejection }
+  | { readonly type: 'unreachable'; readonly reason: string };
+
+/** Whether the member may start. `text` is one line for the operator. */
+export type StartDecision =
+  | { readonly type: 'proceed'; readonly text: string }
+  /** `flag` is the flag that the operator should check. */
+  | { readonly type: 'refuse'; readonly flag: 'data-dir' | 'initial-cluster'; readonly text: string }
+  /** `misconfigured` means that waiting alone will not help. */
+  | { readonly type: 'wait'; readonly text: string; readonly misconfigured: boolean };
+
+/**
+ * Decides from the latest probe results. A member that any peer has seen must not start. Otherwise it may start if every peer has
+ * responded, or if it forms a quorum with fresh peers. Nothing can have been committed without a member of that quorum, so the cluster is
+ * new.
+ */
+export function decideStart(
+  self: MemberId,
+  peers: readonly MemberId[],
+  outcomes: ReadonlyMap<MemberId, ProbeResult>,
+): StartDecision {
+  const missing: string[] = [];
+  const configErrors = new Set<string>();
+  let fresh = 1;
+  for (const peer of peers) {
+    const outcome = outcomes.get(peer);
+    if (outcome?.type === 'response') {
+      if (outcome.knownBoot > 0) {
+        const known = `member ${hex(self)} is known to member ${hex(peer)} with data (start ${outcome.knownBoot})`;
+        const remedy = `restore its data directory, ${replaceMemberAdvice}`;
+        return { type: 'refuse', flag: 'data-dir', text: `${known}, but its data directory is empty: ${remedy}` };
+      }
+      if (outcome.fresh) fresh++;
+    } else if (outcome?.type === 'rejected' && outcome.rejection.reason === 'unknownMember') {
+      return { type: 'refuse', flag: 'initial-cluster', text: describeFlagMismatch(peer, outcome.rejection) };
+    } else if (outcome?.type === 'rejected' && outcome.rejection.reason === 'clusterMismatch') {
+      // Keep waiting: when a cluster is replaced in place, one member at a time, this peer may be next.
+      configErrors.add(describeFlagMismatch(peer, outcome.rejection));
+    } else if (outcome?.type === 'rejected' && outcome.rejection.reason === 'removed') {
+      configErrors.add(`${outcome.rejection.text}; start its replacement with --initial-cluster-state=existing`);
+    } else {
+      missing.push(`${hex(peer)} (${outcome === undefined ? 'not probed' : describeFailure(outcome)})`);
+    }
+  }
+  const quorum = Math.floor((peers.length + 1) / 2) + 1;
+  if (missing.length + configErrors.size === 0)
+    return { type: 'proceed', text: 'no member of the cluster knows this one with data' };
+  if (fresh >= quorum) return { type: 'proceed', text: `first formation: ${fresh} of ${peers.length + 1} are new` };
+  const pending = missing.length === 0 ? [] : [`waiting for a response from ${missing.join(', ')}`];
+  const text = `empty data directory: ${[...configErrors, ...pending].join('; ')}`;
+  return { type: 'wait', text, misconfigured: configErrors.size > 0 };
+}
+
+/** For a member without data, the likely cause is different flags. The rejection's own advice is for members with data, and is dropped. */
+function describeFlagMismatch(peer: MemberId, rejection: Rejection): string {
+  const [cause] = rejection.text.split(';');
+  const other = `member ${hex(peer)} was started with another --initial-cluster or --initial-cluster-token (${cause})`;
+  return `${other}; use identical values on all members, or stop it if another cluster runs there`;
+}
+
+function describeFailure(outcome: Exclude<ProbeResult, { type: 'response' }>): string {
+  return outcome.type === 'rejected' ? outcome.rejection.text : outcome.reason;
+}
+
+export async function probePeer(dialer: Dialer, peer: PeerEndpoints, signal: AbortSignal): Promise<ProbeResult> {
+  const result = await dial(dialer, peer, 'ask', signal);
+  if (result.type === 'rejected') return { type: 'rejected', rejection: result.rejection };
+  if (result.type === 'failed') return { type: 'unreachable', reason: result.reason };
+  const frame = await result.channel.read();
+  result.channel.end('probe finished');
+  const response = frame?.type === 'askAnswer' ? readProbeResponse(frame.body) : undefined;
+  return response === undefined
+    ? { type: 'unreachable', reason: 'malformed response' }
+    : { type: 'response', ...response };
+}
+
+/** Probes until there is a decision. Returns undefined if `signal` aborts first. `onWaiting` receives each new reason for waiting. */
+export async function probeUntilDecided(
+  dialer: Dialer,
+  peers: readonly PeerEndpoints[],
+  signal: AbortSignal,
+  onWaiting: (text: string, misconfigured: boolean) => void,
+): Promise<StartDecision | undefined> {
+  const members = peers.map((peer) => peer.member);
+  let lastText = '';
+  for (let attempt = 0; !signal.aborted; attempt++) {
+    const results = await Promise.all(
+      peers.map(async (peer) => [peer.member, await probePeer(dialer, peer, signal)] as const),
+    );
+    if (signal.aborted) break;
+    const decision = decideStart(dialer.checks.self, members, new Map(results));
+    if (decision.type !== 'wait') return decision;
+    if (decision.text !== lastText) onWaiting(decision.text, decision.misconfigured);
+    lastText = decision.text;
+    const { backoffMsMin, backoffMsMax } = dialer.timings;
+    await pause(Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(attempt, 16)), signal);
+  }
+  return undefined;
+}
+
+function pause(ms: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const done = (): void => {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', done);
+      resolve();
+    };
+    const timer = setTimeout(done, ms);
+    signal.addEventListener('abort', done);
+  });
+}
+
+export function writeProbeResponse(writer: ByteWriter, response: ProbeResponse): void {
+  writer.varint(response.knownBoot);
+  writer.bool(response.fresh);
+}
+
+/** Undefined if the bytes are malformed. */
+export function readProbeResponse(body: Buffer): ProbeResponse | undefined {
+  const reader = new ByteReader(body);
+  const knownBoot = reader.varint();
+  const fresh = reader.bool();
+  return reader.finished ? { knownBoot, fresh } : undefined;
+}

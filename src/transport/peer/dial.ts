@@ -1,0 +1,199 @@
+/**
+ * Dials a member and performs the dialing side of the handshake; `Acceptor` is the other side. If the handshake fails at one URL, the next
+ * is tried. The result is an open channel, a rejection or a failure. Network errors are never thrown.
+ */
+import { randomBytes } from 'node:crypto';
+import type { MemberId } from '../../storage/format/entry.ts';
+import type { Channel } from './channel.ts';
+import { connectToPeer, type DialOptions } from './connect.ts';
+import type { PeerEndpoints } from './endpoints.ts';
+import {
+  type Hello,
+  newestPeerProtocol,
+  type PeerProtocol,
+  type Purpose,
+  readHello,
+  release01,
+  writeHello,
+} from './handshake/hello.ts';
+import { newRejection, type Rejection, readRejection } from './handshake/rejection.ts';
+import {
+  checkProof,
+  hasLostSecret,
+  isAuthenticRejection,
+  type PeerSecrets,
+  writeSecrets,
+} from './handshake/secrets.ts';
+import { type BootVerdict, checkAcceptor, checkFormat, type HandshakeContext, hex } from './handshake/validate.ts';
+
+/** The durable record of other members' boots (S6). */
+export interface KnownBoots {
+  /** The highest boot seen; 0 if none. */
+  highestBoot(member: MemberId): number;
+  /** Also compares tokens. Without this method only the number counts. */
+  check?(member: MemberId, boot: number, token: bigint): BootVerdict;
+  /** Called for every connection of a member. Resolves when this boot and all earlier ones are on disk. Calls may overlap. */
+  record(member: MemberId, boot: number, token: bigint): Promise<void>;
+}
+
+/** The local state that a handshake needs. */
+export interface Dialer extends DialOptions {
+  readonly checks: HandshakeContext;
+  readonly knownBoots: KnownBoots;
+  /** Undefined before `Peers.start`, and if this member has no secret. */
+  secrets(): PeerSecrets | undefined;
+}
+
+/**
+ * A rejection at one of a member's URLs. `by` is the rejecting side. `isAuthenticated` means that it provably came from the dialed member
+ * during the handshake, and only such a rejection can be fatal. A rejection after the handshake recurs on the next dial.
+ */
+export interface DialRejection {
+  readonly url: string;
+  readonly by: 'peer' | 'us';
+  readonly isAuthenticated: boolean;
+  readonly rejection: Rejection;
+}
+
+export type DialResult =
+  | { readonly type: 'open'; readonly channel: Channel; readonly url: string; readonly remoteHello: Hello }
+  | ({ readonly type: 'rejected' } & DialRejection)
+  | { readonly type: 'failed'; readonly reason: string };
+
+export interface DialEvents {
+  /** The connection is open; the handshake follows. */
+  onConnected?(): void;
+  /** Also called if another URL then succeeds. */
+  onRejected?(rejected: DialRejection): void;
+}
+
+/** Dials a member at each of its URLs in turn. `signal` aborts at once. */
+export async function dial(
+  dialer: Dialer,
+  peer: PeerEndpoints,
+  purpose: Purpose,
+  signal: AbortSignal,
+  events: DialEvents = {},
+): Promise<DialResult> {
+  let urls = peer.urls;
+  let last: DialResult = { type: 'failed', reason: 'stopped' };
+  while (urls.length > 0 && !signal.aborted) {
+    const connection = await connectToPeer(peer, urls, dialer, signal);
+    if ('why' in connection) return last.type === 'rejected' ? last : { type: 'failed', reason: connection.why };
+    const { channel, url } = connection;
+    events.onConnected?.();
+    last = await handshake(dialer, peer, { channel, url, purpose, protocol: newestPeerProtocol }, signal);
+    if (last.type === 'rejected' && last.by === 'peer' && last.rejection.reason === 'protocolVersion') {
+      last = await handshakeRelease01(dialer, peer, url, purpose, signal);
+    }
+    if (last.type === 'open') return last;
+    if (last.type === 'rejected') events.onRejected?.(last);
+    urls = urls.filter((other) => other !== url);
+  }
+  return last;
+}
+
+/** Retries with protocol 1 for release 0.1. Such a member can read our messages while our directory has its format. */
+async function handshakeRelease01(
+  dialer: Dialer,
+  peer: PeerEndpoints,
+  url: string,
+  purpose: Purpose,
+  signal: AbortSignal,
+): Promise<DialResult> {
+  const tooOld = checkFormat({ member: peer.member, ...release01 }, dialer.checks);
+  if (tooOld !== undefined) return { type: 'rejected', by: 'us', isAuthenticated: false, url, rejection: tooOld };
+  const connection = await connectToPeer(peer, [url], dialer, signal);
+  if ('why' in connection) return { type: 'failed', reason: connection.why };
+  return handshake(dialer, peer, { channel: connection.channel, url, purpose, protocol: 1 }, signal);
+}
+
+interface HandshakeAttempt {
+  readonly channel: Channel;
+  readonly url: string;
+  readonly purpose: Purpose;
+  readonly protocol: PeerProtocol;
+}
+
+async function handshake(
+  dialer: Dialer,
+  peer: PeerEndpoints,
+  attempt: HandshakeAttempt,
+  signal: AbortSignal,
+): Promise<DialResult> {
+  const { channel, purpose, protocol } = attempt;
+  const { clusterId, self, boot, token, earlierTokens, info } = dialer.checks;
+  const timer = setTimeout(() => channel.end('handshake timed out'), dialer.timings.handshakeMs);
+  const stop = (): void => channel.end('stopped');
+  signal.addEventListener('abort', stop, { once: true });
+  if (signal.aborted) stop();
+  try {
+    const ids = { clusterId, member: self, target: peer.member, boot, token, earlierTokens };
+    const hello: Hello = { protocol, ...ids, purpose, ...info, challenge: createChallenge(dialer, attempt) };
+    channel.write('hello', (writer) => writeHello(writer, hello));
+    const result = await completeHandshake(dialer, attempt, hello);
+    if (result.type !== 'open') channel.end('handshake failed');
+    else {
+      channel.open(dialer.timings);
+      if (purpose !== 'ask' && !hasLostSecret(hello, result.remoteHello, dialer.secrets()))
+        peer.setAdvertisedUrl(result.remoteHello.url);
+    }
+    return result;
+  } finally {
+    clearTimeout(timer);
+    signal.removeEventListener('abort', stop);
+  }
+}
+
+function createChallenge(dialer: Dialer, { protocol, purpose }: HandshakeAttempt): bigint | undefined {
+  const usesSecrets = protocol > 1 && purpose !== 'ask' && dialer.secrets() !== undefined;
+  return usesSecrets ? randomBytes(8).readBigUInt64LE() | 1n : undefined;
+}
+
+async function completeHandshake(
+  dialer: Dialer,
+  { channel, url }: HandshakeAttempt,
+  localHello: Hello,
+): Promise<DialResult> {
+  const secrets = dialer.secrets();
+  const rejected = (by: DialRejection['by'], cause: Rejection): DialResult => {
+    return {
+      type: 'rejected',
+      by,
+      isAuthenticated: by === 'peer' && isAuthenticRejection(localHello, cause, secrets),
+      url,
+      rejection: cause,
+    };
+  };
+  const frame = await channel.read();
+  if (frame === undefined) return { type: 'failed', reason: channel.closeReason ?? 'closed' };
+  if (frame.type === 'refusal') {
+    return rejected(
+      'peer',
+      readRejection(frame.body) ?? newRejection('malformed', 'refused without a readable reason'),
+    );
+  }
+  if (frame.type !== 'hello') return rejected('us', newRejection('notAPeer', 'no hello came back'));
+  const remoteHello = readHello(frame.body);
+  if ('reason' in remoteHello) return rejected('us', remoteHello);
+  const invalid = checkAcceptor(remoteHello, localHello, dialer.checks) ?? checkProof(localHello, remoteHello, secrets);
+  if (invalid !== undefined) return rejected('us', invalid);
+  if (remoteHello.proof !== undefined && secrets !== undefined)
+    channel.write('marks', (writer) => writeSecrets(writer, secrets));
+  const shouldRecord = localHello.purpose !== 'ask' && !hasLostSecret(localHello, remoteHello, secrets);
+  const recordFailure = shouldRecord ? await recordBoot(dialer, remoteHello) : undefined;
+  if (recordFailure !== undefined) return rejected('us', recordFailure);
+  if (channel.closeReason !== undefined) return { type: 'failed', reason: channel.closeReason };
+  return { type: 'open', channel, url, remoteHello };
+}
+
+/** Persists the sender's boot before any of its messages is read (S6). Returns a rejection if that fails. */
+export async function recordBoot(dialer: Dialer, { member, boot, token }: Hello): Promise<Rejection | undefined> {
+  try {
+    await dialer.knownBoots.record(member, boot, token);
+    return undefined;
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    return newRejection('busy', `cannot remember the start of member ${hex(member)}: ${reason}`);
+  }
+}

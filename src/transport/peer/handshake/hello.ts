@@ -1,0 +1,203 @@
+/**
+ * The first frame in each direction: speaker, cluster, start, purpose, and the data formats that its program reads. Owns the layout;
+ * `validate.ts` checks the values. Values only, no socket.
+ *
+ *     protocol 1   magic · 1 · cluster u64 · member u64 · target u64 · boot varint · token u64 · purpose u8
+ *     protocol 2   the same with 2 · oldest, newest and current data format (varints) · URL · release (texts)
+ *                  · longest frame joined from parts (varint; 0 where it is missing)
+ *                  · number of the member list (varint; 1 where it is missing)
+ *                  · challenge of a dialer with marks (u64) · proof of an acceptor's mark (text); both as `secrets.ts` says
+ *                  · whether it answers a `look` (bool; false where it is missing)
+ *                  · tokens of the starts before (count varint, each u64; none where it is missing)
+ *                  · whether it takes packs in a snapshot (bool; false where it is missing)
+ *                  · whether it exchanges health reports (bool; false where it is missing)
+ *                  · whether it accepts the purpose `damage` (bool; false where it is missing) · later fields
+ *
+ * Readers of protocol 2 skip unknown fields at the end, so that new ones need no protocol 3.
+ */
+import { newestDataFormat, oldestDataFormat, release } from '../../../base/data-format.ts';
+import { peerReassembledBytesMax } from '../../../base/limits.ts';
+import type { MemberId } from '../../../storage/format/entry.ts';
+import { ByteReader } from '../wire/byte-reader.ts';
+import type { ByteWriter } from '../wire/byte-writer.ts';
+import { newRejection, type Rejection } from './rejection.ts';
+
+/** Release 0.1 uses protocol 1. An acceptor responds in the dialer's protocol. */
+export type PeerProtocol = 1 | 2;
+export const newestPeerProtocol = 2;
+
+/** Starts a hello. Browsers and etcd already differ in the first byte. */
+export const helloMagic = Buffer.from('LHpeer\r\n', 'latin1');
+
+/** Longer texts are neither sent nor accepted: both must fit into the first frame. */
+const urlBytesMax = 512;
+const releaseBytesMax = 64;
+const proofBytesMax = 64;
+
+/**
+ * What a connection is for. Messages and snapshots flow only from dialer to acceptor. `ask` is a bootstrap probe, `look` a status request,
+ * and `damage` a report of disk damage. The names are input to `computeProof`, so they must not change.
+ */
+export type Purpose = 'messages' | 'snapshot' | 'ask' | 'join' | 'look' | 'damage';
+const purposes: readonly Purpose[] = ['messages', 'snapshot', 'ask', 'join', 'look', 'damage'];
+
+/** A member's version, capabilities and address. */
+export interface PeerInfo {
+  /** Data formats that the program reads. */
+  readonly oldestFormat: number;
+  readonly newestFormat: number;
+  /** Highest format in its data directory. */
+  readonly dataFormat: number;
+  /** Its current peer URL, as a hint; empty if unknown. */
+  readonly url: string;
+  readonly release: string;
+  /** The largest frame that it reassembles from fragments; 0 if it does not support them. */
+  readonly reassembledBytesMax: number;
+  /** The version of its member list, starting at 1. */
+  readonly listNumber: number;
+}
+
+/** The values assumed for release 0.1, because protocol 1 does not carry them. */
+export const release01: PeerInfo = {
+  oldestFormat: 1,
+  newestFormat: 1,
+  dataFormat: 1,
+  url: '',
+  release: '0.1.0',
+  reassembledBytesMax: 0,
+  listNumber: 1,
+};
+
+/** The first frame of each side. */
+export interface Hello extends PeerInfo {
+  readonly protocol: PeerProtocol;
+  readonly clusterId: bigint;
+  readonly member: MemberId;
+  /** The intended recipient. */
+  readonly target: MemberId;
+  /** How often the sender has started; 0 if it has no data yet. */
+  readonly boot: number;
+  /** A random value that distinguishes two boots with the same number; 0n if not sent. */
+  readonly token: bigint;
+  /** The tokens of some previous boots, newest first. */
+  readonly earlierTokens?: readonly bigint[] | undefined;
+  readonly purpose: Purpose;
+  /** A random value, sent by a dialer that has a secret. */
+  readonly challenge?: bigint | undefined;
+  /** The acceptor's response to the challenge, if it has a secret. */
+  readonly proof?: string | undefined;
+  /** It serves status requests. */
+  readonly servesStatus?: boolean | undefined;
+  /** It reads the frame `snapshotPack`. */
+  readonly acceptsPacks?: boolean | undefined;
+  /** It accepts a connection with the purpose `damage`, which reports that the dialer found damage on its disk. */
+  readonly acceptsDamageReports?: boolean | undefined;
+  /** It sends and reads the message `health`. */
+  readonly reportsHealth?: boolean | undefined;
+}
+
+/** Describes this member. An overlong URL is omitted. */
+export function localPeerInfo(dataFormat: number, url: string, listNumber = 1): PeerInfo {
+  const advertisedUrl = Buffer.byteLength(url) <= urlBytesMax ? url : '';
+  return {
+    oldestFormat: oldestDataFormat,
+    newestFormat: newestDataFormat,
+    dataFormat,
+    url: advertisedUrl,
+    release,
+    reassembledBytesMax: peerReassembledBytesMax,
+    listNumber,
+  };
+}
+
+export function writeHello(writer: ByteWriter, hello: Hello): void {
+  writer.raw(helloMagic);
+  writer.varint(hello.protocol);
+  writer.u64(hello.clusterId);
+  writer.u64(hello.member);
+  writer.u64(hello.target);
+  writer.varint(hello.boot);
+  writer.u64(hello.token);
+  writer.u8(purposes.indexOf(hello.purpose));
+  if (hello.protocol === 1) return;
+  writer.varint(hello.oldestFormat);
+  writer.varint(hello.newestFormat);
+  writer.varint(hello.dataFormat);
+  writer.text(hello.url);
+  writer.text(hello.release);
+  writer.varint(hello.reassembledBytesMax);
+  writer.varint(hello.listNumber);
+  writer.u64(hello.challenge ?? 0n);
+  writer.text(hello.proof ?? '');
+  writer.bool(hello.servesStatus === true);
+  const { earlierTokens = [] } = hello;
+  writer.varint(earlierTokens.length);
+  for (const token of earlierTokens) writer.u64(token);
+  writer.bool(hello.acceptsPacks === true);
+  writer.bool(hello.reportsHealth === true);
+  writer.bool(hello.acceptsDamageReports === true);
+}
+
+/** Checks magic and version first, as other versions may have another layout after them. */
+export function readHello(body: Buffer): Hello | Rejection {
+  const reader = new ByteReader(body);
+  if (!reader.raw(helloMagic.byteLength).equals(helloMagic))
+    return newRejection('notAPeer', 'this port is for cluster members');
+  const protocol = reader.varint();
+  if (!reader.ok) return newRejection('malformed', 'malformed hello');
+  if (protocol !== 1 && protocol !== 2) {
+    return newRejection('protocolVersion', `peer protocol ${protocol} is not ours (1 to ${newestPeerProtocol})`);
+  }
+  const clusterId = reader.u64();
+  const member = reader.u64();
+  const target = reader.u64();
+  const boot = reader.varint();
+  const token = reader.u64();
+  const purpose = purposes[reader.u8()];
+  const info = protocol === 1 ? release01 : readPeerInfo(reader);
+  const challenge = (reader.remaining > 0 && protocol > 1 && reader.u64()) || undefined;
+  const proof = (reader.remaining > 0 && protocol > 1 && readText(reader, proofBytesMax)) || undefined;
+  const readFlag = (): true | undefined => (reader.remaining > 0 && protocol > 1 && reader.bool()) || undefined;
+  const servesStatus = readFlag();
+  const earlier = reader.remaining > 0 && protocol > 1 ? reader.list(8, () => reader.u64()) : [];
+  const earlierTokens = earlier.length > 0 ? earlier : undefined;
+  const acceptsPacks = readFlag();
+  const reportsHealth = readFlag();
+  const acceptsDamageReports = readFlag();
+  const isComplete = protocol === 1 ? reader.finished : reader.ok;
+  if (!isComplete || purpose === undefined || member === 0n) return newRejection('malformed', 'malformed hello');
+  return {
+    protocol,
+    clusterId,
+    member,
+    target,
+    boot,
+    token,
+    earlierTokens,
+    purpose,
+    ...info,
+    challenge,
+    proof,
+    servesStatus,
+    acceptsPacks,
+    acceptsDamageReports,
+    reportsHealth,
+  };
+}
+
+function readPeerInfo(reader: ByteReader): PeerInfo {
+  const oldestFormat = reader.varint();
+  const newestFormat = reader.varint();
+  const dataFormat = reader.varint();
+  const url = readText(reader, urlBytesMax);
+  const release = readText(reader, releaseBytesMax);
+  const reassembledBytesMax = reader.remaining > 0 ? reader.varint() : 0;
+  const listNumber = reader.remaining > 0 ? reader.varint() : 1;
+  return { oldestFormat, newestFormat, dataFormat, url, release, reassembledBytesMax, listNumber };
+}
+
+function readText(reader: ByteReader, bytesMax: number): string {
+  const bytes = reader.bytes();
+  if (bytes.byteLength > bytesMax) reader.fail();
+  return bytes.toString('utf8');
+}

@@ -1,0 +1,81 @@
+/** The reasons for rejecting a peer connection, their encoding, and their translation for release 0.1. */
+import { peerFirstFrameBytesMax } from '../../../base/limits.ts';
+import type { MemberId } from '../../../storage/format/entry.ts';
+import { ByteReader } from '../wire/byte-reader.ts';
+import type { ByteWriter } from '../wire/byte-writer.ts';
+
+/**
+ * A reason's wire code is its position, from 1, so only append. Release 0.1 knows those up to `badMessage`. `emptyReturn` means that a
+ * known member came back without data, and `mark` that authentication by secret failed.
+ */
+const reasons = [
+  'notAPeer',
+  'protocolVersion',
+  'malformed',
+  'clusterMismatch',
+  'selfDial',
+  'wrongTarget',
+  'unknownMember',
+  'notReady',
+  'emptyReturn',
+  'staleBoot',
+  'busy',
+  'badMessage',
+  'dataFormat',
+  'removed',
+  'certificate',
+  'mark',
+] as const;
+export type RejectionReason = (typeof reasons)[number];
+
+/** `text` is a sentence for the operator. */
+export interface Rejection {
+  readonly reason: RejectionReason;
+  readonly text: string;
+  /** Authenticates the rejecting member; see `computeProof`. */
+  readonly proof?: string | undefined;
+}
+
+/** A rejected handshake, on either side, for the log. */
+export interface RejectionEvent extends Rejection {
+  /** The side that was rejected. */
+  readonly who: 'us' | 'them';
+  /** Undefined if the dialer did not identify itself. */
+  readonly member: MemberId | undefined;
+  /** `host:port` of an incoming connection, or the peer's URL. */
+  readonly address: string;
+  /** This member was removed, or its data directory is stale or emptied. It must log the rejection and exit. */
+  readonly fatal: boolean;
+}
+
+export function newRejection(reason: RejectionReason, text: string): Rejection {
+  return { reason, text };
+}
+
+/**
+ * Translates a rejection for release 0.1, which lacks the newer reasons. That release also exits on `clusterMismatch`, although the
+ * rejecting side may be the misconfigured one. Except in a bootstrap probe it therefore gets `wrongTarget`, and retries.
+ */
+export function forRelease01(rejection: Rejection, isProbe: boolean): Rejection {
+  if (rejection.reason === 'dataFormat') return { ...rejection, reason: 'protocolVersion' };
+  if (rejection.reason === 'certificate') return { ...rejection, reason: 'notAPeer' };
+  if (rejection.reason === 'mark') return { ...rejection, reason: 'busy' };
+  if (rejection.reason === 'removed') return { ...rejection, reason: 'unknownMember' };
+  if (rejection.reason === 'clusterMismatch' && !isProbe) return { ...rejection, reason: 'wrongTarget' };
+  return rejection;
+}
+
+export function writeRejection(writer: ByteWriter, rejection: Rejection): void {
+  writer.u8(reasons.indexOf(rejection.reason) + 1);
+  writer.text(rejection.text.slice(0, peerFirstFrameBytesMax / 4));
+  writer.text(rejection.proof ?? '');
+}
+
+/** Undefined if the bytes are malformed or the reason is unknown. Ignores fields of later releases after the text. */
+export function readRejection(body: Buffer): Rejection | undefined {
+  const reader = new ByteReader(body);
+  const reason = reasons[reader.u8() - 1];
+  const text = reader.text();
+  const proof = reader.remaining > 0 ? reader.text() : '';
+  return reader.ok && reason !== undefined ? { reason, text, proof: proof || undefined } : undefined;
+}

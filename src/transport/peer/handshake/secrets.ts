@@ -1,0 +1,141 @@
+/**
+ * Authenticates members to each other, even without TLS. Each data directory has its own secret and stores those of the other members, in
+ * the file MARKS. The acceptor proves its secret with an HMAC in its hello, and the dialer then sends the secrets that it knows. Invariant:
+ * S9.
+ *
+ * The first secret presented for a listed member is trusted as that member's own. Members of release 0.1 have none.
+ */
+import { createHmac, timingSafeEqual } from 'node:crypto';
+import type { MemberId } from '../../../storage/format/entry.ts';
+import type { ByteReader } from '../wire/byte-reader.ts';
+import type { ByteWriter } from '../wire/byte-writer.ts';
+import type { Hello } from './hello.ts';
+import { newRejection, type Rejection, type RejectionReason } from './rejection.ts';
+import { type HandshakeContext, hex } from './validate.ts';
+
+/** Secrets by member, as 32 hexadecimal digits each. */
+export type SecretMap = ReadonlyMap<MemberId, string>;
+
+/** The secrets that this member stores. */
+export interface PeerSecrets {
+  /** The first entry is this member's own. */
+  readonly known: SecretMap;
+  /** Adds secrets for members that have none yet. Resolves when they are on disk. Calls may overlap. */
+  learn(secrets: SecretMap): Promise<void>;
+}
+
+/** This many secrets fit into a handshake frame. */
+const presentedMax = 32;
+const secretBytes = 16;
+
+/** Computes the acceptor's HMAC over the dialer's hello and, for a rejection, its reason. */
+export function computeProof(secret: string, dialerHello: Hello, reason: RejectionReason | '' = ''): string {
+  const { clusterId, member, target, boot, token, purpose, challenge } = dialerHello;
+  // Only this rejection depends on the earlier tokens. Tampering with them in transit must not yield an authenticated rejection.
+  const earlier = reason === 'staleBoot' ? (dialerHello.earlierTokens ?? []) : [];
+  const input = [clusterId, member, target, boot, token, purpose, challenge, reason, ...earlier].join(' ');
+  return createHmac('sha256', secret)
+    .update(input)
+    .digest('hex')
+    .slice(0, 2 * secretBytes);
+}
+
+/** Whether the acceptor sent no proof although its secret is known, which means that it was downgraded. */
+export function hasLostSecret(dialerHello: Hello, { proof }: Hello, secrets: PeerSecrets | undefined): boolean {
+  return proof === undefined && secrets?.known.has(dialerHello.target) === true;
+}
+
+/** Verifies the proof in the acceptor's hello. */
+export function checkProof(
+  dialerHello: Hello,
+  { proof }: Hello,
+  secrets: PeerSecrets | undefined,
+): Rejection | undefined {
+  const secret = secrets?.known.get(dialerHello.target);
+  if (proof === undefined || secret === undefined || secretsEqual(proof, computeProof(secret, dialerHello)))
+    return undefined;
+  return authenticationFailure(dialerHello.target);
+}
+
+/**
+ * Whether a rejection comes from the dialed member. Until another member's secret is known, any responder at its address is trusted. After
+ * that, a member whose secret is unknown is trusted only for `emptyReturn`.
+ */
+export function isAuthenticRejection(
+  dialerHello: Hello,
+  { reason, proof }: Rejection,
+  secrets: PeerSecrets | undefined,
+): boolean {
+  if (secrets === undefined || secrets.known.size <= 1) return true;
+  const secret = secrets.known.get(dialerHello.target);
+  return secret === undefined
+    ? reason === 'emptyReturn'
+    : secretsEqual(proof, computeProof(secret, dialerHello, reason));
+}
+
+/**
+ * Authenticates a dialer. `presented` is undefined if it has no secrets. `remoteHello` is the hello that the member sent on our outgoing
+ * connection, if that is open.
+ */
+export function checkSecrets(
+  { member, boot, token }: Hello,
+  presented: SecretMap | undefined,
+  remoteHello: Hello | undefined,
+  { known }: PeerSecrets,
+  checks: Pick<HandshakeContext, 'isMember'>,
+): Rejection | undefined {
+  const secret = known.get(member);
+  if (secret !== undefined) {
+    const matchesDialedPeer =
+      remoteHello !== undefined &&
+      remoteHello.proof === undefined &&
+      remoteHello.boot === boot &&
+      remoteHello.token === token;
+    return (presented === undefined ? matchesDialedPeer : secretsEqual(presented.get(member), secret))
+      ? undefined
+      : authenticationFailure(member);
+  }
+  if (checks.isMember(member) || known.size <= 1) return undefined;
+  // The dialer is only in a newer member list. Knowing one of our secrets shows that some member has accepted it.
+  const isVouchedFor = [...(presented ?? [])].some(([id, value]) => secretsEqual(known.get(id), value));
+  return isVouchedFor ? undefined : authenticationFailure(member);
+}
+
+/** Selects the presented secrets that are not yet known and belong to the dialer or to listed members. */
+export function selectNewSecrets(
+  presented: SecretMap,
+  from: MemberId,
+  { known }: PeerSecrets,
+  { isMember }: Pick<HandshakeContext, 'isMember'>,
+): SecretMap {
+  return new Map([...presented].filter(([id]) => !known.has(id) && (id === from || isMember(id))));
+}
+
+/** Compares in constant time. */
+function secretsEqual(claimed: string | undefined, known: string): boolean {
+  return claimed?.length === known.length && timingSafeEqual(Buffer.from(claimed), Buffer.from(known));
+}
+
+/** Appended to the log message of a fatal rejection that is ignored because it is not authenticated. */
+export function unauthenticatedSuffix(member: MemberId): string {
+  return `; ignored, because the sender did not authenticate as member ${hex(member)}`;
+}
+
+function authenticationFailure(member: MemberId): Rejection {
+  const remedy = 'if it is that member, its MARKS file is lost: remove the member and add a new one';
+  return newRejection('mark', `peer claiming to be member ${hex(member)} failed authentication; ${remedy}`);
+}
+
+export function writeSecrets(writer: ByteWriter, { known }: PeerSecrets): void {
+  const [own, ...others] = known;
+  for (const [member, secret] of [...(own === undefined ? [] : [own]), ...others.slice(1 - presentedMax)]) {
+    writer.u64(member);
+    writer.raw(Buffer.from(secret, 'hex'));
+  }
+}
+
+export function readSecrets(reader: ByteReader): SecretMap | undefined {
+  const presented = new Map<MemberId, string>();
+  while (reader.ok && reader.remaining > 0) presented.set(reader.u64(), reader.raw(secretBytes).toString('hex'));
+  return reader.ok ? presented : undefined;
+}

@@ -1,0 +1,161 @@
+/**
+ * Validates the other side's hello before anything else is read, and decides which rejections are fatal. Invariants: S6 (detects data
+ * directories that are stale, emptied or from another cluster).
+ */
+import { releaseOfDataFormat } from '../../../base/data-format.ts';
+import type { MemberId } from '../../../storage/format/entry.ts';
+import type { Hello, PeerInfo } from './hello.ts';
+import { newRejection, type Rejection, type RejectionReason } from './rejection.ts';
+
+/** The boot of a currently connected member. */
+export interface ConnectedBoot {
+  readonly boot: number;
+  readonly token: bigint;
+  /** Its remote address, `host:port`. */
+  readonly address: string;
+}
+
+/** The local state against which a hello is validated. */
+export interface HandshakeContext {
+  readonly clusterId: bigint;
+  readonly self: MemberId;
+  /** How often this member has started. It is 0 while the member has no data, and serves only bootstrap probes. */
+  readonly boot: number;
+  /** The random token of this boot. */
+  readonly token: bigint;
+  /** The tokens of previous boots. */
+  readonly earlierTokens?: Hello['earlierTokens'];
+  /** Highest format in our data directory; it can rise at runtime. */
+  readonly dataFormat: number;
+  /** The values to send in a hello. */
+  readonly info: PeerInfo;
+  /** Whether the member belongs to the cluster. */
+  isMember(member: MemberId): boolean;
+  /** The highest boot seen of the member; 0 if none. */
+  highestBoot(member: MemberId): number;
+  /** Compares a boot with the newest one seen. */
+  compareBoot(member: MemberId, boot: number, token: bigint): BootVerdict;
+  /** The member's boot if it is connected and responsive. */
+  connectedBoot(member: MemberId): ConnectedBoot | undefined;
+}
+
+/** `older` means that the member runs on a stale copy of its data directory. */
+export type BootVerdict = 'new' | 'same' | 'older';
+
+/**
+ * Whether a rejection must stop this member, because it was removed or could contradict its earlier votes and acknowledgements. Other
+ * rejections never stop a member with data, because the rejecting side may be the misconfigured one. `emptyReturn` can be true only of a
+ * first boot.
+ */
+export function isFatal(reason: RejectionReason, boot: number): boolean {
+  return reason === 'staleBoot' || reason === 'removed' || (reason === 'emptyReturn' && boot <= 1);
+}
+
+/** Validates a dialer's hello. If it returns undefined, the dialer is accepted once its boot is recorded. */
+export function checkDialer(hello: Hello, local: HandshakeContext): Rejection | undefined {
+  const mismatch = checkIdentity(hello, local);
+  if (mismatch !== undefined) return mismatch;
+  if (hello.purpose === 'ask') return undefined;
+  if (local.boot === 0) return newRejection('notReady', `member ${hex(local.self)} has not started yet`);
+  return checkBoot(hello, local);
+}
+
+/** Validates the acceptor's hello. */
+export function checkAcceptor(hello: Hello, localHello: Hello, local: HandshakeContext): Rejection | undefined {
+  const mismatch = checkIdentity(hello, local);
+  if (mismatch !== undefined) return mismatch;
+  if (hello.member !== localHello.target) {
+    return newRejection('wrongTarget', `dialed member ${hex(localHello.target)} but ${hex(hello.member)} answered`);
+  }
+  if (hello.purpose !== localHello.purpose) return newRejection('malformed', 'the answer is for another purpose');
+  return localHello.purpose === 'ask' ? undefined : checkBoot(hello, local);
+}
+
+function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undefined {
+  if (hello.clusterId !== local.clusterId) {
+    const theirs = `member ${hex(hello.member)} is of cluster ${hex(hello.clusterId)}`;
+    const ours = `member ${hex(local.self)} of cluster ${hex(local.clusterId)}`;
+    const remedy = 'stop the one that does not belong there, or correct its peer URL or --initial-cluster-token';
+    return newRejection('clusterMismatch', `cluster id mismatch: ${theirs}, ${ours}; ${remedy}`);
+  }
+  if (hello.member === local.self) return newRejection('selfDial', `member ${hex(local.self)} talks to itself`);
+  if (hello.target !== local.self) {
+    return newRejection('wrongTarget', `looking for member ${hex(hello.target)}, this is ${hex(local.self)}`);
+  }
+  return checkMember(hello, local) ?? checkFormat(hello, local);
+}
+
+/** The member list with the higher version decides, because the local list may lag behind the addition of a member. */
+function checkMember({ member, listNumber }: Hello, local: HandshakeContext): Rejection | undefined {
+  if (local.isMember(member) || listNumber > local.info.listNumber) return undefined;
+  if (listNumber === local.info.listNumber)
+    return newRejection('unknownMember', `member ${hex(member)} is not in the cluster`);
+  return newRejection('removed', `member ${hex(member)} was removed from cluster ${hex(local.clusterId)}`);
+}
+
+/** Rejects a member that does not support the local data format, because it would misread our messages. */
+export function checkFormat(hello: PeerInfo & Pick<Hello, 'member'>, local: HandshakeContext): Rejection | undefined {
+  const { dataFormat } = local;
+  if (hello.newestFormat < dataFormat) {
+    const needed = `this cluster's data need leasehold ${releaseOfDataFormat(dataFormat)} or newer`;
+    return newRejection('dataFormat', `${needed}; member ${hex(hello.member)} runs ${hello.release}: upgrade it`);
+  }
+  if (hello.oldestFormat <= dataFormat) return undefined;
+  const unsupported = `leasehold ${hello.release} no longer reads this cluster's data (format ${dataFormat})`;
+  return newRejection(
+    'dataFormat',
+    `${unsupported}; run a release between the two on member ${hex(hello.member)} first`,
+  );
+}
+
+/** The last resort if a member's data cannot be restored. */
+export const replaceMemberAdvice = 'or remove this member and add a new one (docs/OPERATING.md#changing-members)';
+
+/**
+ * Rejects a boot below the highest seen, the same boot with another token, and any descendant of such a boot. In each case the member last
+ * ran from a different data directory (S6).
+ */
+function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined {
+  const { member, boot, token } = hello;
+  const highestBoot = local.highestBoot(member);
+  const ancestorToken = hello.earlierTokens?.[boot - highestBoot - 1];
+  const hasForked = ancestorToken !== undefined && local.compareBoot(member, highestBoot, ancestorToken) === 'older';
+  if (boot > 0 && !hasForked && local.compareBoot(member, boot, token) !== 'older')
+    return checkDuplicateProcess(hello, local);
+  const another = 'another start of that number';
+  const claimed = boot === highestBoot ? another : `start ${boot}${hasForked ? `, after ${another}` : ''}`;
+  const known = `member ${hex(member)} was seen at start ${highestBoot} and comes with ${claimed}`;
+  if (boot <= 1) {
+    return newRejection(
+      'emptyReturn',
+      `${known}: its data directory is new; restore the old one, ${replaceMemberAdvice}`,
+    );
+  }
+  return newRejection(
+    'staleBoot',
+    `${known}: its data directory is an older copy; restore the newest, ${replaceMemberAdvice}`,
+  );
+}
+
+/**
+ * Rejects a second boot while the first is still connected, which indicates a copied data directory. A member that restarted would have
+ * closed its connections.
+ */
+function checkDuplicateProcess(hello: Hello, local: HandshakeContext): Rejection | undefined {
+  const connected = local.connectedBoot(hello.member);
+  if (connected === undefined || (connected.boot === hello.boot && tokensMatch(connected.token, hello.token)))
+    return undefined;
+  const existing = `member ${hex(hello.member)} is here from ${connected.address} at start ${connected.boot}`;
+  const remedy = 'if this lasts, two processes run on copies of one data directory; stop one';
+  return newRejection('busy', `${existing} and comes with start ${hello.boot} too: ${remedy}`);
+}
+
+/** 0n means unknown. */
+function tokensMatch(token: bigint, other: bigint): boolean {
+  return token === other || token === 0n || other === 0n;
+}
+
+/** A member or cluster id as etcd prints it. */
+export function hex(id: bigint): string {
+  return id.toString(16);
+}

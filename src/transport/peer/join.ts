@@ -1,0 +1,52 @@
+/**
+ * Fetches the cluster id and member list for a newly added member that has no data directory yet. It knows neither the cluster's id nor its
+ * own, so there is no handshake. The peer responds only after a quorum round.
+ */
+
+import { Channel } from './channel.ts';
+import { connectTo, type DialOptions } from './connect.ts';
+import { localPeerInfo, newestPeerProtocol, writeHello } from './handshake/hello.ts';
+import { readRejection } from './handshake/rejection.ts';
+import { ByteReader } from './wire/byte-reader.ts';
+
+/** `members` is the payload of the applied configuration entry. */
+export interface JoinResponse {
+  readonly clusterId: bigint;
+  readonly members: Uint8Array;
+}
+
+/** A placeholder for the joining member's id. */
+const unknownId = 1n;
+
+/** Sends the request to one peer URL. Returns an error text on failure; network errors are never thrown. */
+export async function requestJoin(
+  url: string,
+  { timings, tls }: DialOptions,
+  signal: AbortSignal,
+): Promise<JoinResponse | string> {
+  const socket = await connectTo({ url, tls, timeoutMs: timings.connectMs }, signal);
+  if (typeof socket === 'string') return socket;
+  const channel = new Channel(socket);
+  const stop = (): void => channel.end('stopped');
+  const timer = setTimeout(() => channel.end('request timed out'), timings.handshakeMs);
+  signal.addEventListener('abort', stop, { once: true });
+  if (signal.aborted) stop();
+  try {
+    const ids = { clusterId: 0n, member: unknownId, target: 0n, boot: 0, token: 0n };
+    const hello = { protocol: newestPeerProtocol, purpose: 'join', ...ids, ...localPeerInfo(1, '') } as const;
+    channel.write('hello', (writer) => writeHello(writer, hello));
+    // A long member list can exceed the size limit of handshake frames.
+    channel.open(timings);
+    const frame = await channel.read();
+    if (frame === undefined) return channel.closeReason ?? 'closed';
+    if (frame.type === 'refusal') return readRejection(frame.body)?.text ?? 'refused';
+    if (frame.type !== 'joinAnswer') return `unexpected ${frame.type} frame`;
+    const reader = new ByteReader(frame.body);
+    const response = { clusterId: reader.u64(), members: Uint8Array.from(reader.bytes()) };
+    return reader.ok ? response : 'malformed response';
+  } finally {
+    clearTimeout(timer);
+    signal.removeEventListener('abort', stop);
+    channel.end('request finished');
+  }
+}

@@ -1,0 +1,250 @@
+/**
+ * The outgoing message connection to one member, which reconnects whenever it breaks. The peer's own link carries the other direction.
+ * Messages are delivered at most once, in order within each `Outbox` lane. Any message may be lost, which Raft tolerates.
+ *
+ * While disconnected, up to `peerConnectingBytesMax` of messages wait for the next attempt. They are dropped if it fails, because stale
+ * messages are of no use to a returning peer.
+ */
+import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
+import type { PeerMessage } from '../../node/peer-message.ts';
+import type { MemberId } from '../../storage/format/entry.ts';
+import { isLongTurn } from '../socket/long-turn.ts';
+import type { Channel } from './channel.ts';
+import { type Dialer, type DialRejection, type DialResult, dial } from './dial.ts';
+import type { PeerEndpoints } from './endpoints.ts';
+import type { Hello } from './handshake/hello.ts';
+import { readRejection } from './handshake/rejection.ts';
+import { Outbox } from './outbox.ts';
+import { requiredDataFormat } from './wire/message-formats.ts';
+
+/** How often the socket is refilled in one event loop iteration. */
+const drainsPerIterationMax = 2;
+
+/** A microtask costs less than `process.nextTick`. */
+const resolved = Promise.resolve();
+
+/** Totals since the link was created. */
+export interface LinkCounters {
+  readonly up: boolean;
+  readonly sentBytes: number;
+  readonly sentMessages: number;
+  readonly queuedBytes: number;
+  /** Messages never sent: queue full, no connection, or too large for a frame. */
+  readonly droppedMessages: number;
+  /** Connections after the first. */
+  readonly reconnects: number;
+  readonly rttMs: number | undefined;
+}
+
+export interface LinkEvents {
+  /** A handshake was rejected, or a rejection ended the connection. */
+  onRejected(member: MemberId, rejection: DialRejection): void;
+  onRoundTrip(member: MemberId, ms: number): void;
+}
+
+export class Link {
+  readonly peer: PeerEndpoints;
+  /** Taken from the member's last hello; true before the first connection. */
+  reportsHealth = true;
+  readonly #dialer: Dialer;
+  readonly #events: LinkEvents;
+  readonly #outbox = new Outbox();
+  readonly #stop = new AbortController();
+  readonly #running: Promise<void>;
+  #channel: Channel | undefined;
+  #flushing = false;
+  /** Drain events in this event loop iteration. */
+  #drains = 0;
+  #failures = 0;
+  #connections = 0;
+  #sentBytes = 0;
+  #acceptedMessages = 0;
+  #droppedMessages = 0;
+  /** Undefined without a connection. */
+  #remoteHello: Hello | undefined;
+  #connectedAtMs = 0;
+  /** Aborts an attempt that has no connection yet. */
+  #pendingConnect: AbortController | undefined;
+  #wakeBackoff: (() => void) | undefined;
+
+  /** Starts to dial at once. */
+  constructor(peer: PeerEndpoints, dialer: Dialer, events: LinkEvents) {
+    this.peer = peer;
+    this.#dialer = dialer;
+    this.#events = events;
+    this.#running = this.#run();
+  }
+
+  get member(): MemberId {
+    return this.peer.member;
+  }
+
+  /** Highest data format that the connected member reads; undefined without a connection. */
+  get supportedFormat(): number | undefined {
+    return this.#remoteHello?.newestFormat;
+  }
+
+  /** How long the member has been connected; 0 without a connection. */
+  get upMs(): number {
+    return this.#channel === undefined ? 0 : performance.now() - this.#connectedAtMs;
+  }
+
+  /** The connected member's hello. */
+  get remoteHello(): Hello | undefined {
+    return this.#remoteHello;
+  }
+
+  get counters(): LinkCounters {
+    return {
+      up: this.#channel !== undefined,
+      sentBytes: this.#sentBytes + (this.#channel?.bytes.sent ?? 0),
+      sentMessages: this.#acceptedMessages - this.#outbox.messages,
+      queuedBytes: this.#outbox.bytes,
+      droppedMessages: this.#droppedMessages,
+      reconnects: Math.max(0, this.#connections - 1),
+      rttMs: this.#channel?.rttMs,
+    };
+  }
+
+  /**
+   * Queues a message. A microtask sends it together with the other messages of the turn. Messages that the member does not support are
+   * skipped and not counted.
+   */
+  send(message: PeerMessage): void {
+    // All members read data format 1.
+    const supportedFormat = this.supportedFormat ?? 1;
+    if (this.#stop.signal.aborted || requiredDataFormat(message.type) > supportedFormat) return;
+    if (message.type === 'health' && !this.reportsHealth) return;
+    // The member does not support the local data format. The next handshake reports that.
+    if (this.#channel !== undefined && supportedFormat < this.#dialer.checks.dataFormat) {
+      return void this.#channel.end('the member no longer reads our data');
+    }
+    const bytesMax = this.#channel === undefined ? peerConnectingBytesMax : peerQueueBytesMax;
+    const queued = this.#outbox.push(message, bytesMax, this.#remoteHello?.reassembledBytesMax ?? 0);
+    if (queued !== 'queued') {
+      this.#droppedMessages++;
+      return;
+    }
+    this.#acceptedMessages++;
+    if (this.#flushing || this.#channel === undefined) return;
+    this.#flushing = true;
+    void resolved.then(this.#flushQueued);
+  }
+
+  readonly #flushQueued = (): void => {
+    this.#flushing = false;
+    this.#flush();
+  };
+
+  /** Skips the backoff, because the peer has just connected to us and advertised its URL. */
+  retryNow(): void {
+    this.#failures = 0;
+    this.#pendingConnect?.abort();
+    this.#wakeBackoff?.();
+  }
+
+  /** Flushes queued messages for at most `closeMs`, then closes permanently. */
+  async close(): Promise<void> {
+    const channel = this.#channel;
+    if (channel !== undefined) {
+      channel.send(this.#outbox.take(Number.POSITIVE_INFINITY, true));
+      channel.finish('stopped', this.#dialer.timings.closeMs);
+    }
+    this.#stop.abort();
+    this.#wakeBackoff?.();
+    await this.#running;
+  }
+
+  /** Limits refills, because a fast link drains immediately and would accept megabytes in one iteration. */
+  #onDrain(): void {
+    if (this.#outbox.messages === 0) return;
+    if (this.#drains++ === 0) {
+      setImmediate(() => {
+        this.#drains = 0;
+        this.#flush();
+      });
+    }
+    if (this.#drains <= drainsPerIterationMax && !isLongTurn()) this.#flush();
+  }
+
+  #flush(): void {
+    const channel = this.#channel;
+    if (channel === undefined) return;
+    const freeBytes = peerSocketBytesMax - channel.bufferedBytes;
+    if (freeBytes <= 0) return;
+    const frames = this.#outbox.take(freeBytes, channel.canSendFragments);
+    if (frames.length > 0) channel.send(frames);
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
+      const result = await this.#dial(signal);
+      if (result.type === 'open') await this.#runConnection(result);
+      this.#dropQueued();
+      if (!signal.aborted) await this.#backoff();
+    }
+  }
+
+  async #dial(signal: AbortSignal): Promise<DialResult> {
+    const attempt = new AbortController();
+    const stop = (): void => attempt.abort();
+    signal.addEventListener('abort', stop, { once: true });
+    this.#pendingConnect = attempt;
+    const clearPending = (): void => {
+      this.#pendingConnect = undefined;
+    };
+    const result = await dial(this.#dialer, this.peer, 'messages', attempt.signal, {
+      onConnected: clearPending,
+      onRejected: (rejection) => this.#events.onRejected(this.member, rejection),
+    });
+    clearPending();
+    signal.removeEventListener('abort', stop);
+    return result;
+  }
+
+  async #runConnection({ channel, url, remoteHello }: Extract<DialResult, { type: 'open' }>): Promise<void> {
+    if (this.#stop.signal.aborted) return channel.end('stopped');
+    this.#connections++;
+    this.#channel = channel;
+    this.#remoteHello = remoteHello;
+    this.reportsHealth = remoteHello.reportsHealth === true;
+    this.#connectedAtMs = performance.now();
+    channel.onRoundTrip = (ms) => this.#events.onRoundTrip(this.member, ms);
+    channel.onDrain(() => this.#onDrain());
+    // On this connection the acceptor sends only pings, or a final rejection.
+    channel.consume((frame) => {
+      const rejection = frame.type === 'refusal' ? readRejection(frame.body) : undefined;
+      if (rejection !== undefined)
+        this.#events.onRejected(this.member, { url, by: 'peer', isAuthenticated: false, rejection });
+      channel.end(rejection?.text ?? `unexpected ${frame.type} frame`);
+    });
+    this.#flush();
+    await channel.ended;
+    this.#channel = undefined;
+    this.#remoteHello = undefined;
+    // A short connection does not reset the backoff: a peer that closes each one at once must not be dialed in a tight loop.
+    if (performance.now() - this.#connectedAtMs >= this.#dialer.timings.backoffMsMax) this.#failures = 0;
+    this.#sentBytes += channel.bytes.sent;
+  }
+
+  #dropQueued(): void {
+    const dropped = this.#outbox.clear();
+    this.#acceptedMessages -= dropped;
+    this.#droppedMessages += dropped;
+  }
+
+  /** 20 ms, 40, … 1 s, each reduced by a random share of up to half, so that members do not dial in step. */
+  async #backoff(): Promise<void> {
+    const { backoffMsMin, backoffMsMax } = this.#dialer.timings;
+    const delayMs = Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(this.#failures++, 16));
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, delayMs * (0.5 + Math.random() / 2));
+      this.#wakeBackoff = () => {
+        clearTimeout(timer);
+        resolve();
+      };
+    });
+    this.#wakeBackoff = undefined;
+  }
+}

@@ -1,0 +1,327 @@
+/**
+ * The peer transport, the counterpart of etcd's rafthttp. It manages the list of peers, an outgoing `Link` to each, the `Acceptor` for
+ * incoming connections, and snapshot streams. Call `listen`, then `probe` if the data directory is empty, then `start`, and finally
+ * `close`.
+ */
+
+import { assert } from '../../base/assert.ts';
+import type { PeerMessage } from '../../node/peer-message.ts';
+import type { PeersPort } from '../../node/ports.ts';
+import type { SnapshotHeader } from '../../raft/message.ts';
+import type { RecordOrPack } from '../../storage/format/backend.ts';
+import type { MemberId } from '../../storage/format/entry.ts';
+import type { MemberDescriptor } from '../../storage/format/membership.ts';
+import type { TlsAcceptor } from '../tls/acceptor.ts';
+import { Acceptor, type IncomingCounters } from './acceptor.ts';
+import { isPeerUrl, type PeerAddress, parsePeerUrl } from './address.ts';
+import { probeUntilDecided, type StartDecision } from './bootstrap-probe.ts';
+import { type Dialer, dial, type KnownBoots } from './dial.ts';
+import { type DnsLookup, PeerEndpoints, type Resolver, systemLookup } from './endpoints.ts';
+import { localPeerInfo } from './handshake/hello.ts';
+import type { RejectionEvent } from './handshake/rejection.ts';
+import { type PeerSecrets, unauthenticatedSuffix } from './handshake/secrets.ts';
+import type { Schemes } from './handshake/tls-negotiator.ts';
+import { type HandshakeContext, hex, isFatal } from './handshake/validate.ts';
+import { Link, type LinkCounters } from './link.ts';
+import { LogThrottle } from './log-throttle.ts';
+import { SnapshotAcceptor, type SnapshotReceiver, type SnapshotSendResult, sendSnapshot } from './snapshot-stream.ts';
+import { fetchPeerStatus } from './status.ts';
+import { defaultTimings, type PeerTimings } from './timings.ts';
+
+export interface PeerEvents {
+  /** Called synchronously on arrival, in order per sender; only elections and heartbeats may overtake. */
+  onMessage(message: PeerMessage): void;
+  /** The connection from this member broke, or it restarted. If it was the leader, it may be down. */
+  onLinkLost(member: MemberId): void;
+  /** Called at most once a minute for the same peer or address and reason. */
+  onRejected(rejected: RejectionEvent): void;
+  /** A DNS lookup failed or was slow. Called at most once a minute per host. */
+  onDnsWarning?(member: MemberId, text: string): void;
+}
+
+export interface PeersOptions {
+  readonly clusterId: bigint;
+  readonly member: MemberId;
+  /** All other members. */
+  readonly peers: readonly PeerAddress[];
+  /** Version of the newest member list known to be committed; 1 by default. */
+  readonly listNumber?: () => number;
+  /** Resolves, after a quorum round, to the payload of the newest configuration entry for a joining member; undefined if there is none. */
+  readonly membersForJoiner?: () => Promise<Uint8Array | undefined>;
+  /** Encodes this member's status for `fetchStatus`; at most a few KiB. */
+  readonly report?: () => Promise<Uint8Array>;
+  /** Maps a new member list to the addresses to dial. */
+  readonly getAddresses?: (members: readonly MemberDescriptor[], listNumber: number) => readonly PeerAddress[];
+  readonly knownBoots: KnownBoots;
+  /** As in `Dialer`; none by default. */
+  readonly secrets?: () => PeerSecrets | undefined;
+  /** This member's current peer URL. Others try it if they cannot reach the URL in their lists. */
+  readonly url?: string;
+  /** Highest format in this member's directory; 1 by default. Members that cannot read it are rejected. */
+  readonly dataFormat?: () => number;
+  /**
+   * True while this member has nothing that the cluster could have acknowledged: an empty directory, or a first boot whose commit index is
+   * still that of the initial configuration. Sent in response to bootstrap probes.
+   */
+  readonly fresh: () => boolean;
+  readonly snapshots: SnapshotReceiver;
+  readonly events: PeerEvents;
+  readonly timings?: PeerTimings;
+  /** How long a member must be connected to count as steady; 0 by default. */
+  readonly steadyMs?: number;
+  /** For `https://` in peer URLs. */
+  readonly tls?: TlsAcceptor | undefined;
+  /** Replaces the system's DNS resolver. */
+  readonly lookup?: DnsLookup;
+}
+
+/** Totals for metrics, since the process started. */
+export interface PeerCounters {
+  readonly member: MemberId;
+  readonly outgoing: LinkCounters;
+  readonly incoming: IncomingCounters;
+}
+
+const unlistedPeersMax = 16;
+
+export class Peers implements PeersPort {
+  /** Called when another member reports damage on its disk. */
+  onDiskDamage: (member: MemberId) => void = () => undefined;
+  /** For metrics: called with each ping's round trip. */
+  onRoundTrip: ((member: MemberId, ms: number) => void) | undefined;
+  readonly #options: PeersOptions;
+  readonly #dialer: Dialer;
+  readonly #acceptor: Acceptor;
+  readonly #links = new Map<MemberId, Link>();
+  readonly #stop = new AbortController();
+  readonly #logThrottle: LogThrottle;
+  readonly #resolver: Resolver;
+  #endpoints: ReadonlyMap<MemberId, PeerEndpoints> = new Map();
+  /** As given to `setPeers`. */
+  #listed: readonly PeerAddress[] = [];
+  /**
+   * Members that are only in a newer member list. They are dialed at their advertised URL, or this member could never catch up from them.
+   */
+  readonly #unlisted = new Map<MemberId, { readonly address: PeerAddress; readonly listNumber: number }>();
+  readonly #checks: HandshakeContext;
+
+  constructor(options: PeersOptions) {
+    this.#options = options;
+    const { clusterId, member, knownBoots, snapshots, events } = options;
+    const timings = options.timings ?? defaultTimings;
+    this.#logThrottle = new LogThrottle(timings.logIntervalMs);
+    this.#resolver = {
+      lookup: options.lookup ?? systemLookup,
+      slowMs: timings.connectMs,
+      onWarning: (peer, host, text) => {
+        if (this.#logThrottle.shouldLog(`look-up ${host}`)) events.onDnsWarning?.(peer, text);
+      },
+    };
+    const checks: HandshakeContext = {
+      clusterId,
+      self: member,
+      // Set by `start`.
+      boot: 0,
+      token: 0n,
+      get dataFormat() {
+        return options.dataFormat?.() ?? 1;
+      },
+      get info() {
+        return localPeerInfo(this.dataFormat, options.url ?? '', options.listNumber?.());
+      },
+      isMember: (peer) => this.#endpoints.has(peer),
+      highestBoot: (peer) => knownBoots.highestBoot(peer),
+      compareBoot: (peer, boot, token) => {
+        if (knownBoots.check !== undefined) return knownBoots.check(peer, boot, token);
+        const seen = knownBoots.highestBoot(peer);
+        return boot > seen ? 'new' : boot === seen ? 'same' : 'older';
+      },
+      connectedBoot: (peer) => this.#acceptor.connectedBoot(peer),
+    };
+    this.#checks = checks;
+    this.#dialer = { checks, knownBoots, secrets: () => options.secrets?.(), timings, tls: options.tls };
+    const snapshotAcceptor = new SnapshotAcceptor(member, snapshots, timings.closeMs);
+    this.#acceptor = new Acceptor(this.#dialer, options.fresh, snapshotAcceptor, {
+      membersForJoiner: () => options.membersForJoiner?.() ?? Promise.resolve(undefined),
+      onDiskDamage: (from) => this.onDiskDamage(from),
+      report: () => options.report?.() ?? Promise.resolve(new Uint8Array()),
+      getRemoteHello: (peer) => this.#links.get(peer)?.remoteHello,
+      getHosts: (peer) => this.#endpoints.get(peer)?.hosts,
+      onMessage: (message) => events.onMessage(message),
+      onLinkLost: (peer) => events.onLinkLost(peer),
+      onLinkUp: (peer, url, listNumber) => {
+        if (!this.#endpoints.has(peer)) this.#addUnlisted(peer, url, listNumber);
+        this.#endpoints.get(peer)?.setAdvertisedUrl(url);
+        this.#links.get(peer)?.retryNow();
+      },
+      onRejected: (address, peer, rejection) =>
+        this.#notifyRejected({ ...rejection, who: 'them', member: peer, address, fatal: false }),
+    });
+    this.setPeers(options.peers);
+  }
+
+  /** Listens on one more address and resolves with its port (0 selects a free one). Before `start`, no messages are accepted. */
+  listen(host: string, port: number, schemes: Schemes = { plain: true, secure: false }): Promise<number> {
+    return this.#acceptor.listen(host, port, schemes);
+  }
+
+  /** Listens on a Unix socket. */
+  listenPath(path: string): Promise<void> {
+    return this.#acceptor.listenPath(path);
+  }
+
+  /**
+   * Decides whether a member with an empty data directory may start. Never resolves to `wait`; resolves to undefined if `close` comes
+   * first.
+   */
+  probe(onWaiting: (text: string, misconfigured: boolean) => void): Promise<StartDecision | undefined> {
+    assert(this.#checks.boot === 0, 'S6: a member probes before its first start');
+    return probeUntilDecided(this.#dialer, [...this.#endpoints.values()], this.#stop.signal, onWaiting);
+  }
+
+  /** Starts sending and receiving messages. `boot` and `token` must already be on disk. */
+  start(boot: number, token = 0n, earlierTokens?: readonly bigint[]): void {
+    assert(boot > 0 && this.#checks.boot === 0, 'S6: a member starts once, with a boot of its own');
+    Object.assign(this.#checks, { boot, token, earlierTokens });
+    this.#openLinks();
+  }
+
+  /** Fire and forget. Drops messages to unknown members. */
+  send(to: MemberId, message: PeerMessage): void {
+    assert(
+      message.from === this.#options.member && message.to === to,
+      'peers: a message has the correct sender and recipient',
+    );
+    this.#links.get(to)?.send(message);
+  }
+
+  supportedFormat(member: MemberId): number | undefined {
+    return this.#links.get(member)?.supportedFormat;
+  }
+
+  reportsHealth(member: MemberId): boolean {
+    return this.#links.get(member)?.reportsHealth ?? false;
+  }
+
+  isSteady(member: MemberId): boolean {
+    return (this.#links.get(member)?.upMs ?? 0) >= (this.#options.steadyMs ?? 0);
+  }
+
+  configure(members: readonly MemberDescriptor[], listNumber: number): void {
+    for (const [member, peer] of this.#unlisted) if (peer.listNumber <= listNumber) this.#unlisted.delete(member);
+    this.setPeers(this.#options.getAddresses?.(members, listNumber) ?? []);
+  }
+
+  #addUnlisted(member: MemberId, url: string, listNumber: number): void {
+    if (this.#unlisted.size >= unlistedPeersMax || !isPeerUrl(url)) return;
+    this.#unlisted.set(member, { address: { member, url }, listNumber });
+    this.setPeers(this.#listed);
+  }
+
+  /** Fetches another member's status. Returns undefined if it does not respond in time. */
+  async fetchStatus(member: MemberId): Promise<Uint8Array | undefined> {
+    const link = this.#links.get(member);
+    return link?.remoteHello?.servesStatus === true
+      ? fetchPeerStatus(this.#dialer, link.peer, this.#stop.signal)
+      : undefined;
+  }
+
+  /** Notifies the connected members that this member found damage on its disk. */
+  async reportDiskDamage(): Promise<void> {
+    const links = [...this.#links.values()].filter((link) => link.remoteHello?.acceptsDamageReports === true);
+    await Promise.all(
+      links.map(async ({ peer: endpoints }) => {
+        const result = await dial(this.#dialer, endpoints, 'damage', this.#stop.signal);
+        if (result.type !== 'open') return;
+        // The other side closes the connection once it has authenticated this one.
+        await result.channel.read();
+        result.channel.end('reported');
+      }),
+    );
+  }
+
+  /** Streams a snapshot to `header.to`. Several streams may run at once. Never rejects. */
+  sendSnapshot(header: SnapshotHeader, chunks: AsyncIterable<readonly RecordOrPack[]>): Promise<SnapshotSendResult> {
+    assert(header.from === this.#options.member, 'peers: a snapshot has the correct sender');
+    const peer = this.#endpoints.get(header.to);
+    if (peer === undefined) return Promise.resolve({ ok: false, reason: 'not a member', bytes: 0 });
+    return sendSnapshot(this.#dialer, peer, header, chunks, this.#stop.signal);
+  }
+
+  /** Replaces the list of other members. Throws on a URL that cannot be dialed. */
+  setPeers(peers: readonly PeerAddress[]): void {
+    const unlisted = [...this.#unlisted.values()].flatMap(({ address }) =>
+      peers.some(({ member }) => member === address.member) ? [] : [address],
+    );
+    const all = [...peers, ...unlisted];
+    for (const { url, otherUrls = [] } of all) for (const each of [url, ...otherUrls]) parsePeerUrl(each);
+    this.#listed = peers;
+    const previous = this.#endpoints;
+    this.#endpoints = new Map(
+      all.map((peer) => {
+        const endpoints = previous.get(peer.member);
+        return [
+          peer.member,
+          endpoints?.update(peer) === true ? endpoints : new PeerEndpoints(peer, this.#resolver, endpoints),
+        ];
+      }),
+    );
+    for (const [member, link] of this.#links) {
+      const endpoints = this.#endpoints.get(member);
+      if (endpoints === link.peer) continue;
+      this.#links.delete(member);
+      void link.close();
+      if (endpoints === undefined) this.#acceptor.drop(member);
+    }
+    this.#openLinks();
+  }
+
+  #openLinks(): void {
+    if (this.#checks.boot === 0 || this.#stop.signal.aborted) return;
+    for (const [member, endpoints] of this.#endpoints) {
+      if (!this.#links.has(member)) this.#links.set(member, this.#createLink(endpoints));
+    }
+  }
+
+  #createLink(endpoints: PeerEndpoints): Link {
+    return new Link(endpoints, this.#dialer, {
+      onRejected: (member, { url, by, isAuthenticated, rejection }) => {
+        const isFinal = by === 'peer' && isFatal(rejection.reason, this.#checks.boot);
+        const text = isFinal && !isAuthenticated ? rejection.text + unauthenticatedSuffix(member) : rejection.text;
+        const who = by === 'peer' ? 'us' : 'them';
+        this.#notifyRejected({ ...rejection, text, who, member, address: url, fatal: isFinal && isAuthenticated });
+      },
+      onRoundTrip: (peer, ms) => this.onRoundTrip?.(peer, ms),
+    });
+  }
+
+  /** Rate-limits the reports. The key omits ports and unknown ids, which an unauthenticated peer can vary. */
+  #notifyRejected(rejected: RejectionEvent): void {
+    const { who, member, address, reason, fatal } = rejected;
+    const known = member !== undefined && this.#endpoints.has(member) ? hex(member) : '';
+    const host = address.slice(0, address.lastIndexOf(':'));
+    if (fatal || this.#logThrottle.shouldLog([who, known, host, reason].join(' ')))
+      this.#options.events.onRejected(rejected);
+  }
+
+  /** Connections on the peer port, including unauthenticated ones. */
+  get connections(): number {
+    return this.#acceptor.connections;
+  }
+
+  counters(): readonly PeerCounters[] {
+    return [...this.#links.values()].map((link) => ({
+      member: link.member,
+      outgoing: link.counters,
+      incoming: this.#acceptor.counters(link.member),
+    }));
+  }
+
+  /** Tries briefly to flush queued messages, then closes everything, within a second. */
+  async close(): Promise<void> {
+    this.#stop.abort();
+    const links = [...this.#links.values()];
+    this.#links.clear();
+    await Promise.all([...links.map((link) => link.close()), this.#acceptor.close()]);
+  }
+}

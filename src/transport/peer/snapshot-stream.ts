@@ -1,0 +1,278 @@
+/**
+ * Sends and receives snapshots on a dedicated connection: a header, chunks, an end frame, and the receiver's confirmation that the snapshot
+ * is verified and installed. Backpressure keeps a snapshot from filling memory or delaying heartbeats. An interrupted stream is discarded.
+ * Invariants: R11 (all or nothing).
+ */
+
+import { peerFrameBytesMax, snapshotFrameBytesMax } from '../../base/limits.ts';
+import type { SnapshotHeader } from '../../raft/message.ts';
+import { unpackRecords } from '../../state/schema/version-pack.ts';
+import type { RecordOrPack } from '../../storage/format/backend.ts';
+import { countRecords } from '../../storage/format/contiguous-record.ts';
+import type { MemberId } from '../../storage/format/entry.ts';
+import { RecordPack } from '../../storage/format/record-pack.ts';
+import type { Channel } from './channel.ts';
+import { type Dialer, dial } from './dial.ts';
+import type { PeerEndpoints } from './endpoints.ts';
+import type { Hello } from './handshake/hello.ts';
+import { newRejection, type Rejection, readRejection, writeRejection } from './handshake/rejection.ts';
+import { Fragmenter } from './wire/fragments.ts';
+import { type Frame, type FrameBytes, FrameWriter, seal } from './wire/frame.ts';
+import {
+  readSnapshotEnd,
+  readSnapshotHeader,
+  readSnapshotPacks,
+  readSnapshotRecords,
+  snapshotRecordBytes,
+  writeSnapshotEnd,
+  writeSnapshotHeader,
+  writeSnapshotPacks,
+  writeSnapshotRecords,
+} from './wire/snapshot-codec.ts';
+
+/** Stores incoming snapshots, one at a time. Each successful `begin` is followed by one `end` or `abort`. */
+export interface SnapshotReceiver {
+  /** Prepares for a stream in the sender's `dataFormat`. An exception rejects the stream, and its message goes to the sender. */
+  begin(header: SnapshotHeader, dataFormat: number): void | Promise<void>;
+  /** Chunks arrive in key order, each after the previous call has finished. */
+  chunk(records: readonly RecordOrPack[]): void | Promise<void>;
+  /** Verifies and stages the records. If the snapshot is invalid, it cleans up and throws. */
+  end(): Promise<void>;
+  /** Resolves when the staged snapshot has been installed or discarded. */
+  settled(): Promise<void>;
+  /** The stream broke: discard its data. */
+  abort(): void | Promise<void>;
+}
+
+/** The result of a stream for its sender. */
+export interface SnapshotSendResult {
+  readonly ok: boolean;
+  /** Reason for the log. */
+  readonly reason: string;
+  readonly bytes: number;
+}
+
+/** Unsent bytes at which the sender pauses. */
+const bufferedBytesMax = 2 * snapshotFrameBytesMax;
+
+/** Sends a snapshot to `header.to`, at any of its URLs. Ends `chunks` early if the stream breaks. Never rejects. */
+export async function sendSnapshot(
+  dialer: Dialer,
+  peer: PeerEndpoints,
+  header: SnapshotHeader,
+  chunks: AsyncIterable<readonly RecordOrPack[]>,
+  signal: AbortSignal,
+): Promise<SnapshotSendResult> {
+  const result = await dial(dialer, peer, 'snapshot', signal);
+  if (result.type !== 'open') {
+    return { ok: false, reason: result.type === 'failed' ? result.reason : result.rejection.text, bytes: 0 };
+  }
+  const { channel, remoteHello } = result;
+  const stop = (): void => channel.end('stopped');
+  signal.addEventListener('abort', stop, { once: true });
+  if (signal.aborted) stop();
+  try {
+    const reason = await writeStream(channel, remoteHello, header, chunks, dialer.timings);
+    return { ok: reason === undefined, reason: reason ?? '', bytes: channel.bytes.sent };
+  } catch (error) {
+    return { ok: false, reason: error instanceof Error ? error.message : String(error), bytes: channel.bytes.sent };
+  } finally {
+    signal.removeEventListener('abort', stop);
+    channel.end('snapshot over');
+  }
+}
+
+/** Returns undefined if the receiver accepted the snapshot, and otherwise the reason. */
+async function writeStream(
+  channel: Channel,
+  { reassembledBytesMax, acceptsPacks = false }: Hello,
+  header: SnapshotHeader,
+  chunks: AsyncIterable<readonly RecordOrPack[]>,
+  { snapshotInstallMs }: Dialer['timings'],
+): Promise<string | undefined> {
+  // Reads while writing, so that a rejection ends the stream at once.
+  let hasResponse = false;
+  const response = channel.read().then((frame) => {
+    hasResponse = true;
+    return frame;
+  });
+  const writer = new FrameWriter();
+  channel.write('snapshotHead', (out) => writeSnapshotHeader(out, header));
+  let records = 0;
+  for await (const chunk of chunks) {
+    for (const piece of chunk) records += countRecords(piece);
+    for (const frame of encodeChunk(writer, chunk, acceptsPacks)) {
+      if (frame.bytes > Math.max(peerFrameBytesMax, reassembledBytesMax)) {
+        throw new Error('a value is too large for the release of the receiver: upgrade it');
+      }
+      for (const piece of sealOrFragment(frame)) {
+        channel.send([piece]);
+        await yieldToEventLoop();
+        if (channel.bufferedBytes >= bufferedBytesMax) await channel.drained();
+        if (hasResponse || channel.closeReason !== undefined) break;
+      }
+      if (hasResponse || channel.closeReason !== undefined) break;
+    }
+    if (hasResponse || channel.closeReason !== undefined) break;
+  }
+  if (!hasResponse) channel.write('snapshotEnd', (out) => writeSnapshotEnd(out, { records }));
+  const timer = setTimeout(() => channel.end('the receiver did not confirm the snapshot in time'), snapshotInstallMs);
+  const frame = await response;
+  clearTimeout(timer);
+  if (frame?.type === 'snapshotTaken') return undefined;
+  if (frame?.type === 'refusal') return readRejection(frame.body)?.text ?? 'refused';
+  return channel.closeReason ?? 'unexpected response';
+}
+
+/** Packs are sent unchanged if the receiver supports them, and as individual records otherwise. */
+function* encodeChunk(
+  writer: FrameWriter,
+  chunk: readonly RecordOrPack[],
+  acceptsPacks: boolean,
+): Generator<FrameBytes> {
+  if (acceptsPacks && chunk.every((piece) => piece instanceof RecordPack))
+    for (const group of splitRecords(chunk))
+      yield writer.unsealed('snapshotPack', (out) => writeSnapshotPacks(out, group));
+  else
+    for (const group of splitRecords(unpackRecords(chunk)))
+      yield writer.unsealed('snapshotChunk', (out) => writeSnapshotRecords(out, group));
+}
+
+/** Yields the frame, or its fragments if it exceeds the frame size limit. */
+function* sealOrFragment(frame: FrameBytes): Generator<FrameBytes> {
+  if (frame.bytes <= peerFrameBytesMax) return yield seal(frame);
+  const fragmenter = new Fragmenter(frame);
+  for (let fragment = fragmenter.next(); fragment !== undefined; fragment = fragmenter.next()) yield fragment;
+}
+
+/** Splits records into groups that fit a frame, with at least one record or pack each. */
+function* splitRecords<Piece extends RecordOrPack>(records: readonly Piece[]): Generator<readonly Piece[]> {
+  let start = 0;
+  let bytes = 0;
+  for (let i = 0; i < records.length; i++) {
+    const size = snapshotRecordBytes(records[i] as Piece);
+    if (i > start && bytes + size > snapshotFrameBytesMax) {
+      yield records.slice(start, i);
+      start = i;
+      bytes = 0;
+    }
+    bytes += size;
+  }
+  if (start < records.length) yield records.slice(start);
+}
+
+type Sender = Pick<Hello, 'member' | 'dataFormat'>;
+
+interface ActiveStream {
+  readonly from: MemberId;
+  readonly term: number;
+  readonly channel: Channel;
+  readonly finished: Promise<void>;
+}
+
+/** The receiving end, for one stream at a time. A newer term, or a retry by the same sender, ends the current one. */
+export class SnapshotAcceptor {
+  readonly #self: MemberId;
+  readonly #receiver: SnapshotReceiver;
+  readonly #closeMs: number;
+  #current: ActiveStream | undefined;
+
+  constructor(self: MemberId, receiver: SnapshotReceiver, closeMs: number) {
+    this.#self = self;
+    this.#receiver = receiver;
+    this.#closeMs = closeMs;
+  }
+
+  /** Receives a stream from `sender`, after the handshake. Resolves with the rejection, if any. */
+  async run(channel: Channel, sender: Sender): Promise<Rejection | undefined> {
+    const rejection = await this.#admit(channel, sender);
+    if (rejection === undefined) {
+      channel.write('snapshotTaken', () => {});
+      channel.finish('snapshot taken', this.#closeMs);
+    } else if (channel.closeReason === undefined) {
+      channel.write('refusal', (writer) => writeRejection(writer, rejection));
+      channel.finish(rejection.text, this.#closeMs);
+    }
+    return rejection;
+  }
+
+  async #admit(channel: Channel, { member, dataFormat }: Sender): Promise<Rejection | undefined> {
+    const frame = await channel.read();
+    if (frame === undefined) return newRejection('badMessage', channel.closeReason ?? 'closed');
+    const header = frame.type === 'snapshotHead' ? readSnapshotHeader(frame.body) : undefined;
+    if (header === undefined) return newRejection('badMessage', 'a snapshot stream begins with its head');
+    if (header.from !== member || header.to !== this.#self)
+      return newRejection('badMessage', 'snapshot of another member');
+    while (this.#current !== undefined) {
+      const { from, term } = this.#current;
+      const supersedes = header.term > term || (header.from === from && header.term === term);
+      if (!supersedes) return newRejection('busy', `a snapshot of term ${term} is being received`);
+      this.#current.channel.end('a newer snapshot stream took over');
+      await this.#current.finished;
+    }
+    let resolveFinished = (): void => {};
+    const finished = new Promise<void>((resolve) => {
+      resolveFinished = resolve;
+    });
+    this.#current = { from: header.from, term: header.term, channel, finished };
+    try {
+      return await this.#receive(channel, header, dataFormat);
+    } finally {
+      this.#current = undefined;
+      resolveFinished();
+    }
+  }
+
+  async #receive(channel: Channel, header: SnapshotHeader, dataFormat: number): Promise<Rejection | undefined> {
+    try {
+      await this.#receiver.begin(header, dataFormat);
+    } catch (error) {
+      return newRejection('busy', error instanceof Error ? error.message : 'not now');
+    }
+    try {
+      const failure = await this.#receiveChunks(channel);
+      if (failure !== undefined) {
+        await this.#receiver.abort();
+        return newRejection('badMessage', failure);
+      }
+    } catch (error) {
+      await this.#receiver.abort();
+      return newRejection('badMessage', error instanceof Error ? error.message : 'the image was not taken');
+    }
+    try {
+      await this.#receiver.end();
+      // Installing may be slow. Until it is confirmed, the sender retains the subsequent log and sends no other snapshot.
+      await Promise.race([this.#receiver.settled(), channel.stopped]);
+      return undefined;
+    } catch (error) {
+      return newRejection('badMessage', error instanceof Error ? error.message : 'the image is damaged');
+    }
+  }
+
+  /** Passes chunks to the receiver until the end frame. Returns an error text unless all arrived. */
+  async #receiveChunks(channel: Channel): Promise<string | undefined> {
+    let records = 0;
+    for (;;) {
+      const frame = await channel.read();
+      if (frame === undefined) return channel.closeReason ?? 'closed';
+      if (frame.type === 'snapshotEnd') {
+        return readSnapshotEnd(frame.body)?.records === records ? undefined : 'records are missing';
+      }
+      const chunk = decodeChunk(frame);
+      if (chunk === undefined) return `unexpected ${frame.type} frame`;
+      for (const piece of chunk) records += countRecords(piece);
+      await this.#receiver.chunk(chunk);
+      await yieldToEventLoop();
+    }
+  }
+}
+
+function decodeChunk({ type, body, owned }: Frame): readonly RecordOrPack[] | undefined {
+  if (type === 'snapshotPack') return readSnapshotPacks(body, owned);
+  return type === 'snapshotChunk' ? readSnapshotRecords(body, owned) : undefined;
+}
+
+/** Both ends handle one frame per event loop iteration, so a heartbeat waits for one frame at most. */
+function yieldToEventLoop(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
+}

@@ -1,0 +1,91 @@
+/**
+ * Splits large frames into fragments and reassembles them, so that a heartbeat waits for at most one fragment. Other frames may come
+ * between fragments, but the fragments of two frames are never interleaved.
+ *
+ * A fragment's body is `remaining bytes u32le · data`. The concatenated data is `type u8 · body` of the original frame.
+ */
+import { peerPartBytes, peerReassembledBytesMax } from '../../../base/limits.ts';
+import {
+  decodeFrameType,
+  type Frame,
+  type FrameBytes,
+  FrameWriter,
+  frameHeaderBytes,
+  seal,
+  typeOffset,
+} from './frame.ts';
+
+const fragmentHeaderBytes = frameHeaderBytes + 4;
+
+/** Splits one frame. Fragments are built on demand, because checksumming them all at once would block the event loop. */
+export class Fragmenter {
+  /** Total wire size of the fragments. */
+  readonly bytes: number;
+  /** The slab is small, because large data is passed by reference. */
+  readonly #writer = new FrameWriter(1024);
+  #pieces: readonly Buffer[];
+  #remaining: number;
+
+  /** `frame` needs no checksum. */
+  constructor({ pieces, bytes }: FrameBytes) {
+    const [header, ...rest] = pieces as [Buffer, ...Buffer[]];
+    this.#pieces = [header.subarray(typeOffset), ...rest];
+    this.#remaining = bytes - typeOffset;
+    this.bytes = this.#remaining + Math.ceil(this.#remaining / peerPartBytes) * fragmentHeaderBytes;
+  }
+
+  /** Returns undefined after the last fragment. */
+  next(): FrameBytes | undefined {
+    if (this.#remaining === 0) return undefined;
+    const slices = this.#take(Math.min(this.#remaining, peerPartBytes));
+    const fragment = this.#writer.unsealed('part', (writer) => {
+      writer.u32(this.#remaining);
+      for (const piece of slices) writer.raw(piece);
+    });
+    return { ...seal(fragment), isFragment: true };
+  }
+
+  #take(bytes: number): Buffer[] {
+    const slices: Buffer[] = [];
+    let missing = bytes;
+    let used = 0;
+    for (; missing > 0; used++) {
+      const piece = this.#pieces[used] as Buffer;
+      slices.push(piece.subarray(0, missing));
+      if (piece.length > missing) break;
+      missing -= piece.length;
+    }
+    const rest = this.#pieces.slice(used);
+    if (missing > 0) rest[0] = (rest[0] as Buffer).subarray(missing);
+    this.#pieces = rest;
+    this.#remaining -= bytes;
+    return slices;
+  }
+}
+
+/** Reassembles one frame at a time. */
+export class Reassembler {
+  #buffer: Buffer | undefined;
+  #filled = 0;
+
+  /** Adds the body of a fragment. Returns the frame after its last fragment, or an error text for an invalid one. */
+  push(body: Buffer): Frame | string | undefined {
+    if (body.length <= 4) return 'an empty part';
+    const remaining = body.readUInt32LE(0);
+    const piece = body.subarray(4);
+    const bytes = this.#filled + piece.length + remaining;
+    if (bytes > peerReassembledBytesMax) return 'frame too large';
+    // The OS commits this memory only as it is written.
+    this.#buffer ??= Buffer.allocUnsafeSlow(bytes);
+    if (bytes !== this.#buffer.length) return 'a part of another frame';
+    this.#filled += piece.copy(this.#buffer, this.#filled);
+    if (remaining > 0) return undefined;
+    const frame = this.#buffer;
+    this.#buffer = undefined;
+    this.#filled = 0;
+    const type = decodeFrameType(frame[0]);
+    return type === undefined || type === 'part'
+      ? 'unknown frame type'
+      : { type, body: frame.subarray(1), owned: true };
+  }
+}

@@ -1,0 +1,244 @@
+/**
+ * Writes and parses the checksummed frames of the peer protocol. Invariants: S2 (a damaged byte is never accepted), S3.
+ *
+ * `crc32 u32le · length u32le · type u8 · body`
+ *
+ * The length is that of the body. The CRC covers length, type and body.
+ */
+import { crc32 } from 'node:zlib';
+import { assert } from '../../../base/assert.ts';
+import { ScratchBuffer } from '../../../base/binary/scratch-buffer.ts';
+import { allocLongLived } from '../../../base/bytes.ts';
+import { peerFrameBytesMax, peerPartBytes } from '../../../base/limits.ts';
+import { ByteWriter } from './byte-writer.ts';
+
+/** CRC, length and type. */
+export const frameHeaderBytes = 9;
+export const typeOffset = 8;
+
+/**
+ * Neither the wire numbers nor the names, which appear in rejections, may change. `refusal` carries a `Rejection`, `askAnswer` a
+ * `ProbeResponse`, `part` a fragment, `marks` peer secrets, and `report` a member's status.
+ */
+export type FrameType =
+  | 'hello'
+  | 'refusal'
+  | 'message'
+  | 'ping'
+  | 'pong'
+  | 'askAnswer'
+  | 'snapshotHead'
+  | 'snapshotChunk'
+  | 'snapshotEnd'
+  | 'snapshotTaken'
+  | 'part'
+  | 'joinAnswer'
+  | 'marks'
+  | 'report'
+  | 'snapshotPack';
+
+const typeNumbers: Readonly<Record<FrameType, number>> = {
+  hello: 1,
+  refusal: 2,
+  message: 3,
+  ping: 4,
+  pong: 5,
+  askAnswer: 6,
+  snapshotHead: 7,
+  snapshotChunk: 8,
+  snapshotEnd: 9,
+  snapshotTaken: 10,
+  part: 11,
+  joinAnswer: 12,
+  marks: 13,
+  report: 14,
+  snapshotPack: 15,
+};
+const typeNames: readonly (FrameType | undefined)[] = [
+  undefined,
+  'hello',
+  'refusal',
+  'message',
+  'ping',
+  'pong',
+  'askAnswer',
+  'snapshotHead',
+  'snapshotChunk',
+  'snapshotEnd',
+  'snapshotTaken',
+  'part',
+  'joinAnswer',
+  'marks',
+  'report',
+  'snapshotPack',
+];
+
+/** The type with this number on the wire, if there is one. */
+export function decodeFrameType(number: number | undefined): FrameType | undefined {
+  return typeNames[number ?? 0];
+}
+
+/** All parsers share this buffer, because the reassembler copies each fragment immediately. */
+const fragmentBuffer = new ScratchBuffer(2 * peerPartBytes);
+
+/** A complete frame. The body of a fragment is valid only until any parser returns another frame. */
+export interface Frame {
+  readonly type: FrameType;
+  readonly body: Buffer;
+  /** The body occupies most of its underlying buffer. If false, it should be copied before it is retained. */
+  readonly owned: boolean;
+}
+
+/** These errors are permanent, because the start of the next frame is unknown. */
+export type FrameError = 'frame too large' | 'frame checksum differs' | 'unknown frame type';
+
+/** Bytes for the socket: the pieces of whole frames, in order. Never split between two connections. */
+export interface FrameBytes {
+  readonly pieces: readonly Buffer[];
+  readonly bytes: number;
+  readonly isFragment?: boolean;
+}
+
+/** Builds frames. Consecutive small ones are adjacent in memory (see `transport/peer/outbox.ts`). */
+export class FrameWriter {
+  readonly #writer: ByteWriter;
+
+  constructor(slabBytes?: number) {
+    this.#writer = new ByteWriter(slabBytes);
+  }
+
+  /** Builds a frame with the body that `fill` writes. Returns undefined if it exceeds the frame size limit. */
+  frame(type: FrameType, fill: (writer: ByteWriter) => void): FrameBytes | undefined {
+    const frame = this.unsealed(type, fill);
+    return frame.bytes > peerFrameBytesMax ? undefined : seal(frame);
+  }
+
+  /** Builds a frame of any length without its checksum. Pass it to `seal` or to a `Fragmenter`. */
+  unsealed(type: FrameType, fill: (writer: ByteWriter) => void): FrameBytes {
+    this.#writer.begin();
+    this.#writer.reserve(frameHeaderBytes);
+    fill(this.#writer);
+    const pieces = this.#writer.end();
+    const header = pieces[0];
+    assert(header !== undefined && header.byteLength >= frameHeaderBytes, 'frame: the header lies in the first piece');
+    let bytes = 0;
+    for (const piece of pieces) bytes += piece.byteLength;
+    header.writeUInt32LE(bytes - frameHeaderBytes, 4);
+    header[typeOffset] = typeNumbers[type];
+    return { pieces, bytes };
+  }
+}
+
+/** Adds the checksum, which covers everything after it. */
+export function seal(frame: FrameBytes): FrameBytes {
+  const header = frame.pieces[0] as Buffer;
+  let checksum = crc32(header.subarray(4));
+  for (let i = 1; i < frame.pieces.length; i++) checksum = crc32(frame.pieces[i] as Buffer, checksum);
+  header.writeUInt32LE(checksum, 0);
+  return frame;
+}
+
+/**
+ * Splits a byte stream into frames, however it arrives. `push` each socket read, then call `next` until it returns undefined. Buffers only
+ * received bytes: an announced length allocates nothing.
+ */
+export class FrameParser {
+  /** Maximum size of a frame, header included. Small until the handshake is over. */
+  #frameBytesMax: number;
+  /** Bytes of the first chunk before `#offset` are consumed. */
+  #chunks: Buffer[] = [];
+  #offset = 0;
+  #bufferedBytes = 0;
+  #error: FrameError | undefined;
+
+  constructor(frameBytesMax: number) {
+    this.#frameBytesMax = frameBytesMax;
+  }
+
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
+  }
+
+  /** Raises the limit after the handshake. */
+  setFrameLimit(frameBytesMax: number): void {
+    this.#frameBytesMax = frameBytesMax;
+  }
+
+  push(chunk: Buffer): void {
+    if (chunk.byteLength === 0) return;
+    this.#chunks.push(chunk);
+    this.#bufferedBytes += chunk.byteLength;
+  }
+
+  /** Returns the next frame, undefined if it is incomplete, or a permanent error. */
+  next(): Frame | FrameError | undefined {
+    if (this.#error !== undefined) return this.#error;
+    if (this.#bufferedBytes < frameHeaderBytes) return undefined;
+    const first = this.#joinHeader();
+    const total = frameHeaderBytes + first.readUInt32LE(this.#offset + 4);
+    if (total > this.#frameBytesMax) return this.#fail('frame too large');
+    if (this.#bufferedBytes < total) return undefined;
+    const isFragment = first[this.#offset + typeOffset] === typeNumbers.part;
+    const owned = !isFragment && (first.byteLength - this.#offset < total || 2 * total > first.buffer.byteLength);
+    const frame = this.#take(total, isFragment);
+    const checksum = crc32(frame.subarray(4));
+    if (checksum !== frame.readUInt32LE(0)) return this.#fail('frame checksum differs');
+    const type = decodeFrameType(frame[typeOffset]);
+    if (type === undefined) return this.#fail('unknown frame type');
+    return { type, body: frame.subarray(frameHeaderBytes), owned };
+  }
+
+  #fail(error: FrameError): FrameError {
+    this.#error = error;
+    this.#chunks = [];
+    this.#bufferedBytes = 0;
+    return error;
+  }
+
+  /** Returns the first chunk, ensuring that it holds the whole header at `#offset`. */
+  #joinHeader(): Buffer {
+    const first = this.#chunks[0] as Buffer;
+    if (first.byteLength - this.#offset >= frameHeaderBytes) return first;
+    // Rare: the header arrived in two reads. Joins only the first chunks; `#take` joins the body once.
+    let joined = first.subarray(this.#offset);
+    let used = 1;
+    while (joined.byteLength < frameHeaderBytes) joined = Buffer.concat([joined, this.#chunks[used++] as Buffer]);
+    this.#chunks.splice(0, used, joined);
+    this.#offset = 0;
+    return joined;
+  }
+
+  /** Removes `total` buffered bytes. Returns a view if they are in one chunk, and a copy otherwise. */
+  #take(total: number, isFragment: boolean): Buffer {
+    this.#bufferedBytes -= total;
+    const first = this.#chunks[0] as Buffer;
+    const inFirst = first.byteLength - this.#offset;
+    if (inFirst >= total) {
+      const view = first.subarray(this.#offset, this.#offset + total);
+      this.#offset += total;
+      if (inFirst === total) this.#dropChunks(1, 0);
+      return view;
+    }
+    const joined = isFragment ? fragmentBuffer.take(total) : allocLongLived(total);
+    let filled = first.copy(joined, 0, this.#offset);
+    let used = 1;
+    while (filled < total) {
+      const chunk = this.#chunks[used] as Buffer;
+      const copied = chunk.copy(joined, filled, 0, Math.min(chunk.byteLength, total - filled));
+      filled += copied;
+      if (copied < chunk.byteLength) {
+        this.#dropChunks(used, copied);
+        return joined;
+      }
+      used++;
+    }
+    this.#dropChunks(used, 0);
+    return joined;
+  }
+
+  #dropChunks(count: number, offset: number): void {
+    if (count === this.#chunks.length) this.#chunks = [];
+    else this.#chunks.splice(0, count);
+    this.#offset = offset;
+  }
+}

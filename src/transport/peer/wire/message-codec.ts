@@ -1,0 +1,374 @@
+/**
+ * Encodes and decodes every `PeerMessage`. A decoded message has valid types and ranges; Raft and the node validate its meaning. Malformed
+ * input yields an error value and never throws. Entry payloads are copied at most once between socket and log.
+ */
+import { unreachable } from '../../../base/assert.ts';
+import { allocLongLived } from '../../../base/bytes.ts';
+import type {
+  DigestMessage,
+  ForwardRejection,
+  ForwardReplies,
+  HealthReport,
+  PeerMessage,
+  PeerQuery,
+  PeerResponse,
+  TtlTransfer,
+} from '../../../node/peer-message.ts';
+import type { Entry, EntryKind } from '../../../storage/format/entry.ts';
+import { changeRejections } from '../../../storage/format/member-change.ts';
+import { ByteReader } from './byte-reader.ts';
+import { ByteWriter } from './byte-writer.ts';
+
+const digestBytes = 16;
+
+type Format2Message = DigestMessage | TtlTransfer;
+
+export function writeFormat2(writer: ByteWriter, message: Format2Message): void {
+  writer.varint(message.index);
+  if (message.type === 'handOver') {
+    writer.varint(message.entryTerm);
+    writer.bytes(message.leases);
+    return;
+  }
+  if (message.type === 'askDigest') return;
+  if (message.type === 'tellDigest') writer.varint(message.entryTerm);
+  else writer.bool(message.agreed);
+  writer.bytes(Buffer.from(message.digest, 'hex'));
+}
+
+/** Reads a message added in data format 2: state comparison (D6) or leadership transfer. */
+export function readFormat2(
+  reader: ByteReader,
+  type: Format2Message['type'],
+  envelope: Pick<Format2Message, 'from' | 'to' | 'term'>,
+): Format2Message {
+  const index = reader.varint();
+  if (type === 'handOver') return { type, ...envelope, index, entryTerm: reader.varint(), leases: reader.bytes() };
+  if (type === 'askDigest') return { type, ...envelope, index };
+  if (type === 'otherDigest') return { type, ...envelope, index, agreed: reader.bool(), digest: readDigest(reader) };
+  return { type, ...envelope, index, entryTerm: reader.varint(), digest: readDigest(reader) };
+}
+
+function readDigest(reader: ByteReader): string {
+  const bytes = reader.bytes();
+  if (bytes.length !== digestBytes) reader.fail();
+  return bytes.toString('hex');
+}
+
+/** Type numbers on the wire; their meaning never changes. */
+const tags: Readonly<Record<PeerMessage['type'], number>> = {
+  preVote: 1,
+  preVoteReply: 2,
+  vote: 3,
+  voteReply: 4,
+  append: 5,
+  appendReply: 6,
+  heartbeat: 7,
+  heartbeatReply: 8,
+  timeoutNow: 9,
+  roundRequest: 10,
+  roundReply: 11,
+  forwardCommands: 12,
+  forwardRefused: 13,
+  forwardQueries: 14,
+  forwardReplies: 15,
+  askDigest: 16,
+  tellDigest: 17,
+  otherDigest: 18,
+  handOver: 19,
+  health: 20,
+};
+const types: readonly (PeerMessage['type'] | undefined)[] = [
+  undefined,
+  ...(Object.keys(tags) as PeerMessage['type'][]).sort((a, b) => tags[a] - tags[b]),
+];
+const entryKinds: readonly EntryKind[] = ['empty', 'commands', 'configuration'];
+const replyKinds: readonly PeerResponse['type'][] = ['alive', 'gone', 'unavailable'];
+/** All but the first two apply to membership changes, which require data format 2. */
+const rejectionReasons: readonly ForwardRejection['reason'][] = ['overloaded', 'noSpace', ...changeRejections];
+
+/** Minimum sizes of list elements, so that a forged length is rejected before anything is read. */
+const entryBytesMin = 4;
+const queryBytesMin = 10;
+const replyBytesMin = 2;
+
+/** A message, or why the bytes are malformed. */
+export type DecodedMessage =
+  | { readonly ok: true; readonly message: PeerMessage }
+  | { readonly ok: false; readonly reason: string };
+
+/** Appends `message` to the writer. */
+export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void {
+  writer.u8(tags[message.type]);
+  writer.u64(message.from);
+  writer.u64(message.to);
+  writer.varint(message.term);
+  switch (message.type) {
+    case 'preVote':
+      writer.varint(message.lastIndex);
+      writer.varint(message.lastTerm);
+      return;
+    case 'preVoteReply':
+    case 'voteReply':
+      writer.bool(message.granted);
+      return;
+    case 'vote':
+      writer.varint(message.lastIndex);
+      writer.varint(message.lastTerm);
+      writer.bool(message.transfer);
+      return;
+    case 'append':
+      writer.varint(message.prevIndex);
+      writer.varint(message.prevTerm);
+      writer.varint(message.commit);
+      writer.varint(message.round);
+      writer.varint(message.entries.length);
+      for (const entry of message.entries) writeEntry(writer, entry);
+      return;
+    case 'appendReply':
+      writer.bool(message.accepted);
+      writer.varint(message.match);
+      writer.varint(message.hintIndex);
+      writer.varint(message.hintTerm);
+      writer.bool(message.needsSnapshot);
+      writer.varint(message.round);
+      return;
+    case 'heartbeat':
+      writer.varint(message.commit);
+      writer.varint(message.round);
+      return;
+    case 'heartbeatReply':
+      writer.varint(message.round);
+      writer.bool(message.needsSnapshot);
+      return;
+    case 'timeoutNow':
+      return;
+    case 'roundRequest':
+      writer.varint(message.boot);
+      writer.varint(message.context);
+      return;
+    case 'roundReply':
+      writer.varint(message.boot);
+      writer.varint(message.context);
+      writer.varint(message.index);
+      return;
+    case 'forwardCommands':
+      writer.varint(message.boot);
+      writer.varint(message.batch);
+      writer.varint(message.commands.length);
+      for (const command of message.commands) writer.bytes(command);
+      return;
+    case 'forwardRefused':
+      writer.varint(message.boot);
+      writer.u8(rejectionReasons.indexOf(message.reason));
+      writer.varint(message.seqs.length);
+      for (const seq of message.seqs) writer.varint(seq);
+      return;
+    case 'forwardQueries':
+      writer.varint(message.boot);
+      writer.varint(message.queries.length);
+      for (const query of message.queries) writeQuery(writer, query);
+      return;
+    case 'forwardReplies':
+      writeReplies(writer, message);
+      return;
+    case 'health':
+      writeHealth(writer, message);
+      return;
+    default:
+      writeFormat2(writer, message);
+  }
+}
+
+function writeEntry(writer: ByteWriter, entry: Entry): void {
+  writer.varint(entry.index);
+  writer.varint(entry.term);
+  writer.u8(entryKinds.indexOf(entry.kind));
+  writer.bytes(entry.payload);
+}
+
+function writeQuery(writer: ByteWriter, query: PeerQuery): void {
+  writer.varint(query.seq);
+  writer.bool(query.kind === 'timeToLive');
+  writer.i64(query.id);
+}
+
+function writeReplies(writer: ByteWriter, message: ForwardReplies): void {
+  writer.varint(message.boot);
+  writer.varint(message.responses.length);
+  for (const reply of message.responses) {
+    writer.varint(reply.seq);
+    writer.u8(replyKinds.indexOf(reply.type));
+    if (reply.type !== 'alive') continue;
+    writer.f64(reply.grantedMs);
+    writer.f64(reply.remainingMs);
+  }
+}
+
+/** The message in a buffer of its own, for tests and tools. The link writes into frames instead. */
+export function encodePeerMessage(message: PeerMessage): Buffer {
+  const writer = new ByteWriter();
+  writer.begin();
+  writePeerMessage(writer, message);
+  return Buffer.concat(writer.end());
+}
+
+/** A cheap estimate of the encoded size, which counts against a queue's limit. */
+export function estimateMessageBytes(message: PeerMessage): number {
+  let bytes = 64;
+  if (message.type === 'append') for (const entry of message.entries) bytes += 24 + entry.payload.byteLength;
+  else if (message.type === 'forwardCommands') for (const command of message.commands) bytes += 4 + command.byteLength;
+  else if (message.type === 'forwardQueries') bytes += message.queries.length * 14;
+  else if (message.type === 'forwardReplies') bytes += message.responses.length * 22;
+  else if (message.type === 'forwardRefused') bytes += message.seqs.length * 8;
+  else if (message.type === 'handOver') bytes += message.leases.length;
+  return bytes;
+}
+
+/**
+ * Decodes one message. If the body is `owned`, payloads are views into it. Otherwise they are copied, so that a 100-byte log entry does not
+ * retain a 64 KiB socket read.
+ */
+export function decodePeerMessage(body: Buffer, owned: boolean): DecodedMessage {
+  const type = types[body[0] ?? 0];
+  if (type === undefined) return { ok: false, reason: 'unknown message type' };
+  const carriesPayloads = type === 'append' || type === 'forwardCommands';
+  const reader = new ByteReader(carriesPayloads && !owned ? copyBody(body) : body);
+  reader.u8();
+  const message = readMessage(reader, type);
+  if (!reader.finished) return { ok: false, reason: `malformed ${type}` };
+  return { ok: true, message };
+}
+
+function copyBody(body: Buffer): Buffer {
+  const copy = allocLongLived(body.length);
+  body.copy(copy);
+  return copy;
+}
+
+function readMessage(reader: ByteReader, type: PeerMessage['type']): PeerMessage {
+  const from = reader.u64();
+  const to = reader.u64();
+  const term = reader.varint();
+  switch (type) {
+    case 'preVote':
+      return { type, from, to, term, lastIndex: reader.varint(), lastTerm: reader.varint() };
+    case 'preVoteReply':
+    case 'voteReply':
+      return { type, from, to, term, granted: reader.bool() };
+    case 'vote': {
+      const lastIndex = reader.varint();
+      const lastTerm = reader.varint();
+      return { type, from, to, term, lastIndex, lastTerm, transfer: reader.bool() };
+    }
+    case 'append': {
+      const prevIndex = reader.varint();
+      const prevTerm = reader.varint();
+      const commit = reader.varint();
+      const round = reader.varint();
+      const entries = reader.list(entryBytesMin, () => readEntry(reader));
+      return { type, from, to, term, prevIndex, prevTerm, entries, commit, round };
+    }
+    case 'appendReply': {
+      const accepted = reader.bool();
+      const match = reader.varint();
+      const hintIndex = reader.varint();
+      const hintTerm = reader.varint();
+      const needsSnapshot = reader.bool();
+      const round = reader.varint();
+      return { type, from, to, term, accepted, match, hintIndex, hintTerm, needsSnapshot, round };
+    }
+    case 'heartbeat':
+      return { type, from, to, term, commit: reader.varint(), round: reader.varint() };
+    case 'heartbeatReply':
+      return { type, from, to, term, round: reader.varint(), needsSnapshot: reader.bool() };
+    case 'timeoutNow':
+      return { type, from, to, term };
+    case 'roundRequest':
+      return { type, from, to, term, boot: reader.varint(), context: reader.varint() };
+    case 'roundReply':
+      return { type, from, to, term, boot: reader.varint(), context: reader.varint(), index: reader.varint() };
+    case 'forwardCommands': {
+      const boot = reader.varint();
+      const batch = reader.varint();
+      return { type, from, to, term, boot, batch, commands: reader.list(1, () => reader.bytes()) };
+    }
+    case 'forwardRefused': {
+      const boot = reader.varint();
+      const why = rejectionReasons[reader.u8()];
+      if (why === undefined) reader.fail();
+      return { type, from, to, term, boot, reason: why ?? 'overloaded', seqs: reader.list(1, () => reader.varint()) };
+    }
+    case 'forwardQueries': {
+      const boot = reader.varint();
+      return { type, from, to, term, boot, queries: reader.list(queryBytesMin, () => readQuery(reader)) };
+    }
+    case 'forwardReplies': {
+      const boot = reader.varint();
+      return { type, from, to, term, boot, responses: reader.list(replyBytesMin, () => readReply(reader)) };
+    }
+    case 'health':
+      return readHealth(reader, { from, to, term });
+    default:
+      return readFormat2(reader, type, { from, to, term });
+  }
+}
+
+function readEntry(reader: ByteReader): Entry {
+  const index = reader.varint();
+  const term = reader.varint();
+  const kind = entryKinds[reader.u8()];
+  if (kind === undefined) reader.fail();
+  return { index, term, kind: kind ?? 'empty', payload: reader.bytes() };
+}
+
+function readQuery(reader: ByteReader): PeerQuery {
+  const seq = reader.varint();
+  const kind = reader.bool() ? 'timeToLive' : 'keepAlive';
+  return { seq, kind, id: reader.i64() };
+}
+
+function readReply(reader: ByteReader): PeerResponse {
+  const seq = reader.varint();
+  const type = replyKinds[reader.u8()] ?? 'unknown';
+  switch (type) {
+    case 'alive':
+      return { seq, type, grantedMs: reader.f64(), remainingMs: reader.f64() };
+    case 'gone':
+    case 'unavailable':
+      return { seq, type };
+    case 'unknown':
+      reader.fail();
+      return { seq, type: 'unavailable' };
+    default:
+      return unreachable(type);
+  }
+}
+
+export function writeHealth(writer: ByteWriter, report: HealthReport): void {
+  writer.u64(report.leader);
+  writer.varint(report.sentMs);
+  writer.varint(report.echoMs);
+  writer.varint(report.echoDelayMs);
+  writer.varint(report.diskMs);
+  writer.varint(report.diskPendingMs);
+  writer.varint(report.linkMs);
+  writer.bool(report.isCoolingDown);
+  writer.bool(report.wantsResponse);
+}
+
+export function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 'to' | 'term'>): HealthReport {
+  return {
+    type: 'health',
+    ...envelope,
+    leader: reader.u64(),
+    sentMs: reader.varint(),
+    echoMs: reader.varint(),
+    echoDelayMs: reader.varint(),
+    diskMs: reader.varint(),
+    diskPendingMs: reader.varint(),
+    linkMs: reader.varint(),
+    isCoolingDown: reader.bool(),
+    wantsResponse: reader.bool(),
+  };
+}

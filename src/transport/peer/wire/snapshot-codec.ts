@@ -1,0 +1,93 @@
+/**
+ * Encodes and decodes the frames of a snapshot stream: header, chunks of records, packs of versions, and end. Decoders return undefined for
+ * malformed input. The snapshot's own checksums and digest verify the records (R11).
+ */
+
+import { BufferView } from '../../../base/binary/buffer-view.ts';
+import type { SnapshotHeader } from '../../../raft/message.ts';
+import { readPack } from '../../../state/schema/version-pack.ts';
+import type { BackendRecord, RecordOrPack } from '../../../storage/format/backend.ts';
+import { recordsByteLength } from '../../../storage/format/contiguous-record.ts';
+import type { RecordPack } from '../../../storage/format/record-pack.ts';
+import { ByteReader } from './byte-reader.ts';
+import type { ByteWriter } from './byte-writer.ts';
+
+/** The record count lets the receiver detect missing records. */
+export interface SnapshotEnd {
+  readonly records: number;
+}
+
+export function writeSnapshotHeader(writer: ByteWriter, header: SnapshotHeader): void {
+  writer.u64(header.from);
+  writer.u64(header.to);
+  writer.varint(header.term);
+  writer.varint(header.meta.index);
+  writer.varint(header.meta.term);
+  writer.varint(header.meta.configuration.voters.length);
+  for (const voter of header.meta.configuration.voters) writer.u64(voter);
+  writer.varint(header.meta.configuration.learners.length);
+  for (const learner of header.meta.configuration.learners) writer.u64(learner);
+}
+
+/** Undefined if the bytes are malformed. */
+export function readSnapshotHeader(body: Buffer): SnapshotHeader | undefined {
+  const reader = new ByteReader(body);
+  const from = reader.u64();
+  const to = reader.u64();
+  const term = reader.varint();
+  const index = reader.varint();
+  const metaTerm = reader.varint();
+  const voters = reader.list(8, () => reader.u64());
+  const learners = reader.list(8, () => reader.u64());
+  if (!reader.finished || voters.length === 0) return undefined;
+  return { from, to, term, meta: { index, term: metaTerm, configuration: { voters, learners } } };
+}
+
+export function writeSnapshotRecords(writer: ByteWriter, records: readonly BackendRecord[]): void {
+  writer.varint(records.length);
+  for (const record of records) {
+    writer.bytes(record.key);
+    writer.bytes(record.value);
+  }
+}
+
+/** Undefined if the bytes are malformed. The records share no memory with other socket reads. */
+export function readSnapshotRecords(body: Buffer, owned: boolean): readonly BackendRecord[] | undefined {
+  const reader = new ByteReader(owned ? body : Buffer.from(body));
+  const records = reader.list(2, () => ({ key: reader.bytes(), value: reader.bytes() }));
+  return reader.finished ? records : undefined;
+}
+
+/** Concatenates the packs without delimiters. */
+export function writeSnapshotPacks(writer: ByteWriter, packs: readonly RecordPack[]): void {
+  for (const { bytes } of packs) writer.raw(bytes);
+}
+
+/** Like `readSnapshotRecords`. The pack boundaries may differ from the sender's. */
+export function readSnapshotPacks(body: Buffer, owned: boolean): readonly RecordPack[] | undefined {
+  const buffer = new BufferView(owned ? body : Buffer.from(body));
+  const packs: RecordPack[] = [];
+  for (let offset = 0; offset < body.length; ) {
+    const pack = readPack(buffer, offset, body.length);
+    if (pack === undefined) return undefined;
+    packs.push(pack);
+    offset = pack.end;
+  }
+  return packs;
+}
+
+export function writeSnapshotEnd(writer: ByteWriter, end: SnapshotEnd): void {
+  writer.varint(end.records);
+}
+
+/** Undefined if the bytes are malformed. */
+export function readSnapshotEnd(body: Buffer): SnapshotEnd | undefined {
+  const reader = new ByteReader(body);
+  const records = reader.varint();
+  return reader.finished ? { records } : undefined;
+}
+
+/** Approximate wire size of a record or pack, for splitting chunks. */
+export function snapshotRecordBytes(record: RecordOrPack): number {
+  return recordsByteLength(record) + 6;
+}

@@ -1,0 +1,25 @@
+/**
+ * Records that a turn of the node loop was slow. Sockets and timers each have their own time budget, and these would add up, so bulk work
+ * is kept to a minimum until the node has run again.
+ */
+import { stepsMsMax } from '../../base/steps.ts';
+
+/** Longer than the budget for steps, so that a long-running command alone does not throttle bulk work. */
+export const longTurnMsMin = 2 * stepsMsMax;
+
+/** A count, because the next long turn may be recorded before this one is cleared. */
+let longTurnCount = 0;
+
+/**
+ * Call this in the event loop's check phase, after work that began at `startMs` (`performance.now()`). It applies until the next check
+ * phase.
+ */
+export function recordWork(startMs: number): void {
+  if (performance.now() - startMs < longTurnMsMin) return;
+  longTurnCount++;
+  setImmediate(() => longTurnCount--);
+}
+
+export function isLongTurn(): boolean {
+  return longTurnCount > 0;
+}

@@ -1,0 +1,212 @@
+/**
+ * Performs the TLS handshakes of the client ports or the peer ports, including outgoing peer connections, and reloads their certificate
+ * files.
+ */
+import { isIP, type Socket } from 'node:net';
+import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
+import { diagnosisProtocol, rejectionPrefix } from '../../client/transport/tls-diagnosis.ts';
+import { CertificatePolicy } from './certificate-policy.ts';
+import { setServerContext } from './context.ts';
+import { HandshakeScheduler } from './handshake-scheduler.ts';
+import { materialLoader, revocationLoader, type TlsMaterial } from './material.ts';
+import { TlsConfigError, type TlsSettings } from './settings.ts';
+
+const reloadMs = 5_000;
+const rejectionLogIntervalMs = 10_000;
+const dayMs = 86_400_000;
+/** A warning is logged when a certificate has fewer days left than each of these. */
+const expiryWarningDays: readonly number[] = [0, 1, 7, 30];
+
+export interface TlsLog {
+  info(text: string, fields?: Readonly<Record<string, unknown>>): void;
+  warn(text: string, fields?: Readonly<Record<string, unknown>>): void;
+}
+
+/** What was last loaded from a group of files. */
+interface Reloadable<T> {
+  readonly load: () => Promise<T>;
+  value: T;
+  /** The error of the last reload, which is logged only once. */
+  error: string | undefined;
+}
+
+export class TlsAcceptor {
+  readonly #settings: TlsSettings;
+  readonly #log: TlsLog;
+  readonly #server: Server;
+  readonly #policy: CertificatePolicy;
+  readonly #scheduler = new HandshakeScheduler();
+  /** Callbacks of the handshakes in progress, by `connectionKey`. */
+  readonly #handshakes = new Map<string, (secure: TLSSocket) => void>();
+  readonly #material: Reloadable<TlsMaterial>;
+  readonly #revoked: Reloadable<ReadonlySet<bigint>>;
+  /** Connections rejected since the last log line about them. */
+  #rejectedCount = 0;
+  #lastRejectionLogMs = Number.NEGATIVE_INFINITY;
+  /** By flag, the last of `expiryWarningDays` that was logged. */
+  readonly #warnedDays = new Map<string, number>();
+  readonly #timer: NodeJS.Timeout;
+  #reloading: Promise<void> = Promise.resolve();
+
+  /** Reads the files. Rejects with a `TlsConfigError`; if `strict`, also for a peer certificate that no member can accept. */
+  static async open(settings: TlsSettings, log: TlsLog, strict = false): Promise<TlsAcceptor> {
+    const material = await loadFirst(materialLoader(settings, strict));
+    return new TlsAcceptor(settings, log, material, await loadFirst(revocationLoader(settings)));
+  }
+
+  private constructor(
+    settings: TlsSettings,
+    log: TlsLog,
+    material: Reloadable<TlsMaterial>,
+    revoked: Reloadable<ReadonlySet<bigint>>,
+  ) {
+    this.#settings = settings;
+    this.#log = log;
+    this.#material = material;
+    this.#revoked = revoked;
+    this.#policy = new CertificatePolicy(settings);
+    this.#policy.setRevoked(revoked.value);
+    this.#server = createServer({
+      requestCert: settings.requiresClientCert,
+      // `CertificatePolicy` rejects instead, and gives the reason.
+      rejectUnauthorized: false,
+      // Proxies offer h2 and http/1.1, and need h2 for gRPC. JSON and pages are served over either.
+      ALPNProtocols: [diagnosisProtocol, 'h2', 'http/1.1', 'http/1.0'],
+    });
+    this.#server.on('secureConnection', (secure: TLSSocket) => this.#afterHandshake(secure));
+    this.#server.on('tlsClientError', (error: Error, secure: TLSSocket) =>
+      this.#reject(secure, `the handshake failed: ${error.message}`),
+    );
+    this.#useMaterial();
+    this.#warnOfExpiry();
+    this.#timer = setTimeout(() => void this.reload().then(() => this.#timer.refresh()), reloadMs).unref();
+  }
+
+  /** Expiry times of the certificates in use, by the flag that names the file. */
+  get expiryTimesMs(): ReadonlyMap<string, number> {
+    return this.#material.value.expiryTimesMs;
+  }
+
+  /** Calls `callback` after the handshake, or destroys the socket. The caller enforces a timeout. */
+  open(socket: Socket, callback: (secure: TLSSocket) => void): void {
+    this.#scheduler.add(socket, (done) => {
+      const key = connectionKey(socket);
+      this.#handshakes.set(key, (secure) => {
+        done();
+        callback(secure);
+      });
+      socket.once('close', () => this.#handshakes.delete(key));
+      this.#server.emit('connection', socket);
+    });
+  }
+
+  /**
+   * Starts TLS on a connection to the member at `host`. Calls back with the socket or an error text, and again with any later error. After
+   * an error the caller destroys `socket`.
+   */
+  dial(socket: Socket, host: string, callback: (secure: TLSSocket | string) => void): void {
+    const name = isIP(host) === 0 && host !== '' ? { servername: host } : {};
+    const rejectUnauthorized = this.#settings.selfSigned === undefined;
+    const secure = connect({ secureContext: this.#material.value.outgoing, rejectUnauthorized, ...name, socket, host });
+    // Never removed: an unhandled error would end the process, and one may come after the caller has given up.
+    secure.on('error', (error) => callback(`TLS: ${error.message}`));
+    secure.once('secureConnect', () => {
+      const reason = this.#policy.admit(secure, 'server');
+      callback(reason === undefined ? secure : `TLS: certificate of ${host} rejected: ${reason}`);
+    });
+  }
+
+  /** Whether an incoming connection may act as the member whose peer URLs have these hosts. */
+  identifiesMember(secure: TLSSocket, hosts: readonly string[]): boolean {
+    return this.#policy.identifiesMember(secure, hosts);
+  }
+
+  /** Reloads changed files, after any reload in progress. Invalid files are logged and change nothing. */
+  reload(): Promise<void> {
+    this.#reloading = this.#reloading.then(async () => {
+      if (await this.#reload(this.#revoked)) this.#policy.setRevoked(this.#revoked.value);
+      if (await this.#reload(this.#material)) this.#useMaterial();
+      this.#warnOfExpiry();
+    });
+    return this.#reloading;
+  }
+
+  close(): void {
+    clearTimeout(this.#timer);
+  }
+
+  /** Returns whether the value has changed. */
+  async #reload<T>(loaded: Reloadable<T>): Promise<boolean> {
+    const previous = loaded.value;
+    try {
+      loaded.value = await loaded.load();
+      loaded.error = undefined;
+    } catch (error) {
+      if (!(error instanceof TlsConfigError)) throw error;
+      if (error.message !== loaded.error)
+        this.#log.warn('failed to reload TLS files; the previous ones stay in use', { error: error.message });
+      loaded.error = error.message;
+    }
+    if (loaded.value === previous) return false;
+    this.#log.info('reloaded TLS files', { flags: `--${this.#settings.prefix}cert-file …` });
+    return true;
+  }
+
+  #useMaterial(): void {
+    const { incoming, warnings } = this.#material.value;
+    setServerContext(this.#server, incoming);
+    this.#warnedDays.clear();
+    for (const warning of warnings) this.#log.warn(warning);
+  }
+
+  #afterHandshake(secure: TLSSocket): void {
+    const key = connectionKey(secure);
+    const callback = this.#handshakes.get(key);
+    this.#handshakes.delete(key);
+    if (callback === undefined) {
+      this.#reject(secure, 'the connection is closed');
+      return;
+    }
+    const reason = this.#policy.admit(secure, 'client');
+    if (reason === undefined) {
+      callback(secure);
+      return;
+    }
+    // Node cannot send a TLS alert at this point, and text would be a protocol error to a client that has not asked for it.
+    const readsText = secure.alpnProtocol === diagnosisProtocol;
+    this.#reject(secure, `certificate rejected: ${reason}`, readsText ? `${rejectionPrefix}${reason}\n` : undefined);
+  }
+
+  /** Closes the connection, after sending `response` if there is one. Clients retry, so the log is rate-limited. */
+  #reject(secure: TLSSocket, why: string, response?: string): void {
+    const address = secure.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, '');
+    secure.on('error', () => secure.destroy());
+    if (response === undefined) secure.destroy();
+    else secure.end(response, () => secure.destroy());
+    this.#rejectedCount++;
+    if (performance.now() - this.#lastRejectionLogMs < rejectionLogIntervalMs) return;
+    this.#lastRejectionLogMs = performance.now();
+    this.#log.warn('rejected TLS connections', { why, address, refused: this.#rejectedCount });
+    this.#rejectedCount = 0;
+  }
+
+  #warnOfExpiry(): void {
+    for (const [flag, expiryMs] of this.expiryTimesMs) {
+      const days = Math.floor((expiryMs - Date.now()) / dayMs);
+      const threshold = expiryWarningDays.find((each) => days < each);
+      if (threshold === undefined || threshold >= (this.#warnedDays.get(flag) ?? Number.POSITIVE_INFINITY)) continue;
+      this.#warnedDays.set(flag, threshold);
+      const when = days < 0 ? 'has expired' : `expires in ${days} days`;
+      this.#log.warn(`the certificate of --${flag} ${when}; replace the file`);
+    }
+  }
+}
+
+async function loadFirst<T>(load: () => Promise<T>): Promise<Reloadable<T>> {
+  return { load, value: await load(), error: undefined };
+}
+
+/** Identifies a TCP connection among those that are open. */
+function connectionKey({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
+}

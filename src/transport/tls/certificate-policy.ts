@@ -1,0 +1,89 @@
+/** Decides whether the certificate at the other end of a TLS connection is admitted, and closes connections when it is revoked. */
+import type { X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
+import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
+import { parseSerial } from './crl.ts';
+import { certificateHosts, isAllowed, matchesHost } from './names.ts';
+import type { TlsSettings } from './settings.ts';
+import { explainRejection, type Role } from './verify.ts';
+
+export class CertificatePolicy {
+  readonly #settings: TlsSettings;
+  readonly #hasAllowList: boolean;
+  /** The serial numbers in the chain of each open connection, if a CRL is configured. */
+  readonly #connections = new Map<TLSSocket, readonly bigint[]>();
+  #revoked: ReadonlySet<bigint> = new Set();
+
+  constructor(settings: TlsSettings) {
+    this.#settings = settings;
+    this.#hasAllowList = settings.hostsAllowed.length + settings.namesAllowed.length > 0;
+  }
+
+  /** Returns why the other end, which has `role`, is rejected. That end may read the reason, so it does not list the allowed names. */
+  admit(socket: TLSSocket, role: Role): string | undefined {
+    const { requiresClientCert, crlFile, namesAllowed } = this.#settings;
+    if (!requiresClientCert) return undefined;
+    // Node reports a resumed session as authorized even without a certificate.
+    if (socket.isSessionReused()) return 'TLS sessions cannot be resumed';
+    // Reading the certificate costs as much as verifying it.
+    if (socket.authorized && crlFile === undefined && !this.#hasAllowList) return undefined;
+    // Read first, because `getPeerX509Certificate` removes the chain from the socket.
+    const chain = crlFile === undefined ? [] : getChain(socket);
+    const certificate = socket.getPeerX509Certificate();
+    if (certificate === undefined) return 'no certificate was presented';
+    if (!socket.authorized)
+      return explainRejection({ code: String(socket.authorizationError) }, certificate, role).reason;
+    if (!isAllowed(certificate, this.#settings))
+      return `it has no allowed ${namesAllowed.length > 0 ? 'common name' : 'host name'}; use a certificate that has one`;
+    const serials = [...chain, ...presentedCertificates(certificate)].map(({ serialNumber }) =>
+      parseSerial(serialNumber),
+    );
+    if (this.#isRevoked(serials)) return 'it or its CA has been revoked; use a new certificate';
+    if (crlFile !== undefined) {
+      this.#connections.set(socket, serials);
+      socket.once('close', () => this.#connections.delete(socket));
+    }
+    return undefined;
+  }
+
+  /** Whether an admitted incoming connection may act as the member whose peer URLs have these hosts. */
+  identifiesMember(socket: TLSSocket, hosts: readonly string[]): boolean {
+    if (!this.#settings.verifiesMemberHosts) return true;
+    const certificate = socket.getPeerX509Certificate();
+    if (certificate === undefined) return false;
+    // `checkHost` accepts what Node accepts when it connects to that member.
+    const matches = (host: string): boolean =>
+      matchesHost(certificate, host) || (isIP(host) === 0 && certificate.checkHost(host) !== undefined);
+    if (hosts.some(matches)) return true;
+    // etcd's rule would admit client certificates of the same CA, so it applies only if an allow list excludes those.
+    if (!this.#hasAllowList) return false;
+    return certificateHosts(certificate).length === 0 || matchesHost(certificate, socket.remoteAddress ?? '');
+  }
+
+  /** Replaces the revoked serial numbers and closes the connections that use one. */
+  setRevoked(revoked: ReadonlySet<bigint>): void {
+    this.#revoked = revoked;
+    for (const [socket, serials] of this.#connections) if (this.#isRevoked(serials)) socket.destroy();
+  }
+
+  #isRevoked(serials: readonly bigint[]): boolean {
+    return serials.some((serial) => this.#revoked.has(serial));
+  }
+}
+
+/** Every certificate that the other end has sent. OpenSSL may have verified a different path through them than `getChain` finds. */
+function* presentedCertificates(leaf: X509Certificate): Generator<X509Certificate> {
+  for (let each: X509Certificate | undefined = leaf; each !== undefined; each = each.issuerCertificate) yield each;
+}
+
+/** The certificate of the other end and its issuers, including those from the CA file. */
+function getChain(socket: TLSSocket): readonly DetailedPeerCertificate[] {
+  const chain: DetailedPeerCertificate[] = [];
+  let certificate = socket.getPeerCertificate(true);
+  // A root is its own issuer.
+  while (certificate?.raw !== undefined && !chain.includes(certificate)) {
+    chain.push(certificate);
+    certificate = certificate.issuerCertificate;
+  }
+  return chain;
+}

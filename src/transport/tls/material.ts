@@ -1,0 +1,135 @@
+/** Loads the certificates, keys, CAs and CRLs of the client ports or the peer ports, and verifies them before they are used. */
+import { constants, type X509Certificate } from 'node:crypto';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
+import { assert } from '../../base/assert.ts';
+import { type Identity, readCertificates, readIdentity } from '../../client/transport/pem.ts';
+import { newSelfSigned } from './authority.ts';
+import { defaultCipherList } from './ciphers.ts';
+import { trustOptions } from './context.ts';
+import { readRevokedSerials } from './crl.ts';
+import { fileLoader, type Sources } from './files.ts';
+import { isAllowed } from './names.ts';
+import { TlsConfigError, type TlsSettings } from './settings.ts';
+import { explainRejection, type Role, verifyCertificate } from './verify.ts';
+
+export interface TlsMaterial {
+  /** For incoming connections. */
+  readonly incoming: SecureContextOptions;
+  /** For connections to other members. */
+  readonly outgoing: SecureContext;
+  /** Expiry times, by the flag that names the file. */
+  readonly expiryTimesMs: ReadonlyMap<string, number>;
+  /** Why others may reject these certificates. */
+  readonly warnings: readonly string[];
+}
+
+/** A certificate that this member presents. */
+interface OwnCertificate extends Identity {
+  /** Flag and path. */
+  readonly name: string;
+  readonly options: SecureContextOptions & { readonly cert: string };
+  readonly context: SecureContext;
+}
+
+/** See `fileLoader`. `strict`: a certificate that no other member can accept is an error instead of a warning. */
+export function materialLoader(settings: TlsSettings, strict: boolean): () => Promise<TlsMaterial> {
+  const { prefix, certFile } = settings;
+  const paths = {
+    [`${prefix}cert-file`]: certFile,
+    [`${prefix}key-file`]: settings.keyFile,
+    [`${prefix}trusted-ca-file`]: settings.caFile,
+    [`${prefix}client-cert-file`]: settings.clientCertFile,
+    [`${prefix}client-key-file`]: settings.clientKeyFile,
+  };
+  const load = fileLoader(paths, (sources) => parseMaterial(sources, settings, strict));
+  return async () => {
+    await createSelfSigned(settings).catch((error: Error) => {
+      throw new TlsConfigError(`--${prefix}auto-tls: cannot make ${certFile}: ${error.message}`);
+    });
+    return await load();
+  };
+}
+
+/** Loads the revoked serial numbers. They are separate from the other files, so that a bad certificate cannot delay a revocation. */
+export function revocationLoader({ prefix, crlFile }: TlsSettings): () => Promise<ReadonlySet<bigint>> {
+  return fileLoader({ [`${prefix || 'client-'}crl-file`]: crlFile }, async (sources) => {
+    const [source] = sources.values();
+    return source === undefined ? new Set() : await readRevokedSerials(source);
+  });
+}
+
+async function parseMaterial(sources: Sources, settings: TlsSettings, strict: boolean): Promise<TlsMaterial> {
+  const { prefix, minVersion, maxVersion, ciphers = defaultCipherList() } = settings;
+  const caSource = sources.get(`${prefix}trusted-ca-file`);
+  const cas = caSource && readCertificates(caSource);
+  // Session tickets cost a fifth of a handshake, and gRPC clients do not use them.
+  // Renegotiation could replace a certificate after it has been verified.
+  const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION;
+  const shared = { ...trustOptions(cas?.pem), minVersion, maxVersion, ciphers, secureOptions };
+  const server = loadOwnCertificate(sources, prefix, shared);
+  assert(server !== undefined, 'TLS settings name a certificate and a key');
+  const client = loadOwnCertificate(sources, `${prefix}client-`, shared);
+  const expiryTimesMs = new Map([[`${prefix}cert-file`, Math.min(...server.chain.map(expiryMs))]]);
+  // During a rotation the file also holds the old CA, which may expire.
+  if (cas !== undefined) expiryTimesMs.set(`${prefix}trusted-ca-file`, Math.max(...cas.list.map(expiryMs)));
+  if (client !== undefined) expiryTimesMs.set(`${prefix}client-cert-file`, Math.min(...client.chain.map(expiryMs)));
+  const warnings = settings.selfSigned === undefined ? await check(server, 'server', settings, strict) : [];
+  if (prefix === 'peer-' && settings.requiresClientCert)
+    warnings.push(...(await check(client ?? server, 'client', settings, strict)));
+  return {
+    incoming: server.options,
+    outgoing: (client ?? server).context,
+    expiryTimesMs,
+    warnings: [...new Set(warnings)],
+  };
+}
+
+function loadOwnCertificate(
+  sources: Sources,
+  prefix: string,
+  shared: SecureContextOptions,
+): OwnCertificate | undefined {
+  const [cert, key] = [sources.get(`${prefix}cert-file`), sources.get(`${prefix}key-file`)];
+  if (cert === undefined || key === undefined) return undefined;
+  const identity = readIdentity(cert, key);
+  const options = { ...shared, cert: identity.cert, key: identity.key };
+  try {
+    return { ...identity, name: cert.name, options, context: createSecureContext(options) };
+  } catch (error) {
+    throw new TlsConfigError(`${cert.name}: ${explainRejection(error as Error, identity.chain[0], 'server').reason}`);
+  }
+}
+
+/** Returns warnings. Other members probably have the same CA file and allowed names as this one; those of clients are unknown. */
+async function check(own: OwnCertificate, role: Role, settings: TlsSettings, strict: boolean): Promise<string[]> {
+  // Cipher suites restrict only the key type of the server.
+  const options = role === 'server' ? own.options : { ...own.options, ciphers: undefined };
+  const rejection = await verifyCertificate(options, role);
+  if (settings.prefix === '') {
+    if (rejection === undefined || rejection.kind === 'untrusted') return [];
+    return [`${own.name}: clients may reject this certificate: ${rejection.reason}`];
+  }
+  if (strict && rejection?.kind === 'defect')
+    throw new TlsConfigError(`${own.name}: other members would reject this certificate: ${rejection.reason}`);
+  if (rejection === undefined && isAllowed(own.chain[0], settings)) return [];
+  const flag = settings.namesAllowed.length > 0 ? '--peer-cert-allowed-cn' : '--peer-cert-allowed-hostname';
+  const reason = rejection?.reason ?? `it does not match ${flag}; add its name on all members`;
+  return [`${own.name}: other members may reject this certificate: ${reason}`];
+}
+
+function expiryMs({ validTo }: X509Certificate): number {
+  return Date.parse(validTo);
+}
+
+/** Creates the certificate and key of --auto-tls, unless both exist. */
+async function createSelfSigned({ selfSigned: request, certFile, keyFile }: TlsSettings): Promise<void> {
+  if (request === undefined) return;
+  const existing = await Promise.allSettled([readFile(certFile), readFile(keyFile)]);
+  if (existing.every(({ status }) => status === 'fulfilled')) return;
+  const { cert, key } = newSelfSigned('leasehold', request.hosts, request.days, Date.now());
+  await mkdir(dirname(certFile), { recursive: true, mode: 0o700 });
+  await writeFile(keyFile, key, { mode: 0o600 });
+  await writeFile(certFile, cert);
+}

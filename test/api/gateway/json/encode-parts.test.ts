@@ -1,0 +1,24 @@
+/** Checks that incremental and one-shot encoding produce the same JSON for long lists. */
+import { expect, test } from 'vitest';
+import { protobufToJson } from '../../../../src/api/gateway/json/encode.ts';
+import { encodeJsonParts } from '../../../../src/api/gateway/json/encode-parts.ts';
+import { JsonTypes } from '../../../../src/api/gateway/json/schema.ts';
+import { wireType } from '../../../../src/api/wire/codec.ts';
+import { LargeResponse } from '../../../../src/api/wire/encode/large-response.ts';
+import { responsePartBytes } from '../../../../src/base/limits.ts';
+
+const header = { revision: 7, raftTerm: 2 };
+const many = <T>(item: (at: number) => T): T[] => Array.from({ length: 30_000 }, (_, at) => item(at));
+
+test.each([
+  ['LeaseTimeToLiveResponse', { header, ID: 5, TTL: 9, keys: many((at) => Buffer.from(`k${at}`.slice(0, at % 9))) }],
+  ['LeaseLeasesResponse', { leases: many((at) => ({ ID: at })) }],
+  ['AuthUserListResponse', { header, users: many((at) => `[${at}]`) }],
+  ['RangeResponse', { header, kvs: many((at) => ({ version: at })), more: true, count: 3 }],
+])('%s', (name, message) => {
+  const bytes = wireType<object>(`etcdserverpb.${name}`).encode(message);
+  const type = new JsonTypes().lookup(`etcdserverpb.${name}`);
+  const parts = [...encodeJsonParts(type, new LargeResponse([bytes]))];
+  expect(parts.join('')).toBe(protobufToJson(type, bytes));
+  expect(Math.max(...parts.map(({ length }) => length))).toBeLessThan(2 * responsePartBytes);
+});

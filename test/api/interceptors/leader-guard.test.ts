@@ -1,0 +1,54 @@
+/** Streams that require a leader during an election and on a member that is cut off. */
+
+import { once } from 'node:events';
+import { connect, constants } from 'node:http2';
+import { expect, onTestFinished, test } from 'vitest';
+import { FakeMember } from '../fake-member.ts';
+import { bytes, Fixture } from '../wire-client.ts';
+
+test('a watch that requires a leader is admitted for one election timeout after the leader is lost', async () => {
+  const fixture = await Fixture.start();
+  onTestFinished(() => fixture.stop());
+  const { member } = fixture;
+  const turnAt = (hostMs) => member.leaseHistory.observe(member.leader, { hostMs, stalledMs: 0 });
+  const watch = () => fixture.client().watch({ hasleader: 'true' });
+  turnAt(0);
+  member.leader = 0n;
+  turnAt(5_000);
+  turnAt(5_999);
+  const reopened = watch();
+  reopened.send({ createRequest: { key: bytes('a') } });
+  expect((await reopened.next()).created).toBe(true);
+  turnAt(6_000);
+  expect(await watch().raw.status).toEqual({ code: 14, text: 'etcdserver: no leader' });
+});
+
+test('V13: a member that is cut off makes gRPC retry a keep-alive stream, and gives the retry an error', async () => {
+  const fixture = await Fixture.start();
+  const session = connect(`http://127.0.0.1:${fixture.port}`);
+  onTestFinished(() => {
+    session.destroy();
+    return fixture.stop();
+  });
+  fixture.member.isCutOff = true;
+  const headers = {
+    ':method': 'POST',
+    ':path': '/etcdserverpb.Lease/LeaseKeepAlive',
+    hasleader: 'true',
+    'content-type': 'application/grpc',
+  };
+  const [first, retry] = [session.request(headers), session.request(headers)];
+  const [, [response]] = await Promise.all([once(first, 'error'), once(retry, 'response')]);
+  expect(first.rstCode).toBe(constants.NGHTTP2_REFUSED_STREAM);
+  expect(response).toMatchObject({ 'grpc-status': '14', 'grpc-message': 'etcdserver: request timed out' });
+  expect((await fetch(`http://127.0.0.1:${fixture.port}/readyz`)).status).toBe(503);
+});
+
+test('a member that is cut off ends a watch that requires a leader with an error after which clients resume it', async () => {
+  const fixture = await Fixture.start({ member: new FakeMember({ electionTimeoutMs: 20 }) });
+  onTestFinished(() => fixture.stop());
+  fixture.member.isCutOff = true;
+  const watch = fixture.client().watch({ hasleader: 'true' });
+  watch.send({ createRequest: { key: bytes('a') } });
+  expect(await watch.raw.status).toEqual({ code: 14, text: 'etcdserver: request timed out' });
+});

@@ -1,0 +1,400 @@
+/** Tests the Lock service (F1–F4, C56–C58, C70). `differential/lock.test.ts` compares its behavior with etcd. */
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { UnavailableError } from '../../../src/api/wire/errors.ts';
+import { lockWire } from '../../../src/api/wire/lock-messages.ts';
+import { queueLeaveAttemptsMax } from '../../../src/base/limits.ts';
+import type { Command } from '../../../src/state/commands/command.ts';
+import type { KeyValue, Outcome } from '../../../src/state/commands/outcome.ts';
+import { leaveCommand } from '../../../src/state/lock/queue.ts';
+import { defaultRange } from '../../../src/state/mvcc/range.ts';
+import { FakeMember } from '../fake-member.ts';
+import { plainCall } from '../plain-call.ts';
+import { bytes, Fixture, type Status, text, until, type WireClient } from '../wire-client.ts';
+
+/** A member whose barriers and proposals the test can delay or fail. */
+class ControlledMember extends FakeMember {
+  /** Barriers wait here while this is a list. */
+  heldBarriers: (() => void)[] | undefined;
+  /** Called before a command is applied; may throw. */
+  before: ((command: Command) => void) | undefined;
+
+  override async barrier(): Promise<void> {
+    await super.barrier();
+    if (this.heldBarriers !== undefined) await new Promise<void>((go) => this.heldBarriers?.push(go));
+    if (this.failWith !== undefined) throw new UnavailableError(this.failWith);
+  }
+
+  override async propose(command: Command): Promise<Outcome> {
+    await undefined;
+    this.before?.(command);
+    return super.propose(command);
+  }
+}
+
+let fixture: Fixture;
+let member: ControlledMember;
+let client: WireClient;
+
+const start = async (capacities = {}): Promise<void> => {
+  member = new ControlledMember({ electionTimeoutMs: 2 });
+  fixture = await Fixture.start({ member, capacities });
+  client = fixture.client();
+};
+
+beforeEach(() => start());
+afterEach(async () => {
+  await fixture.stop();
+  expect(fixture.bugs).toEqual([]);
+});
+
+const expired: Status = { code: 2, text: 'mutex: session is expired' };
+const session = (id: number): number => {
+  member.apply({ type: 'grant', id: BigInt(id), ttlMs: 60_000 });
+  return id;
+};
+const revoke = (id: number): Outcome => member.apply({ type: 'revoke', id: BigInt(id) });
+const lock = (lease: number, timeoutMs?: number, name = 'm') =>
+  plainCall(client, 'Lock/Lock', { name, lease }, timeoutMs);
+const unlock = (key: string) => plainCall(client, 'Lock/Unlock', { key });
+const live = (): readonly KeyValue[] => {
+  const found = member.state.range({ ...defaultRange(bytes('\0'), bytes('\0')), keysOnly: true });
+  return found.type === 'range' ? found.kvs : [];
+};
+const keys = (): string[] => live().map(({ key }) => text(key));
+const createRevisionOf = (key: string): number => {
+  for (const kv of live()) if (text(kv.key) === key) return kv.createRevision;
+  throw new Error(`no such key: ${key}`);
+};
+/** Each waiter has two watchers. */
+const waitForWaiters = (count: number): Promise<void> =>
+  until(() => member.hub.count === 2 * count, `${count} calls wait in the queue`);
+
+describe('C70', () => {
+  test('the key ends with the lease id in hexadecimal, and the holder’s lease reacquires the lock immediately', async () => {
+    session(0xabcdef);
+    expect(await lock(0xabcdef)).toEqual({ header: { revision: 2 }, key: 'm/abcdef' });
+    expect(await lock(0xabcdef)).toEqual({ header: { revision: 2 }, key: 'm/abcdef' });
+    expect(member.hub.count).toBe(0);
+  });
+
+  test('F1: others wait in the order of their keys, and every owner has a greater token', async () => {
+    const order: number[] = [];
+    const tokens: number[] = [];
+    const calls = [];
+    session(9);
+    await lock(9);
+    for (let lease = 1; lease <= 5; lease++) {
+      session(lease);
+      calls.push(
+        lock(lease).then((response) => {
+          order.push(lease);
+          tokens.push((response as { header: { revision: number } }).header.revision);
+          return unlock(`m/${lease}`);
+        }),
+      );
+      await waitForWaiters(lease);
+    }
+    await unlock('m/9');
+    await Promise.all(calls);
+    expect(order).toEqual([1, 2, 3, 4, 5]);
+    expect(tokens).toEqual([...tokens].sort((a, b) => a - b));
+    expect(keys()).toEqual([]);
+    expect(member.hub.count).toBe(0);
+  });
+
+  test('a release wakes only the next waiter', async () => {
+    for (const lease of [1, 2, 3, 4]) session(lease);
+    await lock(1);
+    const second = lock(2);
+    await waitForWaiters(1);
+    const others = [lock(3), lock(4)];
+    await waitForWaiters(3);
+    const before = member.barriers;
+    await unlock('m/1');
+    expect(await second).toMatchObject({ key: 'm/2' });
+    expect(member.barriers - before).toBe(1);
+    await waitForWaiters(2);
+    await unlock('m/2');
+    await unlock('m/3');
+    await unlock('m/4');
+    await Promise.all(others);
+  });
+
+  test('the order is preserved when a waiter in the middle leaves', async () => {
+    for (const lease of [1, 2, 3]) session(lease);
+    await lock(1);
+    const second = lock(2);
+    await waitForWaiters(1);
+    const third = lock(3);
+    await waitForWaiters(2);
+    revoke(2);
+    expect(await second).toEqual(expired);
+    await waitForWaiters(1);
+    await unlock('m/1');
+    expect(await third).toMatchObject({ key: 'm/3' });
+  });
+
+  test('with lease 0, the server grants a 60-second lease and never renews it', async () => {
+    expect(await lock(0)).toEqual({ header: { revision: 2 }, key: 'm/3e8' });
+    expect(await member.timeToLive(1000n)).toEqual({ type: 'alive', grantedMs: 60_000, remainingMs: 60_000 });
+    member.nowMs += 45_000;
+    expect(await lock(1000)).toEqual({ header: { revision: 2 }, key: 'm/3e8' });
+    expect(await member.timeToLive(1000n)).toMatchObject({ remainingMs: 15_000 });
+  });
+
+  test('every error has code Unknown', async () => {
+    expect(await lock(7)).toEqual({ code: 2, text: 'etcdserver: requested lease not found' });
+    expect(await unlock('')).toEqual({ code: 2, text: 'etcdserver: key is not provided' });
+    member.failWith = 'noLeader';
+    expect(await lock(7)).toEqual({ code: 2, text: 'etcdserver: no leader' });
+    expect(await unlock('m/7')).toEqual({ code: 2, text: 'etcdserver: no leader' });
+    member.failWith = 'noSpace';
+    expect(await lock(7)).toEqual({ code: 2, text: 'etcdserver: mvcc: database space exceeded' });
+  });
+
+  test('a call waits for a lock although the limit on watchers is reached', async () => {
+    await fixture.stop();
+    await start({ watchers: 0 });
+    for (const lease of [1, 2]) session(lease);
+    await lock(1);
+    const second = lock(2);
+    await waitForWaiters(1);
+    await unlock('m/1');
+    expect(await second).toMatchObject({ key: 'm/2' });
+  });
+
+  test('waiters beyond the limit are rejected without effect', async () => {
+    await fixture.stop();
+    await start({ lock_waiters: 2 });
+    for (const lease of [1, 2, 3, 4]) session(lease);
+    await lock(1);
+    const two = [lock(2), lock(3)];
+    await waitForWaiters(2);
+    expect(await lock(4)).toEqual({ code: 2, text: 'etcdserver: too many requests' });
+    expect(keys()).toEqual(['m/1', 'm/2', 'm/3']);
+    for (const lease of [1, 2, 3]) await unlock(`m/${lease}`);
+    await Promise.all(two);
+    expect(await lock(4)).toMatchObject({ key: 'm/4' });
+  });
+});
+
+describe('C56: a waiter whose session dies', () => {
+  test('fails immediately, without affecting the holder', async () => {
+    for (const lease of [1, 2]) session(lease);
+    await lock(1);
+    const second = lock(2);
+    await waitForWaiters(1);
+    revoke(2);
+    expect(await second).toEqual(expired);
+    expect(keys()).toEqual(['m/1']);
+  });
+
+  test('F3: does not acquire a lock that is released at the same time', async () => {
+    for (const lease of [1, 2]) session(lease);
+    await lock(1);
+    const second = lock(2);
+    await waitForWaiters(1);
+    revoke(1);
+    revoke(2);
+    expect(await second).toEqual(expired);
+  });
+
+  test('F3: does not acquire the lock based on stale local state', async () => {
+    for (const lease of [1, 2]) session(lease);
+    await lock(1);
+    const second = lock(2);
+    await waitForWaiters(1);
+    member.heldBarriers = [];
+    revoke(1);
+    await until(() => member.heldBarriers?.length === 1, 'the first waiter requests a barrier');
+    revoke(2);
+    member.heldBarriers.pop()?.();
+    expect(await second).toEqual(expired);
+  });
+
+  test('can queue again with a new key of the same name', async () => {
+    for (const lease of [1, 2]) session(lease);
+    await lock(1);
+    const second = lock(2);
+    await waitForWaiters(1);
+    await unlock('m/2');
+    expect(await second).toEqual(expired);
+    const again = lock(2);
+    await waitForWaiters(1);
+    await unlock('m/1');
+    expect(await again).toMatchObject({ key: 'm/2' });
+  });
+
+  test('retries the barrier until there is a leader', async () => {
+    for (const lease of [1, 2]) session(lease);
+    await lock(1);
+    const second = lock(2);
+    await waitForWaiters(1);
+    member.heldBarriers = [];
+    revoke(1);
+    await until(() => member.heldBarriers?.length === 1, 'the first waiter requests a barrier');
+    member.failWith = 'noLeader';
+    member.heldBarriers.pop()?.();
+    member.heldBarriers = undefined;
+    const before = member.barriers;
+    await until(() => member.barriers > before + 2, 'the barrier is retried');
+    member.failWith = undefined;
+    expect(await second).toMatchObject({ key: 'm/2' });
+  });
+});
+
+describe('C58: a call that fails before acquiring the lock leaves no key', () => {
+  const late = { code: 4 };
+
+  test('when its deadline passes', async () => {
+    for (const lease of [1, 2]) session(lease);
+    await lock(1);
+    expect(await lock(2, 60)).toMatchObject(late);
+    await until(() => keys().length === 1, 'its key is gone');
+    expect(keys()).toEqual(['m/1']);
+    expect(member.hub.count).toBe(0);
+  });
+
+  test('when its client cancels, and the next waiter moves up', async () => {
+    for (const lease of [1, 2, 3]) session(lease);
+    await lock(1);
+    const second = client.serverStream(
+      '/v3lockpb.Lock/Lock',
+      lockWire.LockRequest.encode({ name: bytes('m'), lease: 2 }),
+    );
+    await waitForWaiters(1);
+    const third = lock(3);
+    await waitForWaiters(2);
+    second.cancel();
+    await until(() => keys().length === 2, 'its key is gone');
+    expect(keys()).toEqual(['m/1', 'm/3']);
+    await unlock('m/1');
+    expect(await third).toMatchObject({ key: 'm/3' });
+  });
+
+  test('and its server-granted lease is revoked', async () => {
+    session(1);
+    await lock(1);
+    expect(await lock(0, 60)).toMatchObject(late);
+    await until(() => !member.state.leases().includes(1000n), 'the lease is gone');
+    expect(keys()).toEqual(['m/1']);
+  });
+
+  test('when the outcome of its join is unknown, but an older key is kept', async () => {
+    session(1);
+    let lost = 0;
+    member.before = (command) => {
+      if (command.type !== 'txn' || command.success[0]?.type !== 'put') return;
+      lost++;
+      member.apply(command);
+      throw new UnavailableError('timedOut');
+    };
+    expect(await lock(1)).toEqual({ code: 2, text: 'etcdserver: request timed out' });
+    await until(() => keys().length === 0 && lost === 1, 'its key is gone');
+    member.before = undefined;
+    await lock(1);
+    member.before = () => {
+      member.before = undefined;
+      throw new UnavailableError('timedOut');
+    };
+    const before = member.proposed.length;
+    expect(await lock(1)).toEqual({ code: 2, text: 'etcdserver: request timed out' });
+    await until(() => member.proposed.length > before, 'the cleanup is proposed');
+    expect(keys()).toEqual(['m/1']);
+  });
+
+  test('unless all cleanup attempts fail, which leaves the key to its lease', async () => {
+    for (const lease of [1, 2]) session(lease);
+    await lock(1);
+    let attempts = 0;
+    member.before = (command) => {
+      if (command.type !== 'txn' || command.success[0]?.type !== 'deleteRange') return;
+      attempts++;
+      throw new UnavailableError('noLeader');
+    };
+    expect(await lock(2, 60)).toMatchObject(late);
+    await until(() => attempts === queueLeaveAttemptsMax, 'all attempts are made');
+    member.before = undefined;
+    revoke(2);
+    expect(keys()).toEqual(['m/1']);
+    expect(attempts).toBe(queueLeaveAttemptsMax);
+  });
+
+  test('unless another call is waiting with the same key', async () => {
+    for (const lease of [1, 2]) session(lease);
+    await lock(1);
+    const stays = lock(2);
+    await waitForWaiters(1);
+    expect(await lock(2, 60)).toMatchObject(late);
+    await waitForWaiters(1);
+    expect(keys()).toEqual(['m/1', 'm/2']);
+    await unlock('m/1');
+    expect(await stays).toMatchObject({ key: 'm/2' });
+  });
+});
+
+describe('fencing', () => {
+  const guardedPut = (token: number, key: string, value: string) =>
+    member.apply({
+      type: 'txn',
+      compares: [{ target: 'create', result: 'equal', key: bytes(key), rangeEnd: bytes(''), operand: token }],
+      success: [
+        {
+          type: 'put',
+          key: bytes('guarded'),
+          value: bytes(value),
+          lease: 0n,
+          prevKv: false,
+          ignoreValue: false,
+          ignoreLease: false,
+        },
+      ],
+      failure: [],
+    });
+  const succeeded = (outcome: Outcome): boolean =>
+    outcome.ok && outcome.result.type === 'txn' && outcome.result.succeeded;
+  const tokenOf = (response: unknown): number => (response as { header: { revision: number } }).header.revision;
+
+  test('F2: a write guarded by the token passes while the key is there, and never after', async () => {
+    for (const lease of [1, 2]) session(lease);
+    const token = tokenOf(await lock(1));
+    expect(succeeded(guardedPut(token, 'm/1', 'mine'))).toBe(true);
+    revoke(1);
+    expect(succeeded(guardedPut(token, 'm/1', 'late'))).toBe(false);
+    session(1);
+    const next = tokenOf(await lock(1));
+    expect(next).toBeGreaterThan(token);
+    expect(succeeded(guardedPut(token, 'm/1', 'late'))).toBe(false);
+    expect(succeeded(guardedPut(next, 'm/1', 'mine again'))).toBe(true);
+  });
+
+  test('C57: a release guarded by an old token keeps the newer lock, whereas Unlock checks only the key, as in etcd', async () => {
+    session(1);
+    const token = tokenOf(await lock(1));
+    await unlock('m/1');
+    await lock(1);
+    member.apply(leaveCommand(bytes('m/1'), token));
+    expect(keys()).toEqual(['m/1']);
+    await unlock('m/1');
+    expect(keys()).toEqual([]);
+  });
+
+  test('F4: a resource that checks tokens rejects a former holder', async () => {
+    for (const lease of [1, 2]) session(lease);
+    let highest = 0;
+    const accepts = (token: number): boolean => {
+      if (token < highest) return false;
+      highest = token;
+      return true;
+    };
+    const old = tokenOf(await lock(1));
+    expect(accepts(old)).toBe(true);
+    const second = lock(2);
+    await waitForWaiters(1);
+    revoke(1);
+    await second;
+    const now = createRevisionOf('m/2');
+    expect(accepts(now)).toBe(true);
+    expect(accepts(old)).toBe(false);
+  });
+});

@@ -1,0 +1,113 @@
+/** Compares the hand-written response encoders with protobufjs. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { ResponseHeaders } from '../../../../src/api/header.ts';
+import { deleteRangeResponse, putResponse, rangeResponse, txnResponse } from '../../../../src/api/wire/convert.ts';
+import { appendLeaseKeys, encodeLeasesResponse } from '../../../../src/api/wire/encode/lease-lists.ts';
+import {
+  encodeDeleteRangeResponse,
+  encodeGrantResponse,
+  encodePutResponse,
+  encodeRangeResponse,
+  encodeTimeToLiveResponse,
+  encodeTxnResponse,
+} from '../../../../src/api/wire/encode/responses.ts';
+import { toInt64 } from '../../../../src/api/wire/int64.ts';
+import { wire } from '../../../../src/api/wire/messages.ts';
+import { runToCompletion } from '../../../../src/base/steps.ts';
+import type { KeyValue, TxnOpResult, TxnResult } from '../../../../src/state/commands/outcome.ts';
+import { createDetachedVersion } from '../../../../src/state/mvcc/memory/version-writer.ts';
+import { FakeMember } from '../../fake-member.ts';
+
+const int64s = fc.oneof(
+  fc.constant(0n),
+  fc.integer({ min: 0, max: 300 }).map(BigInt),
+  fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
+);
+const raw = fc.oneof(
+  fc.uint8Array({ maxLength: 40 }),
+  fc.integer({ min: 120, max: 300 }).map((size) => Buffer.alloc(size, size)),
+  fc.constant(Buffer.alloc(17_000, 1)),
+);
+const numbers = fc.oneof(fc.constant(0), fc.nat({ max: 400 }), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
+const keyValues: fc.Arbitrary<KeyValue> = fc.record({
+  key: raw,
+  createRevision: numbers,
+  modRevision: numbers,
+  version: numbers,
+  value: raw,
+  lease: int64s,
+});
+const putResults = fc.record({ type: fc.constant('put' as const), prevKv: fc.option(keyValues, { nil: undefined }) });
+const rangeResults = fc.record({
+  type: fc.constant('range' as const),
+  kvs: fc.array(keyValues, { maxLength: 4 }),
+  more: fc.boolean(),
+  count: numbers,
+});
+const deleteResults = fc.record({
+  type: fc.constant('deleteRange' as const),
+  deleted: fc.nat({ max: 300 }),
+  prevKvs: fc.array(keyValues, { maxLength: 4 }),
+});
+const txnResults: fc.Arbitrary<TxnResult> = fc.record({
+  type: fc.constant('txn' as const),
+  succeeded: fc.boolean(),
+  responses: fc.array<TxnOpResult>(fc.oneof(putResults, rangeResults, deleteResults), { maxLength: 4 }),
+});
+
+const keyOf = (key: Uint8Array) =>
+  createDetachedVersion({
+    key,
+    modRevision: 2,
+    sub: 0,
+    createRevision: 2,
+    version: 1,
+    value: Uint8Array.of(7),
+    lease: 0n,
+  });
+
+test('responses are encoded exactly as by protobufjs', () => {
+  const headers = new ResponseHeaders(new FakeMember());
+  const expectSame = (ours: Uint8Array | undefined, theirs: Uint8Array): void =>
+    expect(Buffer.compare(ours ?? Buffer.alloc(0), theirs)).toBe(0);
+  const revisions = fc.integer({ min: 1, max: 2 ** 40 });
+  const inputs = fc.tuple(revisions, putResults, rangeResults, deleteResults, txnResults);
+  fc.assert(
+    fc.property(inputs, ([revision, put, range, deleted, txn]) => {
+      const header = headers.at(revision);
+      const { bytes } = headers.field(revision);
+      expectSame(encodePutResponse(bytes, put), wire.PutResponse.encode(putResponse(put, header)));
+      expectSame(encodeRangeResponse(bytes, range), wire.RangeResponse.encode(rangeResponse(range, header)));
+      expectSame(
+        encodeDeleteRangeResponse(bytes, deleted),
+        wire.DeleteRangeResponse.encode(deleteRangeResponse(deleted, header)),
+      );
+      expectSame(encodeTxnResponse(bytes, txn, revision), wire.TxnResponse.encode(txnResponse(txn, header, revision)));
+      expect(encodeTxnResponse(bytes, { ...txn, responses: [...txn.responses, txn] }, revision)).toBeUndefined();
+    }),
+    { numRuns: 500 },
+  );
+  const seconds = fc.integer({ min: -(2 ** 40), max: 9_000_000_000 });
+  fc.assert(
+    fc.property(int64s, seconds, numbers, fc.array(raw, { maxLength: 4 }), (id, ttl, granted, keys) => {
+      const header = headers.at(5);
+      const { bytes } = headers.field(5);
+      const ID = toInt64(id);
+      expectSame(encodeGrantResponse(bytes, id, granted), wire.LeaseGrantResponse.encode({ header, ID, TTL: granted }));
+      expectSame(
+        runToCompletion(appendLeaseKeys(encodeTimeToLiveResponse(bytes, id, ttl, granted), keys.map(keyOf))),
+        wire.LeaseTimeToLiveResponse.encode({ header, ID, TTL: ttl, grantedTTL: granted, keys }),
+      );
+      expectSame(
+        encodeTimeToLiveResponse(bytes, id, ttl, granted, keys.map(keyOf)[0]),
+        wire.LeaseTimeToLiveResponse.encode({ header, ID, TTL: ttl, grantedTTL: granted, keys: keys.slice(0, 1) }),
+      );
+      expectSame(
+        runToCompletion(encodeLeasesResponse(bytes, [id, 1n])),
+        wire.LeaseLeasesResponse.encode({ header, leases: [{ ID }, { ID: 1 }] }),
+      );
+      expectSame(bytes, wire.LeaseRevokeResponse.encode({ header }));
+    }),
+  );
+});

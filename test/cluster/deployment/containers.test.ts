@@ -1,0 +1,170 @@
+/**
+ * The container and Kubernetes files: members start with their variables as the container's user, and find each other by the configured
+ * names. Simulated hosts stand in for containers.
+ * @module-tag slow
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { parse, parseAllDocuments } from 'yaml';
+import { findHelm, manifests, renderChart } from '../../../scripts/chart.ts';
+import { root } from '../../../scripts/steps.ts';
+import { effectiveQuota } from '../../../src/ops/memory.ts';
+import { hostsMissing, onEmptyHosts, readCodeBlocks } from './empty-hosts.ts';
+
+const timeout = 300_000;
+
+interface Container {
+  readonly host: string;
+  readonly variables: Readonly<Record<string, string>>;
+}
+
+/** Runs `certificates`, mounts the folder `from` at `to` in three containers, and starts their members. Returns what `after` prints. */
+function start(
+  containers: readonly Container[],
+  certificates: string,
+  from: string,
+  to: string,
+  after: string,
+): string {
+  const hosts = containers.map(({ host }, i) => `10.0.0.${i + 1} ${host}`).join('\n');
+  const starts = containers.map(({ variables }, i) => {
+    const lines = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
+    return `
+echo '${lines.join('\n')}' >variables
+scp -r $PACKAGE ${from} variables root@10.0.0.${i + 1}:
+ssh root@10.0.0.${i + 1} "
+  npm install --global --prefix=/opt/leasehold $PACKAGE
+  echo '${hosts}' >>/etc/hosts
+  install -d -o 1000 -g 1000 /var/lib/leasehold
+  mkdir -p ${to} && cp -r $(basename ${from})/* ${to} && chgrp -R 1000 ${to} && chmod -R g+rX ${to}
+  container variables leasehold >journal 2>&1 </dev/null & echo \\$! >pid"`;
+  });
+  const script = ['PACKAGE=$(npm pack --silent)', certificates, ...starts, 'echo ---', after].join('\n');
+  return onEmptyHosts(script).stdout.split('---\n')[1] ?? '';
+}
+
+test('compose.yaml starts three members', { timeout }, ({ skip }) => {
+  const missing = hostsMissing();
+  if (missing !== undefined) return skip(missing);
+  const { services } = parse(readFileSync(join(root, 'cluster/containers/compose.yaml'), 'utf8'), { merge: true }) as {
+    readonly services: Record<string, { readonly environment: Record<string, string>; readonly entrypoint: string[] }>;
+  };
+  const containers = ['n1', 'n2', 'n3'].map((host) => ({ host, variables: services[host]?.environment ?? {} }));
+  expect(Object.values(services).filter((service) => 'build' in service)).toHaveLength(1);
+  expect(services).toMatchObject({ n1: { init: true }, n2: { init: true }, n3: { init: true } });
+  const [, ...certArgs] = services['certificates']?.entrypoint ?? [];
+  const certificates = `node dist/bin/leasectl.js ${certArgs.join(' ').replace('/etc/leasehold', 'certs')}`;
+  const health = /n1 (leasectl endpoint health.*)/.exec(readCodeBlocks('cluster/containers/README.md').join(''))?.[1];
+  // As `up --wait` does: two members are healthy without the third, which is not listed before it has published its URL.
+  const waits = [1, 2, 3].map(
+    (n) => `ssh root@10.0.0.${n} 'container variables leasectl endpoint health --command-timeout=60s'`,
+  );
+  const after = [...waits, `ssh root@10.0.0.1 'container variables ${health}'`].join('\n');
+  const output = start(containers, certificates, 'certs', '/etc/leasehold', after);
+  const healthy = output.match(/\S+(?= is healthy)/g);
+  expect(healthy?.sort()).toEqual(
+    [...waits.map(() => '127.0.0.1'), 'n1', 'n2', 'n3'].map((host) => `https://${host}:2379`),
+  );
+});
+
+interface Variable {
+  readonly name: string;
+  readonly value?: string;
+  readonly valueFrom?: { readonly fieldRef?: { readonly fieldPath: string } };
+}
+
+/** As Kubernetes does: a value may name variables above it. */
+function expandVariables(env: readonly Variable[], host: string): Record<string, string> {
+  const fields: Record<string, string> = { 'metadata.name': host, 'metadata.namespace': 'default' };
+  const known: Record<string, string> = {};
+  for (const { name, value, valueFrom } of env) {
+    const text = value ?? fields[valueFrom?.fieldRef?.fieldPath ?? ''] ?? '';
+    known[name] = text.replace(/\$\((\w+)\)/g, (same, other: string) => known[other] ?? same);
+  }
+  return known;
+}
+
+/** The CronJob's command, with the default values. It is read from the template, so that this needs no Helm. */
+function backupCommand() {
+  const template = readFileSync(join(root, 'cluster/helm/leasehold/templates/backup.yaml'), 'utf8');
+  const [list] = /(?<=command:\n)( +- .*\n)+/.exec(template);
+  return parse(list.replace('{{ .Release.Name }}', 'leasehold').replace(/\{\{.* default (\d+) \}\}/, '$1')).join(' ');
+}
+
+/** Stops the member on machine `n`, runs the README's restore script in the init container, and then that container's own command. */
+function restoreOn(n, { env, command }) {
+  const [, script] = /sh -ec '([^']*)' <backup.db/.exec(readCodeBlocks('cluster/kubernetes/README.md').join(''));
+  const variables = Object.entries(expandVariables(env, `leasehold-${n - 1}`)).map((pair) => pair.join('='));
+  return `
+    echo '${variables.join('\n')}' >init-variables; echo '${script}' >restore; echo '${command.at(-1)}' >init
+    scp init-variables restore init root@10.0.0.${n}:
+    ssh root@10.0.0.${n} 'kill -9 $(cat pid); container init-variables sh -ec "$(cat restore)"' <backup.db >&2
+    ssh root@10.0.0.${n} 'container init-variables sh -c "$(cat init)"'`;
+}
+
+test('the pods of leasehold.yaml stay ready during an alarm, and can be backed up and restored', { timeout }, ({
+  skip,
+}) => {
+  const missing = hostsMissing();
+  if (missing !== undefined) return skip(missing);
+  const all = parseAllDocuments(readFileSync(manifests, 'utf8')).map((document) => document.toJS());
+  const pod = all.find(({ kind }) => kind === 'StatefulSet').spec.template.spec;
+  const [{ env, readinessProbe }] = pod.containers;
+  const containers = [0, 1, 2].map((i) => ({
+    host: `leasehold-${i}.leasehold-members.default.svc`,
+    variables: expandVariables(env, `leasehold-${i}`),
+  }));
+  const [certificates = ''] = readCodeBlocks('cluster/kubernetes/README.md')[0]?.split('\n') ?? [];
+  const curl = 'curl --silent --retry 60 --retry-delay 1 --retry-all-errors --fail';
+  const probes = `for n in 1 2 3; do ${curl} "http://10.0.0.$n:2381${readinessProbe.httpGet.path}"; done`;
+  const script = `
+    post() {
+      ${curl} --noproxy '*' --resolve leasehold:2379:10.0.0.1 --cacert certs/client/ca.crt \\
+        --cert certs/client/client.crt --key certs/client/client.key https://leasehold:2379/v3/$1 -d "$2"
+    }
+    ${probes}
+    post kv/put '{"key":"AAAA","value":"kept"}' >&2
+    scp -r certs/client root@10.0.0.1:/etc/leasehold/backup
+    ssh root@10.0.0.1 'echo 10.0.0.2 leasehold >>/etc/hosts; chown -R 1000 /etc/leasehold/backup
+      install -d -o 1000 /var/lib/leasehold-backups
+      container /dev/null ${backupCommand()} >&2 && cat /var/lib/leasehold-backups/*.db' >backup.db
+    post kv/put '{"key":"AAAA","value":"lost"}' >&2
+    post maintenance/alarm '{"action":"ACTIVATE","memberID":"1","alarm":"CORRUPT"}' >&2
+    curl --silent http://10.0.0.1:2381/readyz | grep -o CORRUPT
+    ${probes}
+    ${[1, 2, 3].map((n) => restoreOn(n, pod.initContainers[0])).join('')}
+    for n in 1 2 3; do
+      ssh root@10.0.0.$n 'container variables leasehold --initial-cluster-state=existing >journal 2>&1 </dev/null &'
+    done
+    ${probes}
+    post kv/range '{"key":"AAAA"}' | grep -o '"value":"[a-z]*"'`;
+  const ready = 'ok\nok\nok\n';
+  const output = start(containers, certificates, 'certs/members', '/etc/leasehold/tls', script);
+  expect(output).toBe(`${ready}CORRUPT\n${ready}${ready}"value":"kept"\n`);
+});
+
+test('leasehold.yaml matches the rendered chart', ({ skip }) => {
+  const helm = findHelm();
+  if (helm === undefined) return skip('there is no helm; `npm run chart` builds one');
+  expect(readFileSync(manifests, 'utf8')).toBe(renderChart(helm));
+  const other = renderChart(helm, 'members=5', 'existing=true');
+  expect(other).toContain(',leasehold-4=https://leasehold-4.$(DOMAIN):2380\n');
+  expect(other).toMatch(/INITIAL_CLUSTER_STATE\n +value: existing\n/);
+});
+
+test('the versions match package.json, and the quota fits in the memory limit', () => {
+  const readText = (path: string): string => readFileSync(join(root, path), 'utf8');
+  const { version } = JSON.parse(readText('package.json')) as { version: string };
+  const values = parse(readText('cluster/helm/leasehold/values.yaml')) as Record<string, string | number>;
+  expect(parse(readText('cluster/helm/leasehold/Chart.yaml'))).toMatchObject({ version, appVersion: version });
+  const texts = ['containers', 'helm', 'kubernetes'].flatMap((folder) =>
+    readdirSync(join(root, 'cluster', folder), { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile())
+      .map((entry) => readFileSync(join(entry.parentPath, entry.name), 'utf8')),
+  );
+  const images = texts.flatMap((text) => text.match(/leasehold:\d+\.\d+\.\d+/g) ?? []);
+  expect(new Set(images)).toEqual(new Set([`leasehold:${version}`]));
+  const [quota, memory] = [Number(values['quotaBytes']), Number.parseInt(String(values['memory']), 10) * 2 ** 20];
+  expect(effectiveQuota(quota, memory)).toBe(quota);
+});

@@ -1,0 +1,70 @@
+/** A Kubernetes API server and controller manager on loopback, stored in a leasehold member. It has no nodes, so pods never run. */
+import { execFile, spawn, spawnSync } from 'node:child_process';
+import { generateKeyPairSync, randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { root } from '../../../scripts/steps.ts';
+import { insist } from '../support/helpers.ts';
+
+const programs = ['kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'];
+
+export function controlPlaneMissing() {
+  const missing = programs.filter((program) => spawnSync(program, ['--help']).status !== 0);
+  return missing.length === 0 ? undefined : `not on the PATH: ${missing.join(', ')}`;
+}
+
+function writeConfiguration(file, port) {
+  const token = randomUUID();
+  const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
+  writeFileSync(file('accounts.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
+  writeFileSync(file('tokens.csv'), `${token},admin,admin,system:masters\n`);
+  const cluster = { server: `https://127.0.0.1:${port}`, 'certificate-authority': file('apiserver.crt') };
+  const config = {
+    clusters: [{ name: 'test', cluster }],
+    users: [{ name: 'test', user: { token } }],
+    contexts: [{ name: 'test', context: { cluster: 'test', user: 'test', namespace: 'default' } }],
+    'current-context': 'test',
+  };
+  writeFileSync(file('kubeconfig'), JSON.stringify(config), { mode: 0o600 });
+}
+
+/** Returns a function that runs a shell script against it. `onStop` registers cleanup, to be run in reverse order. */
+export async function startControlPlane(onStop) {
+  const store = await ProcessCluster.start({ members: 1, proxied: false });
+  onStop(() => store.stop());
+  await store.ready();
+  const file = (name) => join(store.directory, name);
+  const [port] = await freePorts(1);
+  writeConfiguration(file, port);
+  const env = { PATH: process.env['PATH'], HOME: store.directory, KUBECONFIG: file('kubeconfig') };
+  const sh = async (script) => (await promisify(execFile)('sh', ['-ec', script], { env, cwd: root })).stdout;
+  const start = (program, flags) => {
+    const child = spawn(program, ['--bind-address=127.0.0.1', ...flags], { env, stdio: 'ignore' });
+    onStop(() => child.kill('SIGKILL') && once(child, 'exit'));
+  };
+  start('kube-apiserver', [
+    `--etcd-servers=http://${store.endpoints[0]}`,
+    `--secure-port=${port}`,
+    '--advertise-address=127.0.0.1',
+    '--endpoint-reconciler-type=none',
+    '--disable-admission-plugins=ServiceAccount',
+    `--cert-dir=${store.directory}`,
+    `--token-auth-file=${file('tokens.csv')}`,
+    '--service-account-issuer=https://127.0.0.1',
+    `--service-account-key-file=${file('accounts.key')}`,
+    `--service-account-signing-key-file=${file('accounts.key')}`,
+  ]);
+  const restrict = 'kubectl label namespace default pod-security.kubernetes.io/enforce=restricted';
+  await insist(() => sh(`sleep 1; kubectl get --raw=/readyz; ${restrict}`), 90_000);
+  start('kube-controller-manager', [
+    `--kubeconfig=${file('kubeconfig')}`,
+    '--secure-port=0',
+    '--leader-elect=false',
+    '--controllers=statefulset,job,garbagecollector,pvc-protection',
+  ]);
+  return sh;
+}

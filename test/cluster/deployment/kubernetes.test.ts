@@ -1,0 +1,51 @@
+/**
+ * The Helm chart on a real Kubernetes control plane. The test reports the pods' readiness in place of a kubelet.
+ * @module-tag slow
+ */
+import { expect, onTestFinished, test } from 'vitest';
+import { insist } from '../support/helpers.ts';
+import { controlPlaneMissing, startControlPlane } from './control-plane.ts';
+import { readCodeBlocks } from './empty-hosts.ts';
+
+/** The last two commands of the README's block that contains `text`. */
+function documented(text) {
+  const block = readCodeBlocks('cluster/kubernetes/README.md').find((each) => each.includes(text));
+  return block.trimEnd().split('\n').slice(-2).join('\n');
+}
+
+test('the chart installs, schedules backups, resizes, and refuses unsafe upgrades', { timeout: 300_000 }, async ({
+  skip,
+}) => {
+  const missing = controlPlaneMissing();
+  if (missing !== undefined) skip(missing);
+  const sh = await startControlPlane(onTestFinished);
+  const upgrade = (values) => sh(`helm upgrade leasehold cluster/helm/leasehold --reuse-values --set ${values}`);
+  const memberPods = () =>
+    sh("kubectl get pods -l app.kubernetes.io/name=leasehold -o jsonpath='{.items[*].metadata.uid}'");
+  const setReady = (ordinal, status) => {
+    const patch = JSON.stringify({ status: { phase: 'Running', conditions: [{ type: 'Ready', status }] } });
+    return insist(() => sh(`kubectl patch pod leasehold-${ordinal} --subresource=status -p '${patch}'`));
+  };
+  await sh('kubectl apply --dry-run=server -f cluster/kubernetes/leasehold.yaml');
+  await sh('helm install leasehold cluster/helm/leasehold --set members=4');
+  for (const ordinal of [0, 1, 2, 3]) await setReady(ordinal, 'True');
+  const pods = await memberPods();
+
+  await sh(documented('backupSchedule'));
+  await insist(async () => expect(await sh('kubectl get pods -o name')).toContain('pod/first-backup-'));
+  await sh('kubectl apply -f cluster/kubernetes/tools/backup-reader.yaml');
+  await sh(documented('disk=8Gi'));
+  expect(await sh('kubectl get statefulset leasehold -o yaml')).toContain('storage: 8Gi');
+
+  await setReady(3, 'False');
+  await expect(upgrade('existing=true')).rejects.toThrow(/leasehold-3 is not ready.*skipHealthCheckAtRevision=4/);
+  await upgrade('skipHealthCheckAtRevision=4');
+  await expect(upgrade('existing=true')).rejects.toThrow('skipHealthCheckAtRevision=5');
+  expect(await memberPods()).toBe(pods);
+
+  // A removed member is never ready, and must not block scaling down.
+  await upgrade('members=3');
+  await sh('helm uninstall leasehold');
+  const claims = await sh('kubectl get pvc data-leasehold-3 leasehold-backups');
+  expect(claims).not.toContain('Terminating');
+});

@@ -1,0 +1,114 @@
+/**
+ * The files in cluster/three-nodes: the environment files and systemd units are valid, and the README's commands create a cluster on three
+ * simulated hosts.
+ * @module-tag slow
+ */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { readConfig } from '../../../src/ops/config/config.ts';
+import { CertificateFolder } from '../../../src/transport/tls/certificate-folder.ts';
+import { hostsMissing, onEmptyHosts, readCodeBlocks } from './empty-hosts.ts';
+
+const root = fileURLToPath(new URL('../../..', import.meta.url));
+const kit = join(root, 'cluster/three-nodes');
+const names = ['n1', 'n2', 'n3'];
+
+function withTempFolder<T>(step: (folder: string) => T): T {
+  const folder = mkdtempSync(join(tmpdir(), 'leasehold-hosts-'));
+  try {
+    return step(folder);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+/** As systemd reads an `EnvironmentFile`. */
+function readEnvironmentFile(path: string): Record<string, string> {
+  const lines = readFileSync(path, 'utf8').split('\n');
+  return Object.fromEntries(lines.filter((line) => /^[^#]/.test(line)).map((line) => line.split(/=(.*)/s).slice(0, 2)));
+}
+
+test('the environment files define one three-member cluster without warnings', () => {
+  const tls = withTempFolder((folder) => {
+    const certificates = new CertificateFolder(folder);
+    certificates.addMember('n1', ['10.0.0.1'], '/etc/leasehold/tls');
+    certificates.write();
+    return readEnvironmentFile(join(folder, 'n1/tls.env'));
+  });
+  const configs = names.map((name) => {
+    const read = readConfig([], { ...readEnvironmentFile(join(kit, `${name}.env`)), ...tls });
+    if (read.type !== 'run') throw new Error(JSON.stringify(read));
+    return read.config;
+  });
+  for (const [i, config] of configs.entries()) {
+    expect(config).toMatchObject({ name: names[i], dataDir: '/var/lib/leasehold/data', initialError: undefined });
+    expect(config.initialCluster.map((member) => member.name)).toEqual(names);
+    expect(config.initialCluster).toEqual(configs[0]?.initialCluster);
+    expect(config.warnings).toEqual([]);
+  }
+});
+
+test('the documented commands create a cluster and restore a backup, and a lease survives the loss of the leader', {
+  timeout: 300_000,
+}, ({ skip }) => {
+  const missing = hostsMissing();
+  if (missing !== undefined) return skip(missing);
+  const after = `
+    echo ---
+    curl --silent --cacert certs/client/ca.crt https://10.0.0.1:2379/health || echo refused without a certificate
+    ssh root@10.0.0.1 'stat -c "%U %a" /var/lib/leasehold/data /etc/leasehold/tls/peer.key; tail -n 1 /etc/leasehold.env
+      systemd-analyze --version >/dev/null || exit 0
+      systemd-analyze verify leasehold.service leasehold-backup.service leasehold-backup.timer
+      systemd-analyze security --offline=true --threshold=20 --no-pager leasehold.service >/dev/null && echo well confined'`;
+  const [first, ...then] = (readCodeBlocks('docs/BACKUPS.md').find((block) => block.startsWith('systemctl')) ?? '')
+    .replaceAll('/tmp/', '/opt/')
+    .trimEnd()
+    .split('\n');
+  const onAll = (lines: string): string => `for n in 1 2 3; do ssh root@10.0.0.$n '${lines}'; done`;
+  const restored = `
+    echo ---
+    node dist/bin/leasectl.js put kept yes
+    ssh root@10.0.0.2 'systemctl start leasehold-backup && cat $(ls /var/lib/leasehold-backups/* | tail -n 1)' >backup.db
+    chmod 600 backup.db
+    for n in 1 2 3; do scp backup.db root@10.0.0.$n:/opt; done
+    node dist/bin/leasectl.js put later yes
+    ${onAll(first ?? '')}
+    ${onAll(then.slice(0, -1).join('\n'))} >/dev/null
+    ${onAll(then.at(-1) ?? '')}
+    node dist/bin/leasectl.js endpoint health --command-timeout=60s >/dev/null
+    node dist/bin/leasectl.js get '' --prefix`;
+  // The second renewal was certainly sent after the leader died.
+  const leaderLost = String.raw`
+    echo ---
+    leasectl() { timeout 30 node dist/bin/leasectl.js "$@"; }
+    lease=$(leasectl lease grant 9 | cut -d' ' -f2)
+    leasectl put worker/7 alive --lease=$lease
+    exec 3< <(leasectl lease keep-alive $lease)
+    power-off $(leasectl endpoint status | sed -n 's/^https:..10.0.0.\(.\):.* true, false, .*/\1/p')
+    while read -t 0 -u 3; do read -u 3; done
+    for renewal in 1 2; do read -t 20 -u 3 said; done
+    echo $said | cut -d' ' -f3-
+    leasectl get worker/7`;
+  // Replaces the system's node, for one command, with one that reports a path in a home directory.
+  const nodeInHome = `
+    scp -r cluster/three-nodes root@10.0.0.1:
+    ssh root@10.0.0.1 'mount -t tmpfs tmpfs /usr/local/sbin
+      echo "echo /root/.nvm/bin/node" >/usr/local/sbin/node && chmod +x /usr/local/sbin/node
+      ! sh three-nodes/install.sh n1'`;
+  const { stdout, stderr } = onEmptyHosts(
+    [nodeInHome, ...readCodeBlocks('cluster/three-nodes/README.md'), after, restored, leaderLost].join('\n'),
+  );
+  const [page = '', rest, back, kept] = stdout.split('---\n');
+  expect(page.match(/10\.0\.0\.[123]:2379 is healthy/g)).toHaveLength(3);
+  expect(stderr).toContain('the service cannot read /root/.nvm/bin/node');
+  const confined = stderr.includes('systemd-analyze') ? '' : 'well confined\n';
+  expect(rest).toBe(
+    `refused without a certificate\nleasehold 700\nroot 640\nLEASEHOLD_INITIAL_CLUSTER_STATE=existing\n${confined}`,
+  );
+  expect(stderr).not.toMatch(/leasehold(-backup)?\.(service|timer)/);
+  expect(back).toMatch(/\nOK\nkept\nyes\n$/);
+  expect(kept).toBe('OK\nkeepalived with TTL(9)\nworker/7\nalive\n');
+});

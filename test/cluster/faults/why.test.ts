@@ -1,0 +1,42 @@
+/**
+ * `leasectl why` distinguishes a paused client, a partition, a closed connection and a dead leader.
+ * @module-tag slow
+ */
+import { spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { checkNamespaceSupport } from '../../../cluster/launcher/namespaces.ts';
+
+const file = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
+const missing = checkNamespaceSupport();
+
+test.skipIf(missing !== undefined)(
+  `clients that lose their lock in four ways${missing ?? ''}`,
+  () => {
+    const program = [process.execPath, '--import', 'tsx', file('lost-clients-process.ts')];
+    const { stdout, stderr } = spawnSync(
+      'unshare',
+      [
+        '--mount',
+        '--net',
+        '--pid',
+        '--fork',
+        '--kill-child',
+        file('../../../cluster/launcher/namespaces.sh'),
+        ...program,
+      ],
+      { encoding: 'utf8', timeout: 110_000, killSignal: 'SIGKILL', env: { ...process.env, CHAOS_MACHINES: '1' } },
+    );
+    expect(stdout, stderr).not.toBe('');
+    const [stopped, cut, ended, leader] = JSON.parse(stdout) as readonly string[];
+    expect(stopped).toMatch(
+      / cause +the client was paused: its host acknowledged a ping from n\d, but the process did not respond/,
+    );
+    expect(cut).toMatch(/ cause +the client was cut off: packets from n\d did not reach its host/);
+    expect(ended).toMatch(/ cause +the client closed its connection to n\d, or its process ended/);
+    expect(leader).toMatch(
+      / cause +the leader failed: (n\d) was the leader until [\d:]+ and is not responding\..* the client knew only \1/,
+    );
+  },
+  120_000,
+);

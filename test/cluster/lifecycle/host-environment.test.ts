@@ -1,0 +1,124 @@
+/**
+ * A real member and its host: the thread pool, the open file limit, `localhost` and systemd.
+ * @module-tag slow
+ */
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { afterEach, expect, test } from 'vitest';
+import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { metric } from '../../../cluster/launcher/member-process.ts';
+import {
+  type GrpcConnection,
+  http2PrefaceAndPing,
+  insist,
+  openConnection,
+  RawSocket,
+  TestClient,
+} from '../support/helpers.ts';
+import { StandaloneMember, type StandaloneOptions } from '../support/standalone-member.ts';
+
+interface Receiver {
+  on(event: 'data', step: (bytes: Buffer) => void): void;
+  bind(path: string): void;
+  close(): void;
+}
+
+const members: StandaloneMember[] = [];
+const connections: GrpcConnection[] = [];
+afterEach(async () => {
+  for (const connection of connections.splice(0)) connection.close();
+  for (const member of members.splice(0)) await member.remove();
+});
+
+async function start(settings: StandaloneOptions = {}): Promise<StandaloneMember> {
+  const member = await StandaloneMember.start(settings);
+  members.push(member);
+  return member.ready();
+}
+
+test('a member has eight libuv threads unless UV_THREADPOOL_SIZE is set', async () => {
+  const threads = async (env: Readonly<Record<string, string>>): Promise<number> => {
+    const member = await start({ env });
+    const count = readdirSync(`/proc/${member.process.pid}/task`).length;
+    await member.stop('SIGTERM');
+    return count;
+  };
+  const four = await threads({ UV_THREADPOOL_SIZE: '4' });
+  expect(await threads({})).toBe(four + 4);
+  expect(await threads({ UV_THREADPOOL_SIZE: '12' })).toBe(four + 8);
+});
+
+test('localhost is 127.0.0.1, and ::1 where there is one', async () => {
+  const [port = 0] = await freePorts(1);
+  const member = await start({ endpoint: `localhost:${port}` });
+  const tryConnect = async (host: string): Promise<string> => {
+    const socket = connect({ host, port });
+    return new Promise((resolve) =>
+      socket.once('connect', () => resolve('yes')).once('error', (e) => resolve(String(e))),
+    );
+  };
+  expect(await tryConnect('127.0.0.1')).toBe('yes');
+  expect(member.stderr).toContain(`"address":"127.0.0.1:${port}"`);
+  if (member.stderr.includes(`"address":"[::1]:${port}"`)) expect(await tryConnect('::1')).toBe('yes');
+  else expect(await tryConnect('::1')).toMatch(/EADDRNOTAVAIL|EAFNOSUPPORT/);
+});
+
+test('the member notifies systemd when it is ready and when it stops', async ({ skip }) => {
+  const require = createRequire(import.meta.url);
+  let socket: Receiver;
+  try {
+    socket = new (require('node-unix-socket') as { DgramSocket: new () => Receiver }).DgramSocket();
+  } catch {
+    return skip('the optional package node-unix-socket is not there');
+  }
+  const home = mkdtempSync(join(tmpdir(), 'leasehold-notify-'));
+  const notifications: string[] = [];
+  socket.on('data', (bytes) => void notifications.push(bytes.toString()));
+  socket.bind(join(home, 'notify'));
+  try {
+    const member = await start({ env: { NOTIFY_SOCKET: join(home, 'notify') } });
+    await insist(async () => expect(notifications).toEqual(['READY=1']));
+    expect(member.stderr).toContain('"msg":"published"');
+    expect(await member.stop('SIGTERM')).toMatchObject({ end: '0' });
+    await insist(async () => expect(notifications).toEqual(['READY=1', 'STOPPING=1']));
+  } finally {
+    socket.close();
+    rmSync(home, { recursive: true });
+  }
+});
+
+test('with a low open file limit, excess connections are refused with a reason and the member keeps serving', async () => {
+  const member = await start({ command: ['prlimit', '--nofile=256:256'] });
+  expect(member.stderr).toContain('this process may open 256 files');
+  const connection = openConnection(member.endpoint);
+  connections.push(connection);
+  const caller = new TestClient(connection.client);
+  await insist(() => caller.put('first'));
+  const port = Number(member.endpoint.split(':')[1]);
+  const idle: RawSocket[] = [];
+  for (let i = 0; i < 400; i++) {
+    const socket = new RawSocket(port);
+    socket.send(http2PrefaceAndPing);
+    idle.push(socket);
+    if (i % 20 === 0) await caller.put(`k/${i}`);
+  }
+  for (let i = 0; i < 40; i++) {
+    await caller.put(`more/${i}`);
+    await pause(50);
+  }
+  expect(member.running, member.stderr).toBe(true);
+  const served = idle.filter(({ closed }) => !closed).length;
+  expect(served).toBeGreaterThan(100);
+  expect(served).toBeLessThan(200);
+  // During a burst, some connections are closed without a message.
+  expect(idle.some(({ received }) => received.includes('too many connections: this member may open files for'))).toBe(
+    true,
+  );
+  for (const socket of idle) socket.destroy();
+  await insist(async () => expect(await metric(member, 'client_connections_refused_total')).toBeGreaterThan(200));
+  expect(member.stderr.split('a shared limit is nearly reached').length - 1).toBe(1);
+});

@@ -1,0 +1,90 @@
+/**
+ * `--force-new-cluster` with real members: two of three are lost, and the survivor continues with all data.
+ * @module-tag slow
+ */
+import { afterEach, expect, test } from 'vitest';
+import { DynamicCluster, listMembers, retryChange } from '../../../cluster/launcher/dynamic-cluster.ts';
+import { createMemberSpec, freePorts } from '../../../cluster/launcher/layout.ts';
+import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
+
+const open: DynamicCluster[] = [];
+const connections: GrpcConnection[] = [];
+const forced: MemberProcess[] = [];
+afterEach(async () => {
+  for (const connection of connections.splice(0)) connection.close();
+  for (const member of forced.splice(0)) await member.stop('SIGKILL');
+  for (const cluster of open.splice(0)) await cluster.stop();
+});
+
+function connectTo({ endpoint }: MemberProcess): TestClient {
+  const connection = openConnection(endpoint);
+  connections.push(connection);
+  return new TestClient(connection.client);
+}
+
+/** Calls the JSON API and returns the response body. */
+async function post({ endpoint }: MemberProcess, path: string, request: object = {}): Promise<string> {
+  const response = await fetch(`http://${endpoint}/v3/${path}`, { method: 'POST', body: JSON.stringify(request) });
+  const text = await response.text();
+  if (!response.ok) throw new Error(text);
+  return text;
+}
+
+async function readHeader(member: MemberProcess): Promise<{ cluster_id: string; revision: string }> {
+  return JSON.parse(await retryChange(() => post(member, 'kv/range', { key: 'AA==' }))).header;
+}
+
+function withFlag({ name, clientPort, peerPort, dataDir, flags }: MemberProcess): MemberProcess {
+  const member = new MemberProcess(createMemberSpec(name, clientPort, peerPort, dataDir), [
+    ...flags,
+    '--force-new-cluster',
+  ]);
+  forced.push(member);
+  return member;
+}
+
+test('the survivor forms a new cluster and grows; the flag applies once, and the old members are rejected', {
+  timeout: 180_000,
+}, async () => {
+  const cluster = await DynamicCluster.start();
+  open.push(cluster);
+  const [one, two, last] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
+  const caller = connectTo(last);
+  await retryChange(() => caller.grant(5_000, 77n));
+  for (let i = 0; i < 50; i++) await caller.put(`k${i}`, 'x', i % 2 === 0 ? 77n : 0n);
+  await post(last, 'auth/user/add', { name: 'ada', password: 'secret' });
+  const before = await readHeader(last);
+  await Promise.all(cluster.members.map((member) => member.stop('SIGKILL')));
+
+  const alone = withFlag(last);
+  alone.start();
+  cluster.members = [alone];
+  const after = await readHeader(alone);
+  expect(after.revision).toBe(before.revision);
+  expect(after.cluster_id).not.toBe(before.cluster_id);
+  expect((await listMembers(alone)).map(({ name }) => name)).toEqual([last.name]);
+  expect(alone.logTail(100)).toMatch(/created a new one-member cluster without n\d, n\d; they must not start/);
+  const { ttl, granted, keys } = await connectTo(alone).timeToLive(77n);
+  expect([granted, keys.length, ttl > 4_900]).toEqual([5_000, 25, true]);
+  expect(await post(alone, 'auth/user/list')).toContain('ada');
+  await connectTo(alone).put('k after');
+
+  const [clientPort = 0, peerPort = 0] = await freePorts(2);
+  const fresh = await cluster.grow(alone, { clientPort, peerPort });
+  await alone.stop('SIGKILL');
+  alone.start();
+  await retryChange(() => connectTo(alone).put('k again'));
+  expect(alone.logTail(100)).toContain('ignored, because the previous start had it too');
+  expect(await listMembers(alone)).toHaveLength(2);
+
+  // The two that were lost are a majority of the old cluster.
+  one.start();
+  two.start();
+  await retryChange(() => connectTo(one).put('k old'));
+  await retryChange(async () => expect(one.logTail(200)).toContain('cluster id mismatch'));
+  expect(await connectTo(one).count('k', 'l')).toBe(51);
+  expect(await connectTo(fresh).count('k', 'l')).toBe(52);
+  expect((await readHeader(fresh)).cluster_id).toBe(after.cluster_id);
+  expect([one, two, alone, fresh].map(({ running }) => running)).toEqual([true, true, true, true]);
+});

@@ -1,0 +1,150 @@
+/**
+ * Revisions keep increasing across restores and forced clusters (S8), and release 0.2.0 never receives a bump (D5).
+ * @module-tag slow
+ */
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { buildMemberFlags } from '../../../cluster/launcher/layout.ts';
+import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { bytes } from '../../api/wire-client.ts';
+import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { historyMissing, releaseProgram } from '../../support/build-release.ts';
+import { oldReleases } from '../../support/old-releases.ts';
+import { insist, openConnection } from '../support/helpers.ts';
+import { fingerprintOf, RestoredCluster } from '../support/restored-cluster.ts';
+
+const fastElections = ['--heartbeat-interval=30', '--election-timeout=300'];
+let source: ProcessCluster;
+let backup: string;
+
+/** Retries until the member serves. */
+function request({ endpoint }, path, body) {
+  return insist(async () => {
+    const response = await fetch(`http://${endpoint}/v3/kv/${path}`, { method: 'POST', body: JSON.stringify(body) });
+    expect(response.status).toBe(200);
+    return response.json();
+  });
+}
+
+const put = async (member, value) =>
+  Number((await request(member, 'put', { key: btoa('k'), value: btoa(value) })).header.revision);
+
+async function get(member) {
+  const { header, kvs } = await request(member, 'range', { key: btoa('k') });
+  return { value: atob(kvs[0].value), revision: Number(header.revision) };
+}
+
+async function save({ endpoint }, name) {
+  const file = join(source.directory, name);
+  expect(await runLeasectl(['snapshot', 'save', file, `--endpoints=${endpoint}`])).toMatchObject({ code: 0 });
+  return file;
+}
+
+async function expectCompacted({ endpoint }, startRevision) {
+  const connection = openConnection(endpoint);
+  onTestFinished(() => connection.close());
+  const watch = connection.client.watch();
+  watch.send({ createRequest: { key: bytes('k'), startRevision } });
+  expect(await watch.next()).toMatchObject({ created: true });
+  expect(Number((await watch.next()).compactRevision)).toBeGreaterThan(startRevision);
+}
+
+/** The members of a new cluster, each restored and started on demand. */
+async function slotsOf(size) {
+  const cluster = await RestoredCluster.create(size);
+  const started = [];
+  onTestFinished(async () => {
+    for (const member of started) await member.stop('SIGKILL');
+    await cluster.remove();
+  });
+  return cluster.layouts.map((layout) => ({
+    dataDir: layout.dataDir,
+    restore(file, ...flags) {
+      expect(cluster.restore(layout, file, ...flags)).toMatchObject({ code: 0, err: '' });
+      return this;
+    },
+    start(flags = [], program = undefined) {
+      const all = [...buildMemberFlags(layout, cluster.layouts), ...fastElections, ...flags];
+      const member = new MemberProcess(layout, all, { program });
+      started.push(member);
+      member.start();
+      return member;
+    },
+  }));
+}
+
+beforeAll(async () => {
+  source = await ProcessCluster.start({ members: 1, proxied: false });
+  await source.ready(60_000);
+  expect(await put(source.members[0], 'oldest')).toBe(2);
+  backup = await save(source.members[0], 'oldest.db');
+});
+afterAll(() => source.stop());
+
+test('revisions rise and old watchers resynchronize after each restore of the same or an older backup', async () => {
+  const first = (await slotsOf(1))[0].restore(backup).start();
+  await put(first, 'newer');
+  const newer = await save(first, 'newer.db');
+  let highest = await put(first, 'lost');
+  for (const [file, value] of [
+    [newer, 'newer'],
+    [newer, 'newer'],
+    [backup, 'oldest'],
+  ]) {
+    const member = (await slotsOf(1))[0].restore(file).start();
+    const found = await get(member);
+    expect(found.value).toBe(value);
+    expect(found.revision).toBeGreaterThan(highest);
+    await expectCompacted(member, highest + 1);
+    highest = await put(member, 'lost');
+  }
+});
+
+test('a member that is restored late joins, and when it lags it can be forced without reusing revisions', async () => {
+  const [a, b, c] = await slotsOf(3);
+  const early = [a, b].map((slot) => slot.restore(backup).start());
+  await get(early[0]);
+  await put(early[0], 'shared');
+  const shared = await get(early[1]);
+  const late = c.restore(backup).start();
+  expect(await get(late)).toEqual(shared);
+
+  await late.stop('SIGKILL');
+  const highest = await put(early[0], 'lost');
+  for (const member of early) await member.stop('SIGKILL');
+  const forced = c.start(['--force-new-cluster', '--bump-revision-on-start']);
+  const found = await get(forced);
+  expect(found.value).toBe('shared');
+  expect(found.revision).toBeGreaterThan(highest);
+  await expectCompacted(forced, highest + 1);
+
+  // A snapshot flushes the backend, so the next start loads the bumped state from it.
+  await save(forced, 'forced.db');
+  await forced.stop('SIGKILL');
+  expect(await get(c.start())).toEqual(found);
+});
+
+test('0.2.0 refuses a default restore, serves after --bump-revision, and blocks a bump until it is upgraded', {
+  timeout: 240_000,
+}, async ({ skip }) => {
+  if (historyMissing !== undefined) skip(historyMissing);
+  const oldProgram = releaseProgram(oldReleases.find(({ release }) => release === '0.2.0'));
+  const alone = (await slotsOf(1))[0].restore(backup);
+  const fingerprint = fingerprintOf(join(alone.dataDir, 'member'));
+  const refused = alone.start([], oldProgram);
+  await refused.exited;
+  expect(refused.logTail()).toContain('written in data format 6');
+  expect(fingerprintOf(join(alone.dataDir, 'member'))).toBe(fingerprint);
+
+  const [a, b] = (await slotsOf(2)).map((slot) => slot.restore(backup, '--bump-revision=5'));
+  const old = a.start([], oldProgram);
+  const current = b.start(['--bump-revision-on-start']);
+  expect(await get(old)).toEqual({ value: 'oldest', revision: 7 });
+  await insist(async () => expect(current.logTail(100)).toContain('oldMember'));
+  expect(await get(old)).toEqual({ value: 'oldest', revision: 7 });
+  await old.stop('SIGTERM');
+  const upgraded = a.start();
+  expect((await get(current)).revision).toBeGreaterThan(1e15);
+  expect(await get(upgraded)).toEqual(await get(current));
+});

@@ -1,0 +1,259 @@
+/** `npm start` with fake members: its output, its errors, and that it leaves no process behind. */
+import { spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer, type Server } from 'node:net';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { Cluster } from '../../../cluster/launcher/cluster.ts';
+import { buildMemberFlags, checkPortsFree, layout, type MemberSpec } from '../../../cluster/launcher/layout.ts';
+import { start } from '../../../cluster/launcher/start.ts';
+import { readConfig } from '../../../src/ops/config/config.ts';
+import { tempDir } from '../../support/temp.ts';
+
+let dir = '';
+const clusters: Cluster[] = [];
+beforeEach(() => {
+  dir = tempDir('local-');
+});
+afterEach(() => {
+  delete process.env['FAKE_MEMBER'];
+  // A failed test must not leave its members behind.
+  for (const cluster of clusters.splice(0)) cluster.kill();
+});
+
+/** A running launcher with its output. `interrupt` simulates Ctrl-C. */
+class LauncherRun {
+  readonly lines: string[] = [];
+  readonly ended: Promise<number>;
+  readonly #stop = new AbortController();
+  readonly #stopNow = new AbortController();
+  #onLine: () => void = () => {};
+
+  constructor(argv: readonly string[], mode = '') {
+    process.env['FAKE_MEMBER'] = mode;
+    const record = (line: string): void => {
+      this.lines.push(line);
+      this.#onLine();
+    };
+    const plain = (text: string): string => text;
+    this.ended = start(argv, {
+      memberProgram: fileURLToPath(new URL('fake-member.mjs', import.meta.url)),
+      toolCommand: 'leasectl',
+      log: record,
+      logError: (line) => record(`! ${line}`),
+      colors: { bold: plain, dim: plain, green: plain, red: plain },
+      stop: this.#stop.signal,
+      stopNow: this.#stopNow.signal,
+      onStarted: (cluster) => void clusters.push(cluster),
+    });
+  }
+  interrupt(): void {
+    (this.#stop.signal.aborted ? this.#stopNow : this.#stop).abort();
+  }
+  /** Resolves once an output line contains `text`. */
+  async waitForOutput(text: string): Promise<void> {
+    while (!this.lines.some((line) => line.includes(text))) {
+      await new Promise<void>((resolve) => {
+        this.#onLine = resolve;
+      });
+    }
+  }
+}
+
+/** Three pairs of ports that are free now. */
+async function freeBase(): Promise<number> {
+  for (;;) {
+    const server = createServer();
+    const base = await listen(server, 0);
+    await new Promise((resolve) => server.close(resolve));
+    if (base < 65_000 && (await checkPortsFree(layout({ members: 3, basePort: base, dataDir: dir }))) === undefined)
+      return base;
+  }
+}
+function listen(server: Server, port: number): Promise<number> {
+  return new Promise((resolve) =>
+    server.listen(port, '127.0.0.1', () => {
+      const address = server.address();
+      resolve(typeof address === 'object' && address !== null ? address.port : 0);
+    }),
+  );
+}
+const pidOf = (name: string): number => Number(readFileSync(join(dir, name, 'pid'), 'utf8'));
+function isAlive(pid: number): boolean {
+  try {
+    return process.kill(pid, 0);
+  } catch {
+    return false;
+  }
+}
+
+/** A flag of the first member. */
+function flagOf(layouts: readonly MemberSpec[], flag: string): string | undefined {
+  const [first] = layouts;
+  const given = first === undefined ? [] : buildMemberFlags(first, layouts);
+  return given.find((one) => one.startsWith(`--${flag}=`))?.slice(flag.length + 3);
+}
+
+describe('layout', () => {
+  it('uses the default ports, or ports derived from a base port', () => {
+    const ports = (basePort: number | undefined) =>
+      layout({ members: 3, basePort, dataDir: 'd' }).map((p) => [p.clientPort, p.peerPort]);
+    expect(ports(undefined)).toEqual([
+      [2379, 2380],
+      [22379, 22380],
+      [32379, 32380],
+    ]);
+    expect(ports(5000)).toEqual([
+      [5000, 5001],
+      [5010, 5011],
+      [5020, 5021],
+    ]);
+    expect(layout({ members: 5, basePort: undefined, dataDir: 'd' })[4]).toMatchObject({
+      clientPort: 52379,
+      logFile: join('d', 'n5.log'),
+    });
+  });
+
+  it('reuses the stored ports, and passes --peer-dial if they change', () => {
+    const lastTime = { peerPorts: [5001, 5011, 5021] };
+    const again = layout({ members: 3, basePort: undefined, dataDir: 'd', existing: lastTime });
+    expect(again.map((member) => member.clientPort)).toEqual([5000, 5010, 5020]);
+    expect(flagOf(again, 'peer-dial')).toBeUndefined();
+    const moved = layout({ members: 3, basePort: 6000, dataDir: 'd', existing: lastTime });
+    expect(flagOf(moved, 'listen-peer-urls')).toBe('http://127.0.0.1:6001');
+    expect(flagOf(moved, 'initial-cluster')).toBe(flagOf(again, 'initial-cluster'));
+    expect(flagOf(moved, 'peer-dial')).toBe('n2=http://127.0.0.1:6011,n3=http://127.0.0.1:6021');
+    // Release 0.1.0 stored no member list, so --peer-dial is always passed.
+    const unlisted = layout({ members: 3, basePort: 6000, dataDir: 'd', existing: { peerPorts: undefined } });
+    expect(flagOf(unlisted, 'peer-dial')).toBe('n2=http://127.0.0.1:6011,n3=http://127.0.0.1:6021');
+  });
+
+  it('generates a valid member configuration', () => {
+    const layouts = layout({ members: 3, basePort: undefined, dataDir: 'd' });
+    for (const member of layouts) {
+      const read = readConfig(buildMemberFlags(member, layouts), {});
+      expect(read).toMatchObject({ type: 'run', config: { name: member.name, dataDir: member.dataDir, warnings: [] } });
+    }
+  });
+});
+
+describe('start', () => {
+  it('prints the leader and sample commands, stops on Ctrl-C, and reuses the data', {
+    tags: ['slow'],
+  }, async () => {
+    const base = await freeBase();
+    const argv = [`--base-port=${base}`, `--data-dir=${dir}`];
+    for (const round of ['first', 'second']) {
+      const started = new LauncherRun(argv);
+      await started.waitForOutput('Ctrl-C stops everything.');
+      const text = started.lines.join('\n');
+      expect(text).toContain(round === 'first' ? 'starting n1, n2, n3 …' : 'starting n1, n2, n3 with existing data …');
+      expect(text).toMatch(new RegExp(`3 members serve after [\\d.]+ s\n +n1 +http://127.0.0.1:${base} +leader`));
+      expect(text).toContain(
+        `etcdctl --endpoints=127.0.0.1:${base},127.0.0.1:${base + 10},127.0.0.1:${base + 20} lease grant 60`,
+      );
+      const pids = ['n1', 'n2', 'n3'].map(pidOf);
+      expect(pids.map(isAlive)).toEqual([true, true, true]);
+      expect(text.match(/(?<= pid )\d+/g)).toEqual(pids.map(String));
+      started.interrupt();
+      expect(await started.ended).toBe(0);
+      expect(pids.map(isAlive)).toEqual([false, false, false]);
+    }
+    expect(readFileSync(join(dir, 'n3.log'), 'utf8')).toBe('member n3 starts fresh\nmember n3 finds its data\n');
+  });
+
+  it('reports a dead member with its log and a restart command, and exits when none is left', {
+    tags: ['posix'],
+  }, async () => {
+    const base = await freeBase();
+    const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${dir}`]);
+    await started.waitForOutput('Ctrl-C stops everything.');
+    process.kill(pidOf('n1'), 'SIGKILL');
+    await started.waitForOutput('restart it with');
+    expect(started.lines.slice(-4)[0]).toBe('! n1 ended: signal SIGKILL; 2 of 3 members left');
+    expect(started.lines.slice(-4)[2]).toBe('!     member n1 starts fresh');
+    process.kill(pidOf('n2'), 'SIGKILL');
+    process.kill(pidOf('n3'), 'SIGKILL');
+    expect(await started.ended).toBe(1);
+    expect(started.lines.at(-1)).toBe('! leasehold: no member is left');
+  });
+
+  it('the restart command is quoted for the shell', {
+    tags: ['posix'],
+  }, async () => {
+    const base = await freeBase();
+    const data = join(dir, "it's mine");
+    const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${data}`]);
+    await started.waitForOutput('Ctrl-C stops everything.');
+    process.kill(Number(readFileSync(join(data, 'n2', 'pid'), 'utf8')), 'SIGKILL');
+    await started.waitForOutput('restart it with');
+    const command = started.lines.at(-1)?.replace(/^.* with: node /, '') ?? '';
+    const words = spawnSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' }).stdout.split('\n');
+    expect(words).toContain(`--data-dir=${join(data, 'n2')}`);
+    started.interrupt();
+    await started.ended;
+  });
+
+  it('exits if a member dies during startup', async () => {
+    const base = await freeBase();
+    const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${dir}`], 'die');
+    expect(await started.ended).toBe(1);
+    const text = started.lines.join('\n');
+    expect(text).toContain('! leasehold: n2 ended (exit code 3) before it served');
+    expect(text).toContain('!     something is wrong');
+    expect(clusters.at(-1)?.members.map((member) => member.running)).toEqual([false, false, false]);
+  });
+
+  it('a second Ctrl-C kills members that do not stop', async () => {
+    const base = await freeBase();
+    const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${dir}`], 'stubborn');
+    await started.waitForOutput('Ctrl-C stops everything.');
+    started.interrupt();
+    await started.waitForOutput('stopping');
+    started.interrupt();
+    await started.ended;
+    expect(['n1', 'n2', 'n3'].map(pidOf).map(isAlive)).toEqual([false, false, false]);
+  });
+
+  it('a port conflict is reported in one line, and nothing is started', async () => {
+    const base = await freeBase();
+    const other = createServer();
+    await listen(other, base + 11);
+    const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${join(dir, 'd')}`]);
+    expect(await started.ended).toBe(1);
+    expect(started.lines).toEqual([
+      `! leasehold: port ${base + 11} (peer port of n2) is in use; stop what listens there, or choose others with --base-port`,
+    ]);
+    await new Promise((resolve) => other.close(resolve));
+  });
+
+  it.each([
+    [['--memers=3'], 2, 'unknown flag --memers (did you mean --members?); see npm start -- --help'],
+    [['--members=2'], 2, '--members: "2" is not 1, 3 or 5'],
+    [['--base-port=x'], 2, '--base-port: "x" is not a port from 1 to 65494'],
+    [['--base-port'], 2, '--base-port needs a value'],
+    [['--data-dir='], 2, '--data-dir: is empty; name a directory, as in --data-dir=data'],
+    [['now'], 2, '"now" is not a flag; see npm start -- --help'],
+  ])('%j', async (argv, code, line) => {
+    const started = new LauncherRun(argv);
+    expect(await started.ended).toBe(code);
+    expect(started.lines).toEqual([`! leasehold: ${line}`]);
+  });
+
+  it('fails if the data directory or one of its parents is a file', async () => {
+    const base = await freeBase();
+    writeFileSync(join(dir, 'file'), '');
+    const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${join(dir, 'file')}`]);
+    expect(await started.ended).toBe(1);
+    expect(started.lines).toEqual([
+      `! leasehold: --data-dir: ${join(dir, 'file')} is not a directory; choose another path`,
+    ]);
+    const below = join(dir, 'file', 'below');
+    const again = new LauncherRun([`--base-port=${base}`, `--data-dir=${below}`]);
+    expect(await again.ended).toBe(1);
+    expect(again.lines).toEqual([
+      `! leasehold: --data-dir: ${below} cannot be created: ${join(dir, 'file')} is not a directory`,
+    ]);
+  });
+});

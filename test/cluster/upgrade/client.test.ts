@@ -1,0 +1,126 @@
+/**
+ * Client features that etcd's API lacks, against this release, earlier releases and etcd 3.7. They wait for leases to expire, so they run
+ * only in `npm run upgrades`. `test/client` covers the same features in memory.
+ * @module-tag slow
+ */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { defaultProgram, type MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { Client } from '../../../src/client/client.ts';
+import { historyMissing, releaseProgram, thorough } from '../../support/build-release.ts';
+import { EtcdCluster } from '../../support/etcd-cluster.ts';
+import { referenceEtcd } from '../../support/etcd-programs.ts';
+import { oldReleases } from '../../support/old-releases.ts';
+import { restartWithProgram } from './rolling-upgrade.ts';
+
+const compatible =
+  historyMissing === undefined ? oldReleases.filter(({ supportsRollingUpgrade }) => supportsRollingUpgrade) : [];
+const soon = { timeout: 10_000 };
+
+async function startCluster(program: string): Promise<ProcessCluster> {
+  const cluster = await ProcessCluster.start({ program, proxied: false });
+  await cluster.ready(60_000);
+  return cluster;
+}
+
+async function checkTryLock(endpoints: readonly string[]): Promise<void> {
+  await using one = new Client({ endpoints });
+  await using two = new Client({ endpoints });
+  const held = await one.tryLock('lock', { ttl: '9500ms' });
+  expect(held?.held()).toBe(true);
+  expect(await two.tryLock('lock')).toBeUndefined();
+  const leases = await Promise.all((await two.leases()).map((id) => two.timeToLive(id)));
+  expect(leases).toMatchObject([{ grantedTtl: 10n }]);
+  await held?.release();
+  expect(await two.leases()).toEqual([]);
+}
+
+const servers = [
+  { name: 'ours', reportsCause: true, start: () => startCluster(defaultProgram) },
+  ...compatible.map((old) => ({
+    name: old.release,
+    reportsCause: old.data >= 4,
+    start: () => startCluster(releaseProgram(old)),
+  })),
+  ...(referenceEtcd === undefined
+    ? []
+    : [{ name: 'etcd 3.7', reportsCause: false, start: () => EtcdCluster.start([], 1) }]),
+];
+
+if (!thorough) test('the client with other servers', ({ skip }) => skip('`npm run upgrades` waits for their leases'));
+
+describe.each(thorough ? servers : [])('the library on $name', ({ reportsCause, start }) => {
+  let cluster: Awaited<ReturnType<typeof start>>;
+  let client: Client;
+  beforeAll(async () => {
+    cluster = await start();
+    client = new Client({ endpoints: cluster.endpoints });
+  }, 300_000);
+  afterAll(async () => {
+    await client?.close();
+    await cluster?.stop();
+  });
+
+  test('tryLock leaves no lease behind', () => checkTryLock(cluster.endpoints));
+
+  test('a key with a TTL expires, and delete events have a cause if the server supports it', async () => {
+    const { revision } = await client.put('cause/expired', '', { ttl: '2s' });
+    await client.put('cause/deleted', '');
+    await client.delete('cause/deleted');
+    await (await client.claim('cause/revoked', '', { ttl: '10s' }))?.revoke();
+    let seen = 0;
+    for await (const event of client.watch({ prefix: 'cause/' }, { from: revision })) {
+      if (event.type !== 'delete') continue;
+      expect(event.cause).toBe(reportsCause ? event.keyText.slice('cause/'.length) : undefined);
+      if (++seen === 3) break;
+    }
+  });
+
+  test.each(['deleted', 'overwritten'])('a claim is exclusive, and is lost when its key is %s', async (how) => {
+    const job = await client.claim(how, 'one', { ttl: '60s' });
+    expect(await client.claim(how, 'two', { ttl: '60s' })).toBeUndefined();
+    expect(job?.held()).toBe(true);
+    await (how === 'deleted' ? client.delete(how) : client.put(how, 'two'));
+    await expect.poll(() => job?.lost, soon).toBe('revoked');
+    await expect.poll(() => client.leases(), soon).toEqual([]);
+  });
+
+  test('explain() reports that a lease was revoked', async () => {
+    const lease = await client.lease({ ttl: '4s' });
+    await client.revoke(lease.id);
+    await expect.poll(() => lease.explain().text, soon).toContain('revoked');
+  });
+
+  test('leases are listed with TTLs and keys', async () => {
+    await using withoutKeys = await client.lease({ ttl: '60s' });
+    await using job = await client.claim('workers/7', '', { ttl: '20s' });
+    const scan = async (options: Parameters<Client['scanLeases']>[0]) => {
+      const found = [];
+      for await (const { id, ttl, keys } of client.scanLeases(options))
+        found.push([id, ttl, Buffer.concat(keys).toString()]);
+      return found;
+    };
+    expect(await scan({ prefix: 'workers/' })).toEqual([[job?.id, 20_000, 'workers/7']]);
+    expect(await scan({ leftBelow: '30s' })).toEqual([[job?.id, 20_000, 'workers/7']]);
+    expect(await scan({ withoutKeys: true })).toEqual([[withoutKeys.id, 60_000, '']]);
+  });
+});
+
+test.each(thorough ? compatible : [])(
+  '`tryLock` during and after an upgrade does not prevent a downgrade to $release',
+  { timeout: 300_000 },
+  async (old) => {
+    const cluster = await startCluster(releaseProgram(old));
+    try {
+      for (const member of cluster.members) {
+        await restartWithProgram(cluster, member, defaultProgram);
+        await checkTryLock([member.endpoint]);
+      }
+      const downgraded = cluster.members[0] as MemberProcess;
+      await restartWithProgram(cluster, downgraded, releaseProgram(old));
+      await checkTryLock([downgraded.endpoint]);
+    } finally {
+      await cluster.stop();
+    }
+  },
+);

@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest';
+import { runToCompletion } from '../../src/base/steps.ts';
+import { toInterval } from '../../src/state/mvcc/key-index.ts';
+import { StateMachine } from '../../src/state/state-machine.ts';
+import { MachineDriver, put } from '../state/support/commands.ts';
+import { checkLeaseListing } from '../state/support/listed-leases.ts';
+
+test.each([1, 2])(
+  'paging returns each stable lease exactly once while others are granted and revoked: seed %i',
+  (seed) => {
+    checkLeaseListing(seed);
+  },
+);
+
+test('leases are ordered by unsigned id and can be filtered by key range or lack of keys', () => {
+  const feeder = new MachineDriver(new StateMachine());
+  for (const id of [-1n, 5n, 2n, -(2n ** 63n)]) feeder.do({ type: 'grant', id, ttlMs: 1_000 });
+  for (const key of ['b/2', 'a/1', 'b/1']) feeder.do(put(key, '', { lease: 5n }));
+  feeder.do(put('b/3', '', { lease: -1n }));
+  const find = (more: object) => {
+    const all = { keys: undefined, after: 0n, countMax: 10, withoutKeys: false, keysMax: 2 };
+    const { leases, next } = runToCompletion(feeder.machine.findLeases({ ...all, ...more }));
+    return [...leases.map(({ id, keyCount, keys }) => [id, keyCount, keys.map(({ key }) => key)]), next];
+  };
+  expect(find({ countMax: 2 })).toEqual([[2n, 0, []], [5n, 3, ['a/1', 'b/1']], 5n]);
+  expect(find({ after: 5n })).toEqual([[-(2n ** 63n), 0, []], [-1n, 1, ['b/3']], 0n]);
+  expect(find({ keys: toInterval('b/', 'b0') })).toEqual([[5n, 3, ['b/1', 'b/2']], [-1n, 1, ['b/3']], 0n]);
+  expect(find({ withoutKeys: true })).toEqual([[2n, 0, []], [-(2n ** 63n), 0, []], 0n]);
+});
+
+test('a page ends once its keys reach a megabyte, and the next continues after it', () => {
+  const feeder = new MachineDriver(new StateMachine());
+  for (const id of [1n, 2n, 3n]) {
+    feeder.do({ type: 'grant', id, ttlMs: 1_000 });
+    for (const n of [1, 2]) feeder.do(put(`${id}${n}`.padEnd(600_000, '.'), '', { lease: id }));
+  }
+  const search = { keys: undefined, after: 0n, countMax: 10, withoutKeys: false, keysMax: 10 };
+  const first = runToCompletion(feeder.machine.findLeases(search));
+  expect([first.leases.length, first.next]).toEqual([1, 1n]);
+  expect(runToCompletion(feeder.machine.findLeases({ ...search, after: 2n })).leases.map(({ id }) => id)).toEqual([3n]);
+});

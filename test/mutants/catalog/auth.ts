@@ -1,0 +1,165 @@
+/** Planted bugs in user authorization and peer authentication. */
+import { edit, type Mutant } from '../mutant.ts';
+
+const permits = 'src/state/auth/authorizer.ts';
+
+export const authMutants: readonly Mutant[] = [
+  {
+    id: 'U1',
+    what: 'the failure branch of a txn is not authorized',
+    edits: [
+      edit(
+        permits,
+        'for (const branch of [op.success, op.failure])\n          for',
+        'for (const branch of [op.success])\n          for',
+      ),
+    ],
+    caughtBy: ['A1'],
+    searches: ['scenario:ruled', 'sim:users'],
+  },
+  {
+    id: 'U2',
+    what: 'a delete returns previous values without read permission',
+    edits: [edit(permits, ' && (!op.prevKv || this.#mayRead(user, op));', ';')],
+    caughtBy: ['A1'],
+    searches: ['scenario:ruled', 'sim:users'],
+  },
+  {
+    id: 'U3',
+    what: 'a key may be attached to a lease with keys of others',
+    edits: [
+      edit(
+        permits,
+        'return lease === NO_LEASE || (yield* this.#coversLease(this.#users.allowed(user).write, lease));',
+        'return lease >= NO_LEASE || lease < NO_LEASE;',
+      ),
+    ],
+    caughtBy: ['A1'],
+    searches: ['scenario:ruled', 'sim:users'],
+  },
+  {
+    id: 'U4',
+    what: 'credentials stay valid after a password change',
+    edits: [
+      edit(
+        permits,
+        "return user?.since === caller.since ? user : 'authOldRevision';",
+        "return user !== undefined && user.since >= caller.since ? user : 'authOldRevision';",
+      ),
+    ],
+    caughtBy: ['A1'],
+    searches: ['scenario:ruled', 'sim:users'],
+  },
+  {
+    id: 'U5',
+    what: 'only the first key of a range is authorized',
+    edits: [edit('src/state/auth/ranges.ts', 'return to !== undefined && to <= range.to;', 'return from < range.to;')],
+    caughtBy: ['A1'],
+    searches: ['scenario:ruled', 'sim:users'],
+  },
+  {
+    id: 'U6',
+    what: 'a revoked permission stays cached',
+    edits: [
+      edit(
+        'src/state/auth/store.ts',
+        '    this.#roles.set(role.name, role);\n    this.#allowed.clear();',
+        '    this.#roles.set(role.name, role);',
+      ),
+    ],
+    caughtBy: ['A1'],
+    searches: ['scenario:ruled', 'sim:users'],
+  },
+  {
+    id: 'U7',
+    what: 'the cached authorization of a lease survives when another user attaches a key',
+    edits: [edit('src/state/apply.ts', '  parts.authorizer.onApplied(caller, command);\n', '')],
+    caughtBy: ['A1'],
+    searches: ['scenario:attached-by-somebody-else'],
+  },
+  {
+    id: 'U8',
+    what: 'a command is executed before it is authorized',
+    edits: [
+      edit(
+        'src/state/apply.ts',
+        '  const denial = yield* parts.authorizer.checkCommand(caller, command);\n  if (denial !== undefined) return rejectWith(denial);\n  const executed = dispatch(parts, command, term, observer);\n',
+        '  const executed = dispatch(parts, command, term, observer);\n  const denial = yield* parts.authorizer.checkCommand(caller, command);\n  if (denial !== undefined) return rejectWith(denial);\n',
+      ),
+    ],
+    caughtBy: ['A1', 'A2', 'K2'],
+    searches: ['scenario:ruled', 'sim:users'],
+  },
+  {
+    id: 'U9',
+    what: 'a watch continues after its permission is revoked',
+    edits: [
+      edit(
+        'src/api/watch/stream.ts',
+        '    if (cancelReason !== undefined) {\n      this.#remove(entry);\n',
+        '    if (cancelReason !== undefined && entry.id < 0n) {\n      this.#remove(entry);\n',
+      ),
+    ],
+    caughtBy: ['A1'],
+    searches: ['scenario:loses-its-range'],
+  },
+  {
+    id: 'U10',
+    what: 'an open stream is not reauthorized after a password change',
+    edits: [
+      edit(
+        'src/api/interceptors/guards.ts',
+        '    if (users.settings === settings) return;\n',
+        '    if (users.settings.enabled === settings.enabled) return;\n',
+      ),
+    ],
+    caughtBy: ['A1'],
+    searches: ['scenario:gets-another-password'],
+  },
+  {
+    id: 'U11',
+    what: 'old tokens become valid when auth is enabled again',
+    edits: [
+      edit(
+        'src/state/auth/store.ts',
+        'enabled: true, tokenKey: Uint8Array.from(tokenKey) });',
+        'enabled: true, tokenKey: this.#settings.tokenKey.length > 0 ? this.#settings.tokenKey : Uint8Array.from(tokenKey) });',
+      ),
+    ],
+    caughtBy: ['A1'],
+    searches: ['scenario:count-again'],
+  },
+  {
+    id: 'U12',
+    what: 'an unauthenticated peer can convince a member that it was removed',
+    edits: [edit('src/transport/peer/peers.ts', 'fatal: isFinal && isAuthenticated', 'fatal: isFinal')],
+    caughtBy: ['S9'],
+    searches: ['scenario:says-removed'],
+  },
+  {
+    id: 'U13',
+    what: 'a boot number is recorded before the peer is authenticated',
+    edits: [
+      edit(
+        'src/transport/peer/acceptor.ts',
+        '(await authenticateDialer(channel, hello, this.#dialer, this.#events.getRemoteHello)) ?? (await this.#recordBoot(hello));',
+        '(await this.#recordBoot(hello)) ?? (await authenticateDialer(channel, hello, this.#dialer, this.#events.getRemoteHello));',
+      ),
+    ],
+    caughtBy: ['S9'],
+    searches: ['scenario:says-newer'],
+  },
+  {
+    id: 'U14',
+    what: 'roles loaded from the backend grant nothing until they change',
+    edits: [
+      edit(
+        'src/state/auth/store.ts',
+        'this.#roles.set(record.role.name, record.role);',
+        'this.#roles.set(record.role.name, { ...record.role, permissions: [] });',
+      ),
+    ],
+    caughtBy: ['D1', 'A1', 'D3', 'R11'],
+    searches: ['sim:users'],
+  },
+];

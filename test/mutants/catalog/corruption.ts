@@ -1,0 +1,68 @@
+/** Planted bugs in corruption detection (D6). */
+import { edit, type Mutant } from '../mutant.ts';
+
+const comparison = 'src/node/corruption/digest-comparison.ts';
+const checker = 'src/node/corruption/checker.ts';
+
+export const corruptionMutants: readonly Mutant[] = [
+  {
+    id: 'Q1',
+    what: 'the leader counts as agreeing with every digest',
+    edits: [
+      edit(
+        comparison,
+        'digests.get(voter) === digest)) return digest;',
+        'voter === this.#raft.id || digests.get(voter) === digest)) return digest;',
+      ),
+    ],
+    caughtBy: ['D6'],
+    searches: ['sim:states'],
+  },
+  {
+    id: 'Q2',
+    what: 'a member past the requested index reports its current digest',
+    edits: [
+      edit(checker, 'if (index > request.index || term', 'if (term'),
+      edit(checker, 'const report = { index, entryTerm,', 'const report = { index: request.index, entryTerm,'),
+    ],
+    caughtBy: ['D6'],
+    searches: ['sim:states', 'sim:usual'],
+  },
+  {
+    id: 'Q3',
+    what: 'a corrupt member rejects clients but keeps its state',
+    edits: [edit(checker, '    this.#raft.discardState();\n', '')],
+    caughtBy: ['D6', 'V1', 'V2'],
+    searches: ['sim:states'],
+  },
+  {
+    id: 'Q4',
+    what: 'a leader compares once in its term',
+    edits: [edit(comparison, ' && nowMs - termState.roundStartMs < this.#intervalMs(lastIndex))', ')')],
+    caughtBy: ['D6'],
+    searches: ['sim:states'],
+  },
+  {
+    id: 'Q5',
+    what: 'a member that discarded its state accepts a snapshot below its applied index',
+    edits: [edit('src/raft/snapshot.ts', '  if (core.needsSnapshot && index < core.applying) return undefined;\n', '')],
+    caughtBy: ['R11', 'R5'],
+    searches: ['sim:states'],
+  },
+  {
+    id: 'Q6',
+    what: 'the memory check is not notified of swept versions',
+    edits: [edit('src/state/mvcc/kv-store.ts', '      this.memoryCheck?.onSwept(version);\n', '')],
+    caughtBy: ['D6'],
+    searches: ['sim:states', 'sim:usual'],
+  },
+  {
+    id: 'Q7',
+    what: 'a leader whose backend fails verification does not check its memory',
+    edits: [
+      edit('src/node/node.ts', '        if (input.damaged === true) this.corruptionChecker.onBackendCorrupt();\n', ''),
+    ],
+    caughtBy: ['V2'],
+    searches: ['scenario:flip-in-a-leader-that-must-lend'],
+  },
+];

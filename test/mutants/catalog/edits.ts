@@ -1,0 +1,72 @@
+/** Edits shared by several mutants. */
+import { edit } from '../mutant.ts';
+
+const primary = 'src/lessor/primary/primary.ts';
+const lease = 'src/lessor/apply.ts';
+const leaderTasks = 'src/node/leader/leader-tasks.ts';
+const forwards = 'src/node/leader/forward-queue.ts';
+
+/** Applies an `expire` of an older term. */
+export const noTermCheck = edit(
+  'src/state/apply.ts',
+  "return command.term === term ? applyExpire(lessor, kv, command, observer) : rejectWith('wrongTerm');",
+  'return applyExpire(lessor, kv, command, observer);',
+);
+
+/** Makes the leader accept forwarded commands of any term and type. */
+export const acceptAllForwards = [
+  edit(
+    forwards,
+    'if (leaderTerm === undefined || message.term !== leaderTerm) return',
+    'if (leaderTerm === undefined) return',
+  ),
+  edit(
+    forwards,
+    'if (!isFromSender || isLeaderOnly(command)) continue;',
+    'if (!isFromSender && !isLeaderOnly(command)) continue;',
+  ),
+];
+
+/** Applies an `expire` without comparing stamps. */
+export const unstampedExpire = [
+  edit(
+    lease,
+    '    const slot = findStampedSlot(lessor, lease);\n    if (slot === NO_SLOT) continue;\n',
+    '    const slot = lessor.slotOf(lease.id);\n    if (slot === NO_SLOT) continue;\n',
+  ),
+];
+
+/** Treats every query as confirmed by a quorum on arrival. */
+export const noRound = edit(
+  primary,
+  '    this.#queries.push(query);\n    const leaderState = this.#leaderState;\n',
+  '    this.#queries.push(query);\n    this.#queries.confirmRound(query.ticket, this.#applied);\n    const leaderState = this.#leaderState;\n',
+);
+
+/** A member is demoted once when it loses leadership, and promoted whenever the first entry of the term it had won is applied. */
+export const promotedLate = [
+  edit(
+    leaderTasks,
+    '  #isPromoting = false;\n  readonly observer',
+    '  #isPromoting = false;\n  #wonTerm = 0;\n  #demotedTerm = 0;\n  readonly observer',
+  ),
+  edit(
+    leaderTasks,
+    '  syncRole(): readonly QueryKey[] {\n',
+    '  syncRole(): readonly QueryKey[] {\n    if (this.leaderTerm !== undefined) this.#wonTerm = this.leaderTerm;\n    else if (this.#demotedTerm >= this.#wonTerm) return this.#inbox.splice(0).map((query) => query.key);\n    else this.#demotedTerm = this.#wonTerm;\n',
+  ),
+  edit(
+    leaderTasks,
+    'if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm) return;',
+    'if (this.#wonTerm === 0 || entry.term !== this.#wonTerm || this.primary.term === entry.term) return;',
+  ),
+];
+
+/** A pending checkpoint does not make a renewal wait. */
+export const ignorePendingCheckpoint = [
+  edit(
+    primary,
+    '!leaderState.decisions.has(slot) && this.#table.remainingMsAt(slot) === 0',
+    'this.#table.remainingMsAt(slot) === 0',
+  ),
+];

@@ -1,0 +1,73 @@
+/** Planted bugs in the handling of partial failures (V13). */
+import { edit, type Mutant, type SearchName } from '../mutant.ts';
+
+function mutant(id: string, what: string, search: SearchName, file: string, find: string, replace: string): Mutant {
+  return { id, what, edits: [edit(`src/${file}`, find, replace)], caughtBy: ['V13'], searches: [search] };
+}
+
+export const healthMutants: readonly Mutant[] = [
+  mutant(
+    'P1',
+    'a member that is cut off keeps renewals waiting',
+    'sim:degraded',
+    'node/clients.ts',
+    'this.leaseQueries.abandon(cutOffMs, nowMs);',
+    '',
+  ),
+  mutant(
+    'P2',
+    'any report counts as proof that both directions work',
+    'sim:degraded',
+    'node/health/peer-health.ts',
+    'this.report = report;',
+    'this.report = report; this.#intervalsWithoutUsableEcho = 0;',
+  ),
+  mutant(
+    'P3',
+    'a follower that reaches a majority but not the leader keeps its clients',
+    'sim:degraded',
+    'node/health/health.ts',
+    'if (!hasQuorum(configuration, isReachable)) return true;',
+    'return !hasQuorum(configuration, isReachable);',
+  ),
+  mutant(
+    'P4',
+    'followers keep a leader whose responses are late',
+    'sim:degraded',
+    'node/health/health.ts',
+    'this.#leaderMonitor.check(this.#peers);',
+    '',
+  ),
+  mutant(
+    'P5',
+    'a leader ignores its slow disk',
+    'scenario:slow-leader',
+    'node/health/slow-leader.ts',
+    'own.diskMs + own.linkMs',
+    'own.linkMs',
+  ),
+  mutant(
+    'P6',
+    'a slow leader hands over to equally slow followers',
+    'scenario:all-slow',
+    'node/health/slow-leader.ts',
+    'isOutperformed ? latencyMs : 0',
+    'latencyMs',
+  ),
+  mutant(
+    'P7',
+    'a leader with a stuck write hands over to equally slow followers',
+    'scenario:all-slow',
+    'raft/transfer.ts',
+    ' && hasFastSuccessor(core, leadership)',
+    '',
+  ),
+  mutant(
+    'P8',
+    'no cooldown follows a transfer',
+    'scenario:slowness-follows-the-leader',
+    'node/health/slow-leader.ts',
+    'this.#cooldown = cooldownIntervals;',
+    '',
+  ),
+];

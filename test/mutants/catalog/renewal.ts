@@ -1,0 +1,146 @@
+/** Planted bugs in the conditions for acknowledging a keep-alive. */
+
+import { edit, type Mutant } from '../mutant.ts';
+import { ignorePendingCheckpoint, noRound } from './edits.ts';
+
+const primary = 'src/lessor/primary/primary.ts';
+const expiry = 'src/lessor/primary/expiry.ts';
+const renewals = 'src/lessor/primary/query-queue.ts';
+const proposer = 'src/node/proposer.ts';
+/** Allows a deadline to decrease. */
+const noMax = [
+  edit(
+    expiry,
+    'if (this.#wheel.has(slot)) this.#wheel.postpone(slot, deadlineMs);\n    else this.#wheel.set(slot, Math.max(deadlineMs, this.#wheel.dueAt(slot)));',
+    'this.#wheel.set(slot, deadlineMs);',
+  ),
+];
+/** A renewal that waits does not move the deadline. */
+const noPostpone = edit(primary, '    leaderState.postpone(slot, query.receiptMs);\n', '');
+/** Acknowledges a renewal once its clear is applied, without checking the conditions again. */
+const noRecheckAfterClear = [
+  edit(primary, '  #nowMs = 0;\n', '  #nowMs = 0;\n  readonly #permitted = new Set<number>();\n'),
+  edit(
+    primary,
+    "    assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease has nothing recorded');\n",
+    '    this.#permitted.add(slot);\n',
+  ),
+  edit(
+    primary,
+    '  #mayRenew(leaderState: LeaderState, slot: number, { id, ticket }: LeaseQuery<Key>): boolean {\n',
+    '  #mayRenew(leaderState: LeaderState, slot: number, { id, ticket }: LeaseQuery<Key>): boolean {\n    if (this.#permitted.delete(slot)) return true;\n',
+  ),
+];
+
+export const renewalMutants: readonly Mutant[] = [
+  {
+    id: 'M22',
+    what: 'a keep-alive is acknowledged without a quorum round',
+    edits: [noRound],
+    caughtBy: ['L1', 'R12', 'L2'],
+    searches: ['scenario:peers-cut', 'scenario:model-1', 'primary', 'sim:leases', 'sim:usual'],
+  },
+  {
+    id: 'M23',
+    what: 'a keep-alive is acknowledged without waiting for its clear (as in etcd)',
+    edits: [
+      edit(
+        primary,
+        '    leaderState.clears.request(slot);\n    return false;',
+        '    leaderState.clears.request(slot);\n    return true;',
+      ),
+    ],
+    caughtBy: ['L1', 'L6'],
+    searches: ['scenario:cut-at-every-stage', 'scenario:model-5', 'primary', 'sim:leases', 'sim:usual'],
+  },
+  {
+    id: 'M35',
+    what: 'a keep-alive is acknowledged while a checkpoint of its lease is in flight',
+    edits: ignorePendingCheckpoint,
+    caughtBy: ['L6', 'L1'],
+    searches: ['scenario:checkpoint-in-flight', 'scenario:model-4', 'primary', 'sim:leases', 'sim:usual'],
+  },
+  {
+    id: 'M40',
+    what: 'a deadline can decrease',
+    edits: noMax,
+    caughtBy: ['L1', 'L3', 'L11'],
+    searches: ['primary', 'sim:leases', 'sim:usual'],
+  },
+  {
+    id: 'M40b',
+    what: 'two keep-alives are acknowledged out of order, and the older one shortens the deadline',
+    edits: [
+      ...noMax,
+      edit(
+        renewals,
+        'const ready = unblocked.concat(deferred, this.#queue.slice(this.#start, end));',
+        'const ready = unblocked.concat(deferred, this.#queue.slice(this.#start, end)).reverse();',
+      ),
+    ],
+    caughtBy: ['L1', 'L3', 'L11'],
+    searches: ['scenario:model-12', 'primary', 'sim:leases', 'sim:usual'],
+    without: 'the order of responses per lease',
+  },
+  {
+    id: 'M41',
+    what: 'a renewal is not checked again after its clear is applied',
+    edits: noRecheckAfterClear,
+    caughtBy: ['L1', 'L2'],
+    searches: ['primary', 'sim:leases'],
+    equivalent: {
+      because:
+        'the clear counts as decided until it is applied, and blocked renewals are acknowledged in that same step: nothing can be decided in between; a waiting renewal has also raised the deadline',
+      pair: 'M41b',
+    },
+  },
+  {
+    id: 'M41b',
+    what: 'as M41, and a renewal that waits raises no deadline',
+    edits: [...noRecheckAfterClear, noPostpone],
+    caughtBy: ['L1', 'L2', 'L6'],
+    searches: ['scenario:model-6', 'primary', 'sim:leases', 'sim:usual'],
+    without: 'the deadline raised by a renewal that waits',
+  },
+  {
+    id: 'M44',
+    what: 'an expire that is decided and waits to be proposed does not count as in flight',
+    edits: [
+      edit(
+        proposer,
+        '  #batch = 0;\n',
+        '  #batch = 0;\n  #waiting: { readonly command: Command; readonly encoded: Uint8Array }[] = [];\n',
+      ),
+      edit(
+        proposer,
+        '    const proposed = this.#proposeAll(items, leaderTasks, leaderEntryBytesMax);\n    for (const { command } of items.slice(proposed)) leaderTasks.onProposalDropped(command);\n',
+        `    this.#waiting.push(...items);
+    this.#waiting = this.#waiting.slice(this.#proposeAll(this.#waiting, leaderTasks));
+    leaderTasks.primary.waiting = new Set(
+      this.#waiting.flatMap(({ command }) => (command.type === 'expire' ? command.leases.map(({ id }) => id) : [])),
+    );
+`,
+      ),
+      edit(
+        proposer,
+        '    const to = this.#raft.leader;\n    if (to === NO_MEMBER) return;\n    const envelope',
+        '    const to = this.#raft.leader;\n    this.#waiting = [];\n    if (to === NO_MEMBER) return;\n    const envelope',
+      ),
+      edit(primary, '  #nowMs = 0;\n', '  #nowMs = 0;\n  waiting: Set<LeaseId> = new Set();\n'),
+      edit(
+        primary,
+        'if (!leaderState.decisions.mayClear(slot)) return false;',
+        'if (!leaderState.decisions.mayClear(slot)) return this.waiting.has(id);',
+      ),
+    ],
+    caughtBy: ['L1', 'L2', 'L11'],
+    searches: ['scenario:model-8', 'sim:leases', 'sim:usual'],
+  },
+  {
+    id: 'M47',
+    what: 'a lease is reported gone before the read index is applied',
+    edits: [edit(primary, ' || slot < 0 || ', ' || ')],
+    caughtBy: ['L2-mirror'],
+    searches: ['scenario:model-18', 'primary', 'sim:usual'],
+  },
+];

@@ -1,0 +1,39 @@
+/**
+ * Runs a named search for one seed. A failure catches a mutant only if its message begins with an invariant id. Other failures are reported
+ * as crashes.
+ */
+import { generatePlan } from '../client/faults/plan.ts';
+import { runRound } from '../client/faults/round.ts';
+import { PrimarySimulation as PrimaryWorld } from '../lessor/primary/simulation.ts';
+import { runRaftSimulation } from '../sim/raft/simulation.ts';
+import { runSchedule } from '../sim/run.ts';
+import { generateSchedule } from '../sim/schedule/generate.ts';
+import type { SearchName } from './mutant.ts';
+import { scenarios } from './scenarios.ts';
+
+/** Runs one seed, and rejects with the first failure. */
+export async function runSearch(name: SearchName, seed: number): Promise<void> {
+  const members = [3, 3, 5, 3, 5][seed % 5] as number;
+  if (name === 'raft' || name === 'changes')
+    runRaftSimulation({ seed, members, faultsMs: 6_000, changes: name === 'changes' });
+  else if (name === 'primary') for (let part = 0; part < 20; part++) new PrimaryWorld(seed * 20 + part).run(250);
+  else if (name === 'holders') await runRound(generatePlan(BigInt(seed)));
+  else if (name.startsWith('scenario:')) {
+    const scenario = scenarios[name.slice('scenario:'.length)];
+    if (scenario === undefined) throw new Error(`no scenario is called ${name}`);
+    await scenario(seed);
+  } else runSchedule(generateSchedule(BigInt(seed), name.slice('sim:'.length)));
+}
+
+/** The default number of seeds for a search. */
+export function seedsMax(name: SearchName): number {
+  return name.startsWith('scenario:') ? 40 : 2_000;
+}
+
+/** Returns the invariant that a failure names, if any. */
+export function parseInvariant(error: unknown): string | undefined {
+  if (!(error instanceof Error)) return undefined;
+  const named = (error as { readonly invariant?: unknown }).invariant;
+  const text = typeof named === 'string' ? named : error.message;
+  return /^(?:assert )?([RLFKWDSVA]\d{1,2}(?:-mirror)?)(?!-)\b/.exec(text)?.[1];
+}

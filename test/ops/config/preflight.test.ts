@@ -1,0 +1,85 @@
+/** Unusable directories and listeners are reported in one line, and nothing is created. */
+import { spawnSync } from 'node:child_process';
+import { chmodSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { beforeEach, expect, it } from 'vitest';
+import { checkDataDir, formatListenError, resolveDataDir } from '../../../src/ops/config/preflight.ts';
+import { tempDir } from '../../support/temp.ts';
+
+let dir = '';
+beforeEach(() => {
+  dir = tempDir('config-files-');
+});
+
+it('an existing or creatable directory passes without being created', () => {
+  expect(checkDataDir(dir)).toBeUndefined();
+  expect(checkDataDir(join(dir, 'a/b/c'))).toBeUndefined();
+  expect(readdirSync(dir)).toEqual([]);
+});
+
+it('the path or one of its parents is a file', () => {
+  writeFileSync(join(dir, 'file'), '');
+  expect(checkDataDir(join(dir, 'file'))).toBe(
+    `leasehold: --data-dir: ${join(dir, 'file')} is not a directory; choose another path`,
+  );
+  expect(checkDataDir(join(dir, 'file/x'))).toBe(
+    `leasehold: --data-dir: ${join(dir, 'file/x')} cannot be created: ${join(dir, 'file')} is not a directory`,
+  );
+});
+
+it('no permission', { tags: ['posix'] }, () => {
+  const locked = join(dir, 'locked');
+  mkdirSync(locked);
+  chmodSync(locked, 0o555);
+  chmodSync(dir, 0o755);
+  const line = `leasehold: --data-dir: ${locked} cannot be written: no permission on ${locked}; change its owner or choose another path`;
+  expect(process.getuid?.() === 0 ? checkAsNobody(locked) : checkDataDir(locked)).toBe(line);
+});
+
+/** Root can write anywhere, so it runs the check as `nobody`. */
+function checkAsNobody(path: string): string {
+  const module = new URL('../../../src/ops/config/preflight.ts', import.meta.url).href;
+  const script = `const { checkDataDir } = await import(${JSON.stringify(module)}); console.log(checkDataDir(${JSON.stringify(path)}))`;
+  const args = ['--import', 'tsx', '--input-type=module', '-e', script];
+  const scratch = join(dir, 'scratch');
+  mkdirSync(scratch);
+  chmodSync(scratch, 0o777);
+  const env = { ...process.env, TMPDIR: scratch, HOME: scratch };
+  const run = spawnSync(process.execPath, args, { uid: 65_534, gid: 65_534, encoding: 'utf8', env });
+  return run.stdout.trim() || run.stderr;
+}
+
+it('a listen error is formatted as one line', async () => {
+  const first = createServer();
+  await new Promise<void>((resolve) => first.listen(0, '127.0.0.1', resolve));
+  const address = first.address();
+  const port = typeof address === 'object' && address !== null ? address.port : 0;
+  const error = await new Promise<NodeJS.ErrnoException>((resolve) => {
+    createServer().once('error', resolve).listen(port, '127.0.0.1');
+  });
+  expect(formatListenError('listen-client-urls', `http://127.0.0.1:${port}`, error)).toBe(
+    `leasehold: --listen-client-urls: cannot listen on http://127.0.0.1:${port}: the port is in use; stop the other process or choose another port`,
+  );
+  await new Promise((resolve) => first.close(resolve));
+  expect(
+    formatListenError(
+      'listen-peer-urls',
+      'http://192.0.2.1:1',
+      Object.assign(new Error('x'), { code: 'EADDRNOTAVAIL' }),
+    ),
+  ).toContain('this machine has no such address');
+});
+
+it('a directory with a carriage return in its name is used unless the intended one contains a member', {
+  tags: ['posix'],
+}, () => {
+  const dataDir = join(dir, 'data');
+  const paths = { dataDir, rawDataDir: `${dataDir}\r` };
+  expect(resolveDataDir(paths)).toBe(dataDir);
+  mkdirSync(join(paths.rawDataDir, 'member'), { recursive: true });
+  expect(resolveDataDir(paths)).toBe(paths.rawDataDir);
+  expect(resolveDataDir({ dataDir, rawDataDir: undefined })).toBe(dataDir);
+  mkdirSync(join(dataDir, 'member'), { recursive: true });
+  expect(resolveDataDir(paths)).toBe(dataDir);
+});

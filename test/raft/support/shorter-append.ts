@@ -1,0 +1,26 @@
+/**
+ * A follower with a conflicting suffix receives an append that ends before the conflict but carries a higher commit index. This happens
+ * when the remaining entries do not fit in one message. The follower must commit only up to the end of the append (R5).
+ */
+import type { Append } from '../../../src/raft/message.ts';
+import { Violation } from '../../sim/violation.ts';
+import { entry, initialState, RaftHarness } from './harness.ts';
+
+/** Throws a `Violation` if the follower commits entries that the leader does not have. */
+export function shorterAppend(): void {
+  const follower = new RaftHarness(initialState(3, [entry(2, 1), entry(3, 1), entry(4, 1)]));
+  const append: Append = {
+    type: 'append',
+    from: 2n,
+    to: 1n,
+    term: 3,
+    prevIndex: 1,
+    prevTerm: 1,
+    entries: [entry(2, 1)],
+    commit: 4,
+    round: 0,
+  };
+  follower.raft.step(append);
+  const { commit } = follower.raft;
+  if (commit > 2) throw new Violation('R5', `commits ${commit}, of which its leader holds no more than 2`);
+}

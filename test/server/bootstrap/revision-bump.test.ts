@@ -1,0 +1,47 @@
+/** The revision that a restored member proposes, with correct and incorrect clocks (S8). */
+import { afterEach, expect, test, vi } from 'vitest';
+import { bumpRevision } from '../../../src/server/bootstrap/revision-bump.ts';
+import { StateMachine } from '../../../src/state/state-machine.ts';
+import { MachineDriver } from '../../state/support/commands.ts';
+
+afterEach(() => vi.restoreAllMocks());
+
+function restoredMember(revision) {
+  const feeder = new MachineDriver(new StateMachine());
+  feeder.do({ type: 'bump', revision, onlyIfPending: false });
+  feeder.machine.scalars.set('bumpPending', 1);
+  const member = { state: feeder.machine, barrier: vi.fn(), propose: vi.fn(async (command) => feeder.do(command)) };
+  const log = { info: vi.fn(), warn: vi.fn() };
+  const start = (isStopping = () => false) => bumpRevision({ bumpRevisionOnStart: false }, member, log, isStopping);
+  return { feeder, member, log, start };
+}
+
+test.each([
+  ['correct', 1.9e12, 1.9e15, 0],
+  ['behind the restored revision', 1.7e12, 1.8e15 + 1e9, 1],
+  ['centuries ahead', 9e12, 1.8e15 + 1e9, 1],
+])('the revision rises with a clock that is %s', async (_, nowMs, revision, warnings) => {
+  vi.spyOn(Date, 'now').mockReturnValue(nowMs);
+  const { member, log, start } = restoredMember(1.8e15);
+  await start();
+  expect(member.state.revision).toBe(revision);
+  expect(log.warn).toHaveBeenCalledTimes(warnings);
+});
+
+test('a bump that timed out but took effect is not repeated', async () => {
+  const { feeder, member, start } = restoredMember(5);
+  member.propose.mockImplementationOnce(async (command) => {
+    feeder.do(command);
+    throw new Error('timed out');
+  });
+  await start();
+  expect(member.propose).toHaveBeenCalledOnce();
+});
+
+test('without a leader the member logs the remedy once and retries until it is stopped', async () => {
+  const { member, log, start } = restoredMember(5);
+  member.barrier.mockRejectedValue(new Error('no leader'));
+  await start(() => member.barrier.mock.calls.length === 2);
+  expect(member.state.revision).toBe(5);
+  expect(log.info.mock.calls).toEqual([[expect.stringContaining('start a majority'), expect.anything()]]);
+});

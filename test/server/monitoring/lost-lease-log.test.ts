@@ -1,0 +1,43 @@
+/** Logging of leases that expire after having been renewed. */
+import { expect, test } from 'vitest';
+import { LostLeases } from '../../../src/api/lease/lost-leases.ts';
+import { createLostLeaseLog } from '../../../src/server/monitoring/lost-lease-log.ts';
+import { FakeMember } from '../../api/fake-member.ts';
+import { put } from '../../state/support/commands.ts';
+
+test('only renewed leases are logged, at most ten per second and then as a count', () => {
+  const member = new FakeMember();
+  let nowMs = 10_000;
+  const clock = { ...member.clock, nowMs: () => nowMs };
+  const lostLeases = new LostLeases(member.leaseHistory, member.leaseCallers, clock, async () => undefined);
+  const lines: unknown[] = [];
+  const poll = createLostLeaseLog(
+    { state: member.state, lostLeases, clock },
+    {
+      info: (message, fields) => void lines.push([message, fields]),
+    },
+  );
+  const expire = (from: number, to: number): void => {
+    member.leaseHistory.observe(1n, { hostMs: nowMs, stalledMs: 0 });
+    const ids = Array.from({ length: to - from }, (_, at) => BigInt(from + at));
+    const stampOf = (id: bigint): number => member.state.lessor.stampAt(member.state.lessor.slotOf(id));
+    member.apply({ type: 'expire', term: 2, leases: ids.map((id) => ({ id, stamp: stampOf(id) })) });
+  };
+  const caller = { address: '10.0.0.7:43210', user: 'svc', liveness: undefined, isGrant: false };
+  for (let id = 1; id <= 200; id++) {
+    member.apply({ type: 'grant', id: BigInt(id), ttlMs: 2_000 });
+    if (id > 1) member.leaseCallers.recordRenewal(0, id, caller, nowMs - 2_000);
+  }
+  member.apply(put('lock/a', 'v', { lease: 2n }));
+  expire(1, 3);
+  poll();
+  const fields = { lease: 2n, ttlMs: 2_000, key: 'lock/a', keys: 1, renewedBy: '10.0.0.7:43210', user: 'svc' };
+  const expected = { ...fields, silentMs: 2_000, client: 'unknown' };
+  expect(lines.splice(0)).toEqual([['a previously renewed lease expired', expected]]);
+  expire(3, 201);
+  poll();
+  expect(lines.splice(0)).toHaveLength(9);
+  nowMs += 1_000;
+  poll();
+  expect(lines).toEqual([['more previously renewed leases expired', { count: 189 }]]);
+});

@@ -1,0 +1,297 @@
+/**
+ * Checks the primary as a black box, by what it proposes and when.
+ *
+ * L3: no lease expires before the TTL that remained at promotion has elapsed.
+ * L12: no lease expires before its deadline, and a stall delays deadlines.
+ * L4: an unrenewed lease expires soon after its deadline.
+ * L7: a leader change extends a lease by a bounded time, and a lease has one decision in flight at a time.
+ * L14: commands are bounded in size and in deadline order.
+ */
+import type { LeaseId } from '../../../../src/state/commands/command.ts';
+import type { Index, Term } from '../../../../src/storage/format/entry.ts';
+import { fail } from '../fail.ts';
+import { type EntryRecord, isPrimaryCommand } from '../state-checks.ts';
+import type { Incarnation, IncarnationEvents, Incarnations } from './incarnations.ts';
+import { type LessorTimes, withDriftMargin } from './lessor-time.ts';
+import type { Proposal, Tenure, Tenures } from './tenures.ts';
+
+export interface ExpiryCheckOptions {
+  /** The minimum remaining TTL after a failover. */
+  readonly graceMs: number;
+  readonly tickMs: number;
+}
+
+const leasesPerCommandMax = 1_000;
+const epsilonMs = 0.01;
+/** Allows for checkpoints being proposed at most ten times per second. */
+const checkpointDelayMs = 200;
+
+/** A lessor time within a term. */
+interface TermTime {
+  readonly term: Term;
+  readonly nowMs: number;
+}
+
+/** The arrival of a keep-alive at a member. */
+interface KeepAliveArrival extends TermTime {
+  /** The term of the leader it was sent to, which may not be primary yet. 0 if unknown. */
+  readonly targetTerm: Term;
+}
+
+interface LeaseTimeline {
+  /** When the grant was first applied on any member. */
+  firstApplied: TermTime | undefined;
+  /** When the primary applied the grant. */
+  granted: TermTime | undefined;
+  /** A lower bound for the time of the last acknowledged renewal. */
+  renewed: TermTime | undefined;
+  /** The last expire, checkpoint or clear that was applied. */
+  decided: { readonly type: string; readonly term: Term; readonly index: Index; readonly atMs: number } | undefined;
+}
+
+export class ExpiryChecks {
+  readonly #options: ExpiryCheckOptions;
+  readonly #times: LessorTimes;
+  readonly #incarnations: Incarnations;
+  readonly #tenures: Tenures;
+  readonly #timelines = new WeakMap<Incarnation, LeaseTimeline>();
+  /** Number of keep-alives in flight per lease. */
+  readonly #inFlight = new Map<LeaseId, number>();
+  /** The send time of each call, by call number, on the newest primary's clock. */
+  readonly #sent = new Map<number, TermTime>();
+  /** The last time at which a keep-alive for each lease may have reached a leader. */
+  readonly #lastArrivals = new Map<LeaseId, KeepAliveArrival>();
+  #lastOverdueCheckMs = 0;
+
+  constructor(options: ExpiryCheckOptions, times: LessorTimes, incarnations: Incarnations, tenures: Tenures) {
+    this.#options = options;
+    this.#times = times;
+    this.#incarnations = incarnations;
+    this.#tenures = tenures;
+  }
+
+  // ── requests ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  keepAliveSent(number: number, id: LeaseId): void {
+    this.keepAlivePending(id);
+    const now = this.#now();
+    if (now !== undefined) this.#sent.set(number, now);
+  }
+
+  /** `incarnation` is set if the keep-alive succeeded and can only have renewed that incarnation. */
+  keepAliveEnded(number: number, id: LeaseId, incarnation: Incarnation | undefined): void {
+    this.keepAliveSettled(id);
+    const sent = this.#sent.get(number);
+    this.#sent.delete(number);
+    if (incarnation === undefined || sent === undefined) return;
+    const timeline = this.#timeline(incarnation);
+    if (timeline.renewed === undefined || isLater(sent, timeline.renewed)) timeline.renewed = sent;
+  }
+
+  /** Marks a keep-alive as pending at a client or member. It may renew the lease at any time until `keepAliveSettled`. */
+  keepAlivePending(id: LeaseId): void {
+    this.#inFlight.set(id, (this.#inFlight.get(id) ?? 0) + 1);
+  }
+
+  /** `targetTerm` is the member's term if it is the leader, which may still process a request that its client has abandoned. */
+  keepAliveSettled(id: LeaseId, targetTerm: Term = 0): void {
+    const open = (this.#inFlight.get(id) ?? 1) - 1;
+    if (open === 0) this.#inFlight.delete(id);
+    else this.#inFlight.set(id, open);
+    this.keepAliveArrived(id, targetTerm);
+  }
+
+  /** Records the arrival of a keep-alive, which may be a late duplicate. */
+  keepAliveArrived(id: LeaseId, targetTerm: Term = 0): void {
+    // Keep the highest term, because an earlier keep-alive may still be waiting for that leader's promotion.
+    const before = this.#lastArrivals.get(id)?.targetTerm ?? 0;
+    this.#lastArrivals.set(id, { term: 0, nowMs: 0, ...this.#now(), targetTerm: Math.max(before, targetTerm) });
+  }
+
+  /** Records that the primary has applied a grant, which starts the TTL. */
+  grantedOnPrimary(incarnation: Incarnation, tenure: Tenure): void {
+    this.#timeline(incarnation).granted ??= { term: tenure.term, nowMs: this.#times.of(tenure.member).nowMs };
+  }
+
+  // ── applied entries ──────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** Called on an entry's first application, after the incarnations and tenures have been updated. */
+  applied(record: EntryRecord, { granted, ended }: IncarnationEvents): void {
+    for (const incarnation of granted) this.#timeline(incarnation).firstApplied = this.#now();
+    const { entry, commands, atMs } = record;
+    const tenure = this.#tenures.of(entry.term);
+    const proposal = this.#tenures.proposedAt(entry.index);
+    for (const { command, outcome } of commands) {
+      if (!isPrimaryCommand(command) || !outcome.ok) continue;
+      if (command.leases.length > leasesPerCommandMax)
+        fail('L14', `${command.type} of ${command.leases.length} leases`);
+      if (tenure === undefined) fail('L3', `a ${command.type} of term ${entry.term}, in which nobody was on duty`);
+      if (proposal?.term !== entry.term) continue;
+      const expired = command.type === 'expire' ? ended : [];
+      for (const incarnation of expired) this.#checkNotEarly(incarnation, tenure, proposal);
+      if (command.type === 'expire') this.#checkOrder(expired, tenure);
+      // If some leases were skipped for a stale stamp, the outcome does not say which.
+      if (outcome.result.type !== 'done' || outcome.result.touched !== command.leases.length) continue;
+      for (const { id } of command.leases) {
+        const incarnation = this.#incarnations.alive.get(id) ?? expired.find((each) => each.id === id);
+        if (incarnation !== undefined) this.#checkSingleDecision(incarnation, command.type, record, proposal);
+      }
+    }
+    if (atMs - this.#lastOverdueCheckMs < 500) return;
+    this.#lastOverdueCheckMs = atMs;
+    if (tenure !== undefined && tenure === this.#tenures.newest) this.#checkOverdue(tenure, tenure.settledMs);
+  }
+
+  /** Nothing is in flight at the end of a run, so the primary's current time can be used. */
+  finished(): void {
+    const tenure = this.#tenures.newest;
+    if (tenure !== undefined) this.#checkOverdue(tenure, this.#times.of(tenure.member).dueMs - 1_000);
+  }
+
+  /** Checks that the deadline had passed on the stall-adjusted clock. */
+  #checkNotEarly(incarnation: Incarnation, tenure: Tenure, { time }: Proposal): void {
+    const { id, grantedMs } = incarnation;
+    const untilMs = this.#tenures.deadlineAtPromotion(tenure.term, incarnation);
+    if (untilMs !== undefined && time.dueMs < untilMs - epsilonMs)
+      fail('L3', `lease ${id} is expired ${untilMs - time.dueMs} ms before its time, as it stood at the promotion`);
+    if (time.dueMs < tenure.began.nowMs + this.#options.graceMs - epsilonMs)
+      fail('L3', `lease ${id} is expired before clients had time to find the leader of term ${tenure.term}`);
+    const { granted, renewed } = this.#timeline(incarnation);
+    for (const start of [granted, renewed]) {
+      if (start?.term !== tenure.term || time.dueMs >= start.nowMs + withDriftMargin(grantedMs) - epsilonMs) continue;
+      fail('L12', `lease ${id} of ${grantedMs} ms is expired ${time.dueMs - start.nowMs} ms after its renewal`);
+    }
+  }
+
+  /** L14: the leases of a command are in deadline order, as far as their deadlines are known. */
+  #checkOrder(expired: readonly Incarnation[], tenure: Tenure): void {
+    let latest = Number.NEGATIVE_INFINITY;
+    for (const incarnation of expired) {
+      const deadline = this.#deadline(incarnation, tenure);
+      if (deadline === undefined) continue;
+      if (latest - deadline > 3 * this.#options.tickMs)
+        fail('L14', `lease ${incarnation.id} is expired after one that was due ${latest - deadline} ms later`);
+      latest = Math.max(latest, deadline);
+    }
+  }
+
+  /** Returns the deadline in the primary's lessor time, or undefined if a renewal may have extended it. */
+  #deadline(incarnation: Incarnation, tenure: Tenure): number | undefined {
+    const keepAliveArrived = this.#lastArrivals.get(incarnation.id);
+    // A keep-alive that arrived before the promotion also counts.
+    const touchedTerm = Math.max(keepAliveArrived?.term ?? 0, keepAliveArrived?.targetTerm ?? 0);
+    if (this.#inFlight.has(incarnation.id) || touchedTerm >= tenure.term) return undefined;
+    const untilMs = this.#tenures.deadlineAtPromotion(tenure.term, incarnation);
+    if (untilMs !== undefined) return untilMs;
+    const { granted } = this.#timeline(incarnation);
+    if (granted?.term !== tenure.term || this.#extension(granted, tenure) > 0) return undefined;
+    return Math.max(granted.nowMs + withDriftMargin(incarnation.grantedMs), tenure.began.nowMs + this.#options.graceMs);
+  }
+
+  /** A lease that is granted or renewed while a promotion is in progress may also get the grace period. */
+  #extension(start: TermTime, tenure: Tenure): number {
+    const { tickMs, graceMs } = this.#options;
+    return start.nowMs <= tenure.began.nowMs + 3 * tickMs ? graceMs : 0;
+  }
+
+  /** L7: a decision about a lease must be applied before the next is proposed, except that a clear may overlap a checkpoint. */
+  #checkSingleDecision(incarnation: Incarnation, type: string, { entry, atMs }: EntryRecord, proposal: Proposal): void {
+    const timeline = this.#timeline(incarnation);
+    const { decided } = timeline;
+    const mayOverlap = decided?.type === 'checkpoint' && type === 'clear';
+    if (!mayOverlap && decided?.term === entry.term && proposal.atMs < decided.atMs)
+      fail('L7', `two decisions about lease ${incarnation.id} at once, at ${decided.index} and ${entry.index}`);
+    timeline.decided = { type, term: entry.term, index: entry.index, atMs };
+  }
+
+  // ── L4 and L7 ────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** Checks that no live lease is overdue at `dueMs`. */
+  #checkOverdue(tenure: Tenure, dueMs: number): void {
+    const slack = 3 * this.#options.tickMs + 2 * tenure.latency;
+    for (const incarnation of this.#incarnations.alive.values()) {
+      if (this.#inFlight.has(incarnation.id)) continue;
+      const keepAliveArrived = this.#lastArrivals.get(incarnation.id);
+      const { firstApplied, granted } = this.#timeline(incarnation);
+      // The lease was granted in this term, but the leader has not applied the grant yet.
+      if (granted === undefined && incarnation.grantTerm === tenure.term) continue;
+      this.#checkTimelyExpiry(incarnation, tenure, dueMs - slack, keepAliveArrived, granted);
+      this.#checkBoundedExtension(incarnation, tenure, dueMs - slack, [keepAliveArrived, firstApplied, granted]);
+    }
+  }
+
+  /** L4, within one term. */
+  #checkTimelyExpiry(
+    incarnation: Incarnation,
+    tenure: Tenure,
+    dueMs: number,
+    keepAliveArrived: KeepAliveArrival | undefined,
+    granted: TermTime | undefined,
+  ): void {
+    const untilAtStart = this.#tenures.deadlineAtPromotion(tenure.term, incarnation);
+    let untilMs = untilAtStart ?? 0;
+    for (const start of [keepAliveArrived, granted])
+      if (start?.term === tenure.term)
+        untilMs = Math.max(
+          untilMs,
+          start.nowMs + withDriftMargin(incarnation.grantedMs) + this.#extension(start, tenure),
+        );
+    // A keep-alive that was waiting for the promotion takes effect at the promotion at the latest.
+    if (keepAliveArrived?.targetTerm === tenure.term)
+      untilMs = Math.max(untilMs, tenure.began.nowMs + withDriftMargin(incarnation.grantedMs));
+    untilMs = untilMs === 0 ? 0 : Math.max(untilMs, tenure.began.nowMs + this.#options.graceMs);
+    if (untilMs > 0 && dueMs > untilMs)
+      fail(
+        'L4',
+        `lease ${incarnation.id} of ${incarnation.grantedMs} ms, granted at ${incarnation.grantedAtMs}, lives in term ${tenure.term}, ${dueMs - untilMs} ms after it was due`,
+      );
+  }
+
+  /** L7, across all terms since the last renewal: each leader change adds at most half the TTL plus the grace period. */
+  #checkBoundedExtension(
+    incarnation: Incarnation,
+    tenure: Tenure,
+    dueMs: number,
+    times: readonly (TermTime | undefined)[],
+  ): void {
+    let start: TermTime | undefined;
+    for (const time of times) if (time !== undefined && (start === undefined || isLater(time, start))) start = time;
+    if (start === undefined || start.term >= tenure.term) return;
+    const { grantedMs } = incarnation;
+    const { tickMs, graceMs } = this.#options;
+    const first = this.#tenures.of(start.term);
+    let passed = first === undefined ? 0 : Math.max(0, first.settledMs - start.nowMs);
+    let bound =
+      withDriftMargin(grantedMs) +
+      4 * tickMs +
+      checkpointDelayMs +
+      (first === undefined ? 0 : this.#extension(start, first) + 2 * first.latency);
+    for (const each of this.#tenures.after(start.term)) {
+      passed += Math.max(0, (each === tenure ? dueMs : each.settledMs) - each.began.nowMs);
+      bound += graceMs + withDriftMargin(grantedMs / 2) + checkpointDelayMs + 4 * tickMs + 2 * each.latency;
+    }
+    if (passed > bound)
+      fail(
+        'L7',
+        `lease ${incarnation.id} of ${grantedMs} ms lives ${passed} ms of its leaders' time without a renewal, at most ${bound}`,
+      );
+  }
+
+  #now(): TermTime | undefined {
+    const tenure = this.#tenures.newest;
+    return tenure === undefined ? undefined : { term: tenure.term, nowMs: this.#times.currentMs(tenure.member) };
+  }
+
+  #timeline(incarnation: Incarnation): LeaseTimeline {
+    let timeline = this.#timelines.get(incarnation);
+    if (timeline === undefined) {
+      timeline = { firstApplied: undefined, granted: undefined, renewed: undefined, decided: undefined };
+      this.#timelines.set(incarnation, timeline);
+    }
+    return timeline;
+  }
+}
+
+function isLater(a: TermTime, b: TermTime): boolean {
+  return a.term > b.term || (a.term === b.term && a.nowMs > b.nowMs);
+}

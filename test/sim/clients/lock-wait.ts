@@ -1,0 +1,114 @@
+/**
+ * The server side of a wait in a lock queue. It follows `api/lock/queues.ts` without promises, and uses the real `QueueWaiter`. It sleeps
+ * until the candidate is first, and then confirms that after a read barrier. A wait also ends at its deadline, or when its member crashes.
+ */
+
+import type { Node } from '../../../src/node/node.ts';
+import { type Candidate, type QueuePosition, QueueWaiter } from '../../../src/state/lock/queue.ts';
+import type { SimMember } from '../cluster/member.ts';
+import { Violation } from '../violation.ts';
+
+export type LockWaitResult =
+  /** The candidate was first at revision `foundAt`. `barrierAt` is the highest revision applied anywhere when the barrier was requested. */
+  | { readonly type: 'first'; readonly foundAt: number; readonly barrierAt: number }
+  | { readonly type: 'gone' }
+  | { readonly type: 'unavailable' };
+
+export class LockWait {
+  readonly #member: SimMember;
+  readonly #node: Node;
+  readonly #boot: number;
+  readonly #candidate: Candidate;
+  readonly #onResult: (result: LockWaitResult) => void;
+  readonly #wait: QueueWaiter;
+  readonly #endMs: number;
+  /** True while it waits for a wake-up. */
+  #isSleeping = false;
+  #isDone = false;
+
+  /** `onResult` is called once, unless the member crashes first. */
+  constructor(
+    member: SimMember,
+    node: Node,
+    candidate: Candidate,
+    waitMs: number,
+    result: (result: LockWaitResult) => void,
+  ) {
+    this.#member = member;
+    this.#node = node;
+    this.#boot = member.boot;
+    this.#candidate = candidate;
+    this.#onResult = result;
+    this.#endMs = member.nowMs + waitMs;
+    member.sim.waits.add(this);
+    this.#wait = new QueueWaiter(node.watchHub, candidate, () => this.#onWake());
+    member.later(this.#boot, waitMs, () => member.post(() => this.#giveUp()));
+    this.#check(undefined);
+  }
+
+  get member(): SimMember {
+    return this.#member;
+  }
+
+  /** Discards the wait without a result. */
+  discard(): void {
+    this.#isDone = true;
+    this.#member.sim.waits.delete(this);
+  }
+
+  /** `barrierAt` is set if this check follows a completed read barrier. */
+  #check(barrierAt: number | undefined): void {
+    if (this.#isDone) return;
+    const position = this.#wait.check(this.#node.machine);
+    this.#isSleeping = position === 'waiting';
+    if (position === 'gone') this.#end({ type: 'gone' });
+    else if (position === 'first' && barrierAt === undefined) this.#confirm();
+    else if (position === 'first')
+      this.#end({ type: 'first', foundAt: this.#node.machine.revision, barrierAt: barrierAt as number });
+  }
+
+  #confirm(): void {
+    const { sim } = this.#member;
+    const barrierAt = sim.newestRevision;
+    this.#node.enqueue({
+      type: 'barrier',
+      timeoutMs: Math.max(1, this.#endMs - this.#member.nowMs),
+      reply: (result) =>
+        this.#defer(() => (result.type === 'reached' ? this.#check(barrierAt) : this.#end({ type: 'unavailable' }))),
+    });
+  }
+
+  #onWake(): void {
+    this.#isSleeping = false;
+    this.#defer(() => this.#check(undefined));
+  }
+
+  /** Defers `step` until after the current turn. */
+  #defer(step: () => void): void {
+    this.#member.later(this.#boot, 0.05, () => this.#member.post(step));
+  }
+
+  #giveUp(): void {
+    if (this.#isDone) return;
+    this.#checkNoLostWakeup();
+    this.#end({ type: 'unavailable' });
+  }
+
+  /** V3: a sleeping candidate must have an older key ahead of it in the member's current state. */
+  #checkNoLostWakeup(): void {
+    // Waiters are woken in the last steps of an entry.
+    if (!this.#isSleeping || !this.#node.machine.isBetweenEntries || this.#member.applyStepMs > 0) return;
+    const probe = new QueueWaiter(this.#node.watchHub, this.#candidate, () => {});
+    const position: QueuePosition = probe.check(this.#node.machine);
+    probe.close();
+    if (position !== 'waiting')
+      throw new Violation('V3', `${this.#member.name} did not wake a candidate that is ${position}`);
+  }
+
+  #end(result: LockWaitResult): void {
+    if (this.#isDone) return;
+    this.discard();
+    this.#wait.close();
+    this.#onResult(result);
+  }
+}

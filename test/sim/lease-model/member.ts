@@ -1,0 +1,77 @@
+/**
+ * A member of `LeaseModel`. It runs the real leader tasks, proposal path and state machine on a stub Raft, which has only a log, a term and
+ * a role.
+ */
+
+import { LessorClock } from '../../../src/lessor/primary/clock.ts';
+import { ForwardQueue } from '../../../src/node/leader/forward-queue.ts';
+import { LeaderTasks } from '../../../src/node/leader/leader-tasks.ts';
+import type { NodeOptions } from '../../../src/node/options.ts';
+import type { PeerMessage } from '../../../src/node/peer-message.ts';
+import { Proposer } from '../../../src/node/proposer.ts';
+import type { Raft } from '../../../src/raft/raft.ts';
+import { StateMachine } from '../../../src/state/state-machine.ts';
+import type { Entry, MemberId } from '../../../src/storage/format/entry.ts';
+
+/** The part of Raft that the leader tasks and the outbox use. */
+interface StubRaft {
+  role: 'leader' | 'follower';
+  term: number;
+  leader: bigint;
+  busy: boolean;
+  readonly rejoinCount: number;
+  readonly commit: number;
+  readonly lastIndex: number;
+  markCommitAwaited(): void;
+  propose(kind: 'commands', payload: Uint8Array): { type: 'accepted' | 'busy' | 'notLeader' };
+}
+
+export class ModelMember {
+  readonly id: bigint;
+  readonly raft: StubRaft;
+  readonly machine = new StateMachine();
+  readonly leaderTasks: LeaderTasks;
+  readonly outbox: Proposer;
+  readonly forwards = new ForwardQueue();
+  readonly clock = new LessorClock();
+  readonly sent: PeerMessage[] = [];
+  log: Entry[] = [];
+  commit = 0;
+  ticket = 0;
+  /** On a leader: how much of its log each member holds, and how much of that has been acknowledged. */
+  readonly match = new Map<MemberId, { readonly held: number; readonly acked: number }>();
+
+  constructor(id: bigint) {
+    this.id = id;
+    const member = this;
+    this.raft = {
+      get commit() {
+        return member.commit;
+      },
+      get lastIndex() {
+        return member.log.length;
+      },
+      role: 'follower',
+      term: 0,
+      leader: 0n,
+      busy: false,
+      rejoinCount: 0,
+      markCommitAwaited: () => {},
+      propose: (kind, payload) => {
+        if (this.raft.role !== 'leader') return { type: 'notLeader' };
+        if (this.raft.busy) return { type: 'busy' };
+        this.log.push({ index: this.log.length + 1, term: this.raft.term, kind, payload });
+        return { type: 'accepted' };
+      },
+    };
+    // These stubs have only the fields that the leader tasks and the outbox read.
+    const options = { member: id } as NodeOptions;
+    const raft = this.raft as unknown as Raft;
+    // Deadlines get no grace period, because no invariant may depend on it.
+    this.leaderTasks = new LeaderTasks(options, raft, this.machine, 0, this.clock);
+    this.outbox = new Proposer(id, 1, raft, {
+      peers: { send: (_to, message) => void this.sent.push(message) },
+      wakeIn: () => {},
+    });
+  }
+}

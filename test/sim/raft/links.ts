@@ -1,0 +1,77 @@
+/** The network of the Raft simulation. It loses, duplicates, reorders and delays messages, cuts links, and streams snapshots. */
+import type { Message } from '../../../src/raft/message.ts';
+import type { Raft } from '../../../src/raft/raft.ts';
+import type { MemberId } from '../../../src/storage/format/entry.ts';
+import type { RaftSimMember } from './member.ts';
+import type { RaftSimulation } from './simulation.ts';
+
+export class Links {
+  readonly #sim: RaftSimulation;
+  /** The cut links, as `from>to`. */
+  readonly #cut = new Set<string>();
+  readonly #loss: number;
+  readonly #duplication: number;
+  readonly #delayMsMax: number;
+
+  constructor(sim: RaftSimulation) {
+    this.#sim = sim;
+    this.#loss = sim.net.pick([0, 0.02, 0.1, 0.3]);
+    this.#duplication = sim.net.pick([0, 0.05, 0.3]);
+    this.#delayMsMax = sim.net.pick([2, 10, 30, 90]);
+  }
+
+  cut(from: MemberId, to: MemberId): void {
+    this.#cut.add(`${from}>${to}`);
+  }
+
+  heal(): void {
+    this.#cut.clear();
+  }
+
+  send(message: Message, member: RaftSimMember): void {
+    const { messages, healed, net } = this.#sim;
+    messages.sent(message, member);
+    const copies = healed ? 1 : net.chance(this.#loss) ? 0 : net.chance(this.#duplication) ? 2 : 1;
+    for (let i = 0; i < copies; i++) {
+      const late = net.chance(0.02) ? 8 : 1;
+      this.#sim.after(healed ? 1 : late * net.below(this.#delayMsMax) + 1, () => this.#deliver(message));
+    }
+  }
+
+  #deliver(message: Message): void {
+    const sim = this.#sim;
+    if (this.#isCut(message.from, message.to)) return;
+    const to = this.#memberOf(message.to);
+    to?.input((raft) => {
+      sim.messages.stepping(message, to, sim.nowMs);
+      raft.step(message);
+    });
+  }
+
+  /** Streams the member's backend as a snapshot. A single random choice stands for all mid-stream failures. */
+  sendSnapshot(member: RaftSimMember, toId: MemberId): void {
+    const { net, healed } = this.#sim;
+    const to = this.#memberOf(toId);
+    const { backend } = member.disk;
+    const raft = member.raft as Raft;
+    const succeeds = backend !== undefined && (healed || net.chance(0.8));
+    const header = backend && { from: member.id, to: toId, term: raft.term, meta: backend.meta };
+    const delayMs = healed ? 5 : net.between(5, 150);
+    const boot = to?.boot;
+    const arrives = (): boolean => to?.raft !== undefined && to.boot === boot && !this.#isCut(member.id, toId);
+    member.later(delayMs, (sender) => sender.reportSnapshot(toId, backend?.meta.index ?? 0, succeeds && arrives()));
+    if (!succeeds || header === undefined) return;
+    this.#sim.after(Math.max(1, delayMs + net.between(-3, 3)), () => {
+      if (arrives()) to?.stage(header, backend);
+    });
+  }
+
+  #isCut(from: MemberId, to: MemberId): boolean {
+    return this.#cut.has(`${from}>${to}`);
+  }
+
+  /** Undefined for a member that was added and has no directory yet. */
+  #memberOf(id: MemberId): RaftSimMember | undefined {
+    return this.#sim.members.find((member) => member.id === id);
+  }
+}

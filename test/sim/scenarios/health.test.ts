@@ -1,0 +1,114 @@
+/** How members detect and handle partial failures (V13). */
+import { expect, test } from 'vitest';
+import { runSchedule } from '../run.ts';
+import { generateSchedule } from '../schedule/generate.ts';
+import {
+  expectElections,
+  inject,
+  leaderStaysIfAllAreSlow,
+  slowDisk,
+  slowLeaderTransfers,
+  slownessFollowsTheLeader,
+  startWithWriter,
+} from './health.ts';
+import { callAndWait, keyRange, put, renewal, startWithLeader } from './steps.ts';
+
+const problemsAt = (member) => member.node.health.problems().map(({ member: id, kind }) => `n${id} ${kind}`);
+
+test('a leader with a slow disk transfers leadership once', () => slowLeaderTransfers(1));
+test('the leader stays if all disks are slow', () => leaderStaysIfAllAreSlow(2));
+test('leadership does not flap when the slowness follows it', () => slownessFollowsTheLeader(3));
+
+test('a few slow writes followed by none cause no election, but rare writes that stay slow do', () => {
+  const { sim, leader } = startWithLeader(11);
+  slowDisk(sim, leader, 250);
+  const write = (count, pauseMs) => {
+    for (let i = 0; i < count; i++) {
+      callAndWait(sim, leader, put('key'));
+      sim.run(pauseMs);
+    }
+  };
+  expectElections(sim, 0, () => {
+    write(3, 0);
+    sim.run(10_000);
+  });
+  expectElections(sim, 1, () => write(10, 2_000));
+});
+
+test('a leader with slow links transfers leadership', () => {
+  const { sim, leader, followers } = startWithWriter(4);
+  for (const { index } of followers) inject(sim, 'slowLink', leader, { to: index, delayMs: 450 });
+  expectElections(sim, 1, () => sim.run(15_000));
+  expect(problemsAt(followers[0])).toEqual([`${leader.name} slow_link`]);
+});
+
+test('a leader that runs for 50 ms of every 500 transfers leadership', () => {
+  const { sim, leader } = startWithWriter(5);
+  expectElections(sim, 1, () => {
+    for (let round = 0; round < 30; round++) {
+      inject(sim, 'stall', leader, { order: round }, 450);
+      sim.run(500);
+    }
+  });
+});
+
+test.each(['stall', 'diskStall'])('a %s of 800 ms every five seconds causes no election', (kind) => {
+  const { sim, leader } = startWithWriter(6);
+  expectElections(sim, 0, () => {
+    for (let round = 0; round < 6; round++) {
+      inject(sim, kind, leader, {}, 800);
+      sim.run(5_030);
+    }
+  });
+});
+
+test('if all links are slow, the leader stays and every member serves', () => {
+  const { sim, leader } = startWithWriter(7);
+  inject(sim, 'slow', leader, { delayMs: 600 });
+  expectElections(sim, 0, () => sim.run(15_000));
+  for (const member of sim.members) expect(callAndWait(sim, member, renewal(1n)).outcome).toBe('ok');
+});
+
+test('a distant follower keeps serving', () => {
+  const { sim, leader, followers } = startWithWriter(10);
+  for (const { index } of [leader, followers[1]]) inject(sim, 'slowLink', followers[0], { to: index, delayMs: 600 });
+  expect(sim.runUntil(() => followers[0].node.health.isCutOff, 10_000)).toBe(false);
+  expect(callAndWait(sim, followers[0], renewal(1n)).outcome).toBe('ok');
+});
+
+test('a follower whose messages are lost names the links, fails requests early, and serves again after the fault', () => {
+  const { sim, leader, followers } = startWithWriter(8);
+  const [mute, healthy] = followers;
+  const startMs = sim.nowMs;
+  inject(sim, 'mute', mute, {}, 3_000);
+  expect(callAndWait(sim, mute, renewal(1n)).result).toEqual({ type: 'unavailable', reason: 'timedOut' });
+  expect(sim.nowMs - startMs).toBeLessThan(1_400);
+  const read = { type: 'range', range: keyRange('key'), serializable: false };
+  expect(callAndWait(sim, mute, read).result).toEqual({ type: 'unavailable', reason: 'noLeader' });
+  const expected = [`${mute.name} cut_off`, `${leader.name} one_way_link`, `${healthy.name} one_way_link`];
+  expect(problemsAt(mute).sort()).toEqual(expected.sort());
+  expect(problemsAt(leader)).toEqual([`${mute.name} unreachable`]);
+  sim.run(startMs + 3_250 - sim.nowMs);
+  expect(sim.members.flatMap(problemsAt)).toEqual([]);
+});
+
+test('every member names a slow disk and a hung disk', () => {
+  const { sim, followers } = startWithWriter(9);
+  const [faulty] = followers;
+  slowDisk(sim, faulty, 500, 4_000);
+  sim.run(4_000);
+  for (const member of sim.members) expect(problemsAt(member)).toEqual([`${faulty.name} slow_disk`]);
+  inject(sim, 'diskStall', faulty, {}, 5_000);
+  sim.run(2_000);
+  for (const member of sim.members) expect(problemsAt(member)).toEqual([`${faulty.name} hung_disk`]);
+  sim.run(2_000);
+  expect(problemsAt(faulty)).toContain(`${faulty.name} cut_off`);
+  sim.run(6_000);
+  expect(sim.members.flatMap(problemsAt)).toEqual([]);
+});
+
+test('stock clients keep their leases beside one faulty member', { tags: ['slow'], timeout: 600_000 }, () => {
+  // The last four have links with round trips near the thresholds.
+  for (const seed of [...Array(12).keys(), 51, 116, 575, 713].map(BigInt))
+    expect(runSchedule(generateSchedule(seed, 'degraded')).callCount).toBeGreaterThan(300);
+});

@@ -1,0 +1,287 @@
+/** @module-tag slow */
+import { open, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { describe, expect, test } from 'vitest';
+import { backendOpsPerStepMax } from '../../../src/base/limits.ts';
+import { DiskBackend } from '../../../src/storage/backend/backend.ts';
+import { LevelStore } from '../../../src/storage/backend/leveldb/store.ts';
+import { mergeTables } from '../../../src/storage/backend/leveldb/table-merge.ts';
+import type { BackendOp, BackendOps, BackendRecord } from '../../../src/storage/format/backend.ts';
+import { type BackendHarness, backendContract } from '../format/backend-contract.ts';
+import { scratchDirectory } from '../scratch.ts';
+
+async function collect(chunks: AsyncIterable<BackendRecord[]>): Promise<BackendRecord[]> {
+  const records: BackendRecord[] = [];
+  for await (const chunk of chunks) records.push(...chunk);
+  return records;
+}
+
+backendContract('level', async (): Promise<BackendHarness> => {
+  const directory = join(await scratchDirectory(), 'image');
+  let failure: Error | undefined;
+  const hook = {
+    beforeWrite: () => {
+      const error = failure;
+      failure = undefined;
+      if (error !== undefined) throw error;
+    },
+  };
+  let backend = new DiskBackend(await LevelStore.create(directory, hook));
+  return {
+    write: (batch) =>
+      new Promise((resolve, reject) => {
+        let isSynchronous = true;
+        backend.write(batch, (error) => {
+          if (isSynchronous) reject(new Error('done was called in the same step'));
+          else if (error === undefined) resolve();
+          else reject(error);
+        });
+        isSynchronous = false;
+      }),
+    writeTwiceAtOnce: (batch) => {
+      backend.write(batch, () => undefined);
+      backend.write(batch, () => undefined);
+    },
+    scan: () => collect(backend.scan()),
+    snapshot: async () => {
+      const snapshot = backend.level.snapshot();
+      return async () => {
+        const records = await collect(snapshot.chunks());
+        await snapshot.close();
+        return records;
+      };
+    },
+    reopen: async () => {
+      await backend.close();
+      backend = new DiskBackend(await LevelStore.open(directory, hook));
+    },
+    failNextWrite: (error) => {
+      failure = error;
+    },
+    close: () => backend.close(),
+  };
+});
+
+describe('DiskBackend', () => {
+  test('retries a write while descriptors are exhausted', async () => {
+    const directory = join(await scratchDirectory(), 'image');
+    let rejections = 3;
+    const text = 'IO error: 000004.log: Too many open files';
+    const beforeWrite = (): void => {
+      if (rejections-- > 0) throw Object.assign(new Error(text), { code: 'LEVEL_IO_ERROR' });
+    };
+    const backend = new DiskBackend(await LevelStore.create(directory, { beforeWrite }));
+    const batch = { ops: [{ key: Buffer.from('a'), value: Buffer.from('1') }], appliedIndex: 1 };
+    expect(await new Promise((resolve) => backend.write(batch, resolve))).toBeUndefined();
+    expect(rejections).toBe(-1);
+    expect(await collect(backend.scan())).toHaveLength(1);
+    await backend.close();
+  });
+
+  test('opening a missing backend fails without creating one', async () => {
+    const directory = join(await scratchDirectory(), 'image');
+    await expect(DiskBackend.open(directory)).rejects.toThrow();
+    const names = await readdir(directory).catch(() => []);
+    expect(names.filter((name) => name === 'CURRENT' || name.startsWith('MANIFEST'))).toEqual([]);
+  });
+
+  test('creating over an existing backend fails and leaves it intact', async () => {
+    const directory = join(await scratchDirectory(), 'image');
+    const backend = await DiskBackend.create(directory);
+    await new Promise<void>((resolve) =>
+      backend.write({ ops: [{ key: Buffer.from('a'), value: Buffer.from('1') }], appliedIndex: 1 }, () => resolve()),
+    );
+    await backend.close();
+    await expect(DiskBackend.create(directory)).rejects.toThrow();
+    const again = await DiskBackend.open(directory);
+    expect(await collect(again.scan())).toHaveLength(1);
+    await again.close();
+  });
+
+  test('reads a large backend in order, in bounded chunks', async () => {
+    const backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+    const ops = Array.from({ length: 5000 }, (_, at) => {
+      const key = Buffer.alloc(8);
+      key.writeBigUInt64BE(BigInt(at * 7919));
+      return { key, value: Buffer.alloc(40, at) };
+    });
+    await new Promise<void>((resolve) => backend.write({ ops, appliedIndex: 1 }, () => resolve()));
+    let count = 0;
+    let last = -1n;
+    for await (const chunk of backend.scan()) {
+      expect(chunk.length).toBeLessThanOrEqual(1000);
+      for (const { key } of chunk) {
+        const at = Buffer.from(key).readBigUInt64BE();
+        expect(at > last).toBe(true);
+        last = at;
+        count++;
+      }
+    }
+    expect(count).toBe(5000);
+    await backend.close();
+  });
+});
+
+test('a large batch yields to the event loop after a bounded number of operations', async () => {
+  const backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  const length = 3 * backendOpsPerStepMax + 1;
+  let step = 0;
+  let counting = true;
+  const count = (): void => {
+    step++;
+    if (counting) setImmediate(count);
+  };
+  const opsPerStep = new Map<number, number>();
+  function* generateOps(): Generator<BackendOp> {
+    for (let n = 0; n < length; n++) {
+      opsPerStep.set(step, (opsPerStep.get(step) ?? 0) + 1);
+      yield { key: Buffer.from(String(n)), value: Buffer.from('x') };
+    }
+  }
+  const ops: BackendOps = { length, [Symbol.iterator]: generateOps };
+  setImmediate(count);
+  await new Promise<void>((resolve) => backend.write({ ops, appliedIndex: 1 }, () => resolve()));
+  counting = false;
+  expect(await collect(backend.scan())).toHaveLength(length);
+  expect([...opsPerStep.values()].reduce((sum, each) => sum + each, 0)).toBe(length);
+  expect(Math.max(...opsPerStep.values())).toBe(backendOpsPerStepMax);
+  await backend.close();
+});
+
+describe('a batch that is written in parts', () => {
+  const newFrom = Buffer.from('n5');
+  const old: BackendOp[] = ['a', 'n1', 'z'].map((key) => ({ key: Buffer.from(key), value: Buffer.from('old') }));
+  const value = Buffer.alloc(64 * 1024, 7);
+  const newRecords = Array.from({ length: 40 }, (_, at) => ({
+    key: Buffer.from(`n5${String.fromCharCode(65 + at)}`),
+    value,
+  }));
+  const keysOf = (records: readonly BackendRecord[]): string[] => records.map(({ key }) => Buffer.from(key).toString());
+  const write = (backend: DiskBackend, ops: BackendOps, from?: Uint8Array): Promise<Error | undefined> =>
+    new Promise((resolve) => backend.write({ ops, appliedIndex: 1, newFrom: from }, resolve));
+  const oldKeys = ['a', 'n1', 'z'];
+
+  test('becomes visible to readers atomically', async () => {
+    const directory = join(await scratchDirectory(), 'image');
+    const backend = await DiskBackend.create(directory);
+    await write(backend, old);
+    const seen: Promise<BackendRecord[]>[] = [];
+    function* generateOps(): Generator<BackendOp> {
+      yield { key: Buffer.from('a'), value: undefined };
+      for (const op of newRecords) {
+        seen.push(collect(backend.scan()));
+        yield op;
+      }
+      yield { key: Buffer.from('n1'), value: Buffer.from('new') };
+    }
+    expect(
+      await write(backend, { length: newRecords.length + 2, [Symbol.iterator]: generateOps }, newFrom),
+    ).toBeUndefined();
+    expect(seen).toHaveLength(newRecords.length);
+    for (const records of await Promise.all(seen)) expect(keysOf(records)).toEqual(oldKeys);
+    const allKeys = ['n1', ...keysOf(newRecords), 'z'];
+    expect(keysOf(await collect(backend.scan()))).toEqual(allKeys);
+    await backend.close();
+    const again = await DiskBackend.open(directory);
+    expect(keysOf(await collect(again.scan()))).toEqual(allKeys);
+    await again.close();
+  });
+
+  test('stays invisible between retries', async () => {
+    const backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+    await write(backend, old);
+    let tries = 0;
+    let seen: Promise<BackendRecord[]> | undefined;
+    function* generateOps(): Generator<BackendOp> {
+      yield* newRecords;
+      if (tries++ > 0) return;
+      setImmediate(() => setImmediate(() => (seen = collect(backend.scan()))));
+      throw Object.assign(new Error('IO error: 000009.log: Too many open files'), { code: 'LEVEL_IO_ERROR' });
+    }
+    expect(
+      await write(backend, { length: newRecords.length, [Symbol.iterator]: generateOps }, newFrom),
+    ).toBeUndefined();
+    expect([tries, keysOf((await seen) ?? [])]).toEqual([2, oldKeys]);
+    expect(await collect(backend.scan())).toHaveLength(old.length + newRecords.length);
+    await backend.close();
+  });
+
+  test('is rolled back by the next start if it is interrupted', async () => {
+    const directory = join(await scratchDirectory(), 'image');
+    const backend = await DiskBackend.create(directory);
+    await write(backend, old);
+    function* broken(): Generator<BackendOp> {
+      yield { key: Buffer.from('a'), value: undefined };
+      yield* newRecords;
+      throw new Error('the end of the process');
+    }
+    expect(await write(backend, { length: 100, [Symbol.iterator]: broken }, newFrom)).toBeInstanceOf(Error);
+    expect((await collect(backend.scan())).length).toBeGreaterThan(oldKeys.length);
+    await backend.close();
+    const again = await DiskBackend.open(directory);
+    expect(keysOf(await collect(again.scan()))).toEqual(oldKeys);
+    // Reading the tables directly gives the same result.
+    const inTables: string[] = [];
+    await again.level.readTables((tables) => mergeTables(tables, ({ key }) => inTables.push(key.toString()) > 0));
+    expect(inTables).toEqual(oldKeys);
+    await again.close();
+  });
+});
+
+test('a reader that stops early leaks no memory', async () => {
+  const backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  const value = Buffer.alloc(4 * 1024, 7);
+  const ops = Array.from({ length: 250 }, (_, n) => ({ key: Buffer.from(String(n)), value }));
+  await new Promise<void>((resolve) => backend.write({ ops, appliedIndex: 1 }, () => resolve()));
+  const readFirstChunk = async (): Promise<void> => {
+    const snapshot = backend.level.snapshot();
+    for await (const chunk of snapshot.chunks()) {
+      expect(chunk.length * value.length).toBeGreaterThan(500 * 1024);
+      break;
+    }
+    await snapshot.close();
+  };
+  for (let i = 0; i < 50; i++) await readFirstChunk();
+  const before = process.memoryUsage();
+  for (let i = 0; i < 250; i++) await readFirstChunk();
+  const now = process.memoryUsage();
+  // Each read used a mebibyte of native memory, which shows only in the RSS.
+  const grown = now.rss - before.rss - (now.heapTotal - before.heapTotal) - (now.external - before.external);
+  expect(grown).toBeLessThan(120 * 1024 * 1024);
+  await backend.close();
+});
+
+test('a slow reader gets the error when it reaches the damage, without an unhandled rejection', async () => {
+  const directory = join(await scratchDirectory(), 'image');
+  const filled = await DiskBackend.create(directory);
+  const ops = Array.from({ length: 4_000 }, (_, at) => ({
+    key: Buffer.from(`k${10_000 + at}`),
+    value: Buffer.alloc(500),
+  }));
+  await new Promise<void>((resolve) => filled.write({ ops, appliedIndex: 1, newFrom: undefined }, () => resolve()));
+  await filled.compact();
+  await filled.close();
+  const [table = ''] = (await readdir(directory)).filter((name) => name.endsWith('.ldb'));
+  const file = await open(join(directory, table), 'r+');
+  await file.write(Buffer.alloc(65_536, 0xff), 0, 65_536, 1_000_000);
+  await file.close();
+
+  const unhandled: unknown[] = [];
+  const onUnhandled = (reason: unknown): void => void unhandled.push(reason);
+  process.on('unhandledRejection', onUnhandled);
+  const backend = await DiskBackend.open(directory);
+  let records = 0;
+  const reading = async (): Promise<void> => {
+    for await (const chunk of backend.scan()) {
+      records += chunk.length;
+      // Longer than the next read takes.
+      await pause(50);
+    }
+  };
+  await expect(reading()).rejects.toThrow();
+  process.off('unhandledRejection', onUnhandled);
+  await backend.close();
+  expect(records).toBeGreaterThan(500);
+  expect(unhandled).toEqual([]);
+});

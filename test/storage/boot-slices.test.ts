@@ -1,0 +1,89 @@
+/**
+ * Every long phase of startup yields to the event loop. The mocked clock ends a time slice at every check.
+ * @module-tag slow
+ */
+import { afterEach, expect, test, vi } from 'vitest';
+import { StateLoader } from '../../src/state/load/state-loader.ts';
+import { KeyIndex } from '../../src/state/mvcc/key-index.ts';
+import { DiskBackend } from '../../src/storage/backend/backend.ts';
+import { peekMeta } from '../../src/storage/backend/leveldb/peek-meta.ts';
+import { VarintReader } from '../../src/storage/backend/leveldb/varint-reader.ts';
+import { decodeEntries } from '../../src/storage/format/wal-group.ts';
+import { copyIfSparse } from '../../src/storage/format/wal-recovery.ts';
+import { put } from '../state/support/commands.ts';
+import { BackendFixture } from './backend/version-files/fixture.ts';
+import { boot, entryAt, freshMember, run } from './test-member.ts';
+
+vi.mock('../../src/storage/format/wal-group.ts', { spy: true });
+afterEach(() => void vi.restoreAllMocks());
+
+/** Counts the calls of a spy during `work`: the total, and the maximum in one event loop iteration. */
+async function countCalls(spy: { mock: { calls: unknown[] } }, work: () => Promise<unknown>) {
+  let nowMs = performance.now();
+  vi.spyOn(performance, 'now').mockImplementation(() => (nowMs += 2));
+  const before = spy.mock.calls.length;
+  const calls = { all: 0, most: 0 };
+  const count = (): void => {
+    const all = spy.mock.calls.length - before;
+    Object.assign(calls, { all, most: Math.max(calls.most, all - calls.all) });
+    next = setImmediate(count);
+  };
+  let next = setImmediate(count);
+  await work().finally(() => new Promise(setImmediate).then(() => clearImmediate(next)));
+  return calls;
+}
+
+/** Writes about 3 MB. */
+async function createFilledFixture(text: string, isInFiles = true): Promise<BackendFixture> {
+  const fixture = await BackendFixture.create(2 ** 22);
+  fixture.backend.mayUseFiles = isInFiles;
+  for (let n = 0; n < 10_000; n++) fixture.feeder.do(put(`k${n % 5_000}`, text.repeat(250)));
+  await fixture.write();
+  return fixture;
+}
+
+test.each([
+  ['a version file', true, () => vi.spyOn(StateLoader.prototype, 'add')],
+  ['the tables', false, () => vi.spyOn(StateLoader.prototype, 'add')],
+  ['the index', true, () => vi.spyOn(KeyIndex.prototype, 'restore')],
+])('yields while loading %s', async (_, isInFiles, spy) => {
+  const fixture = await createFilledFixture('v', isInFiles);
+  const { all, most } = await countCalls(spy(), async () =>
+    expect(await fixture.reopen()).toBe(fixture.machine.digest()),
+  );
+  expect(most).toBeLessThan(all / 5);
+});
+
+test('yields while scanning the LevelDB log', async () => {
+  const { backend } = await createFilledFixture('v', false);
+  const peek = async (): Promise<void> => expect((await peekMeta(backend.directory))?.type).toBe('meta');
+  const { all, most } = await countCalls(vi.spyOn(VarintReader.prototype, 'bytes'), peek);
+  expect(most).toBeLessThan(all / 5);
+});
+
+test('a step copies one large entry of a sparse segment', () => {
+  const file = Buffer.alloc(2 ** 22);
+  const entries = [2, 3, 4].map((index) => ({ ...entryAt(index), payload: file.subarray(0, 2 ** 18) }));
+  const views = (): number => entries.filter(({ payload }) => payload.buffer === file.buffer).length;
+  expect([...Array.from(copyIfSparse(entries, 0, file), views), views()]).toEqual([3, 2, 1, 0]);
+});
+
+test('yields after each WAL group', async () => {
+  const paths = await freshMember();
+  await run(paths, { upTo: 40, backendEvery: 10 });
+  const { all, most } = await countCalls(vi.mocked(decodeEntries), async () => (await boot(paths)).storage.close());
+  expect(all).toBeGreaterThanOrEqual(40);
+  expect(most).toBe(1);
+});
+
+test('two interleaved loads do not share a window', async () => {
+  const fixtures = [await createFilledFixture('a'), await createFilledFixture('b')];
+  const load = async (each: BackendFixture): Promise<void> => expect(await each.reopen()).toBe(each.machine.digest());
+  const scans = await countCalls(vi.spyOn(DiskBackend.prototype, 'scan'), () => Promise.all(fixtures.map(load)));
+  expect(scans.all).toBe(0);
+});
+
+test('V8 does not count the memory of the segments', async () => {
+  await (await boot(await freshMember())).storage.close();
+  expect(vi.mocked(decodeEntries).mock.lastCall?.[0].buffer).toBeInstanceOf(SharedArrayBuffer);
+});

@@ -1,0 +1,79 @@
+/**
+ * Data format scenarios on a real disk. Each passes on correct code, and fails with the ID of an invariant under a mutant from
+ * `test/mutants`.
+ */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { sealRecord } from '../../src/state/schema/records.ts';
+import { peekMeta } from '../../src/storage/backend/leveldb/peek-meta.ts';
+import { DataDirError } from '../../src/storage/datadir/error.ts';
+import { readIdentity } from '../../src/storage/datadir/identity.ts';
+import { createMember } from '../../src/storage/datadir/member.ts';
+import { type DataPaths, dataPaths, memberPaths } from '../../src/storage/datadir/paths.ts';
+import type { BackendRecord } from '../../src/storage/format/backend.ts';
+import { hashFiles } from './hash-files.ts';
+import { downgradeBackend, readMetaRecord, writeInto } from './legacy-backend.ts';
+import { boot, creation, entryAt, generationOf, run, writeBackend } from './test-member.ts';
+
+/** The last index of both the WAL and the backend. */
+const lastIndex = 40;
+
+/** Returns the meta record with another format number and a valid checksum. */
+export function withFormat(format: number, { value }: BackendRecord): BackendRecord {
+  const bytes = Buffer.concat([Uint8Array.of(0), value]);
+  bytes.writeUInt16BE(format, 1);
+  return sealRecord({ bytes, keyLength: 1 });
+}
+
+/** S7: a backend from a newer release is not damage. Every start fails and leaves it unchanged. */
+export async function newerBackendIsPreserved(): Promise<void> {
+  await withMember(async (paths) => {
+    const { backend } = generationOf(paths);
+    await writeInto(backend, [withFormat(77, await readMetaRecord(backend))]);
+    const before = await hashFiles(paths.member);
+    for (let start = 1; start <= 2; start++) {
+      const rejection = await boot(paths).then(
+        async ({ storage }) => await storage.close(),
+        (error: unknown) => error,
+      );
+      const changed = JSON.stringify(await hashFiles(paths.member)) !== JSON.stringify(before);
+      if (changed) throw new Error(`S7: start ${start} changed the data of a later program`);
+      if (!(rejection instanceof DataDirError && rejection.kind === 'format'))
+        throw new Error(`S7: start ${start} took a later format for something else: ${rejection}`);
+    }
+  });
+}
+
+/** D5: if power fails while IDENTITY's format is being raised, the backend must still be in the old format. */
+export async function formatIsRaisedFirst(): Promise<void> {
+  await withMember(async (paths) => {
+    const { backend } = generationOf(paths);
+    await downgradeBackend(backend);
+    const { storage, machine } = await boot(paths, {
+      hook: (step) => {
+        if (step === 'rename') throw new Error('power fails');
+      },
+    });
+    machine.apply(entryAt(lastIndex + 1));
+    const batch = machine.takeBackendBatch();
+    if (batch !== undefined) await writeBackend(storage, batch).catch(() => undefined);
+    await storage.close();
+    const { dataFormat } = await readIdentity(memberPaths(paths.member).identity);
+    const meta = await peekMeta(backend);
+    if (dataFormat === 1 && !(meta?.type === 'meta' && meta.format === 2))
+      throw new Error('D5: the image was written in a format that IDENTITY does not name yet');
+  });
+}
+
+async function withMember(script: (paths: DataPaths) => Promise<void>): Promise<void> {
+  const root = await mkdtemp(join(tmpdir(), 'leasehold-script-'));
+  try {
+    const paths = dataPaths(root);
+    await createMember(paths, creation);
+    await run(paths, { upTo: lastIndex, backendEvery: 10 });
+    await script(paths);
+  } finally {
+    await rm(root, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,155 @@
+/** A snapshot file (formats.md) is a complete, consistent copy of an intact backend. Also covers defragmentation. */
+import { readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { Prng } from '../../../src/base/prng.ts';
+import { type Contents, MachineContents } from '../../../src/server/restore/contents.ts';
+import type { Command } from '../../../src/state/commands/command.ts';
+import { toKeyValue } from '../../../src/state/mvcc/results.ts';
+import { StateMachine } from '../../../src/state/state-machine.ts';
+import { DiskBackend } from '../../../src/storage/backend/backend.ts';
+import { EtcdFile } from '../../../src/storage/bbolt/reader.ts';
+import { readRevisionKey } from '../../../src/storage/bbolt/records.ts';
+import { EtcdState } from '../../../src/storage/bbolt/state.ts';
+import type { BackendBatch, BackendRecord } from '../../../src/storage/format/backend.ts';
+import { openSnapshotFile, snapshotPieceBytes } from '../../../src/storage/snapshot/backup.ts';
+import { BackendUnreadableError } from '../../../src/storage/snapshot/source.ts';
+import { makeEntry, randomLog } from '../../state/support/commands.ts';
+import { fileBytes } from '../bbolt/build-file.ts';
+import { scratchDirectory } from '../scratch.ts';
+import { entryAt, machineAt } from '../test-member.ts';
+
+function write(backend: DiskBackend, batch: BackendBatch): Promise<void> {
+  return new Promise((resolve, reject) => backend.write(batch, (error) => (error ? reject(error) : resolve())));
+}
+
+async function createBackendFrom(machine: StateMachine): Promise<DiskBackend> {
+  const backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  const batch = machine.takeBackendBatch();
+  if (batch !== undefined) await write(backend, batch);
+  return backend;
+}
+
+async function read(backend: DiskBackend, leasesPerRange?: number): Promise<Buffer> {
+  const file = await openSnapshotFile(backend, leasesPerRange);
+  const pieces: Buffer[] = [];
+  for await (const piece of file.pieces()) pieces.push(piece);
+  await file.close();
+  for (const piece of pieces.slice(0, -1)) expect(piece.length).toBe(snapshotPieceBytes);
+  const body = Buffer.concat(pieces);
+  expect([body.length, body.length % 512]).toEqual([file.totalBytes, 0]);
+  return body;
+}
+
+/** Keys with their versions and leases, whose times are rounded up to seconds in files. */
+function contentsOf(contents: Contents): unknown {
+  const seconds = (ms: number): number => Math.ceil(ms / 1_000);
+  const leases = [...contents.leases()].map((item) => [item.id, seconds(item.grantedMs), seconds(item.remainingMs)]);
+  const versions = [...contents.versions()].map((each) => [each.key, toKeyValue(each)] as const);
+  return [contents.revision, leases, versions.sort(([a], [b]) => (a < b ? -1 : 1))];
+}
+
+const stateOf = (file: Buffer): EtcdState => new EtcdState(new EtcdFile(fileBytes(file)));
+
+describe('a snapshot file', () => {
+  test('has keys, history and leases of the backend, in the format of etcd', async () => {
+    const machine = machineAt(600);
+    const backend = await createBackendFrom(machine);
+    const file = await read(backend);
+    await backend.close();
+    expect(contentsOf(stateOf(file))).toEqual(contentsOf(new MachineContents(machine)));
+    const changes = [...new EtcdFile(fileBytes(file)).items('key')].map(({ key }) => readRevisionKey(key)?.revision);
+    expect(changes).toEqual(Array.from({ length: 599 }, (_, i) => i + 2));
+  });
+
+  test('preserves random states', async () => {
+    for (let seed = 1; seed <= 20; seed++) {
+      const machine = new StateMachine();
+      Array.from(randomLog(new Prng(seed), machine, 60));
+      const backend = await createBackendFrom(machine);
+      const state = stateOf(await read(backend));
+      await backend.close();
+      expect(contentsOf(state)).toEqual(contentsOf(new MachineContents(machine)));
+    }
+  });
+
+  test('sorts all leases, whatever the size of a range', async () => {
+    const machine = new StateMachine();
+    const prng = new Prng(5);
+    const grants = Array.from({ length: 9_000 }, (): Command => {
+      const id = (BigInt(prng.uint32()) << 32n) | BigInt(prng.uint32());
+      return { type: 'grant', id: BigInt.asIntN(64, id), ttlMs: 1_000 * (1 + prng.below(9_000_000)) };
+    });
+    machine.apply(makeEntry(1, 1, grants));
+    const backend = await createBackendFrom(machine);
+    const [whole, parts] = [await read(backend), await read(backend, 2_000)];
+    await backend.close();
+    expect(parts.equals(whole)).toBe(true);
+    expect([...stateOf(whole).leases()]).toEqual([...new MachineContents(machine).leases()]);
+  });
+
+  test('is not affected by writes after it was opened', async () => {
+    const machine = machineAt(300);
+    const backend = await createBackendFrom(machine);
+    const before = contentsOf(new MachineContents(machine));
+    const file = await openSnapshotFile(backend);
+    const pieces: Buffer[] = [];
+    for await (const piece of file.pieces()) {
+      pieces.push(piece);
+      machine.apply(entryAt(machine.appliedIndex + 1));
+      await write(backend, machine.takeBackendBatch() as BackendBatch);
+    }
+    await file.close();
+    await backend.close();
+    expect(contentsOf(stateOf(Buffer.concat(pieces)))).toEqual(before);
+  });
+
+  test('cannot be opened from a damaged or empty backend', async () => {
+    const backend = await createBackendFrom(machineAt(50));
+    await write(backend, { ops: [{ key: Uint8Array.of(2, 0), value: Uint8Array.of(1) }], appliedIndex: 51 });
+    await expect(openSnapshotFile(backend)).rejects.toBeInstanceOf(BackendUnreadableError);
+    await backend.close();
+    const empty = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+    await expect(openSnapshotFile(empty)).rejects.toThrow(/meta record is missing/);
+    await empty.close();
+  });
+
+  test('releases the backend if it is abandoned halfway', async () => {
+    const backend = await createBackendFrom(machineAt(600));
+    const file = await openSnapshotFile(backend);
+    for await (const piece of file.pieces()) {
+      expect(piece.length).toBe(snapshotPieceBytes);
+      break;
+    }
+    await file.close();
+    await backend.close();
+    expect(backend.isOpen).toBe(false);
+  });
+});
+
+test('defragmentation reclaims deleted space while writes continue', async () => {
+  const directory = join(await scratchDirectory(), 'image');
+  const backend = await DiskBackend.create(directory);
+  const sizeOf = async (): Promise<number> => {
+    const files = (await readdir(directory)).filter((name) => name.endsWith('.ldb'));
+    const sizes = await Promise.all(files.map(async (name) => (await stat(join(directory, name))).size));
+    return sizes.reduce((sum, size) => sum + size, 0);
+  };
+  const value = Buffer.alloc(1024, 'x');
+  const key = (i: number) => Buffer.from([2, i >> 8, i & 0xff]);
+  const ops = Array.from({ length: 8_000 }, (_, i) => ({ key: key(i), value }));
+  await write(backend, { ops, appliedIndex: 1 });
+  await backend.compact();
+  const before = await sizeOf();
+  expect(before).toBeGreaterThan(7 * 1024 * 1024);
+  await write(backend, { ops: ops.map((op) => ({ key: op.key, value: undefined })), appliedIndex: 2 });
+  const [after] = await Promise.all([
+    backend.compact().then(sizeOf),
+    write(backend, { ops: [{ key: key(9_000), value }], appliedIndex: 3 }),
+  ]);
+  expect(after).toBeLessThan(before / 10);
+  const records: BackendRecord[] = [];
+  for await (const chunk of backend.scan()) records.push(...chunk);
+  expect(records.map((record) => [...record.key])).toEqual([[...key(9_000)]]);
+  await backend.close();
+});

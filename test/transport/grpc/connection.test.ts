@@ -1,0 +1,65 @@
+/** Tests the write path of `GrpcConnection` on a fake socket. */
+import { EventEmitter } from 'node:events';
+import type { Socket } from 'node:net';
+import { expect, test } from 'vitest';
+import { clientSocketBytesMax } from '../../../src/base/limits.ts';
+import { SharedLimit } from '../../../src/base/shared-limit.ts';
+import { GrpcConnection, type GrpcHost } from '../../../src/transport/grpc/connection.ts';
+import type { AcceptedConnection } from '../../../src/transport/grpc/listener/protocol-server.ts';
+import { writerBytes } from '../../../src/transport/http2/connection.ts';
+import { FrameWriter } from '../../../src/transport/http2/frame-writer.ts';
+import type { Stream } from '../../../src/transport/http2/stream.ts';
+import { emptySettings, headers, preface, settings, windowUpdate } from '../http2/client.ts';
+
+const large = 2 ** 30;
+
+/** A socket that never drains. */
+class StuckSocket extends EventEmitter {
+  readonly remoteAddress = '127.0.0.1';
+  readonly writableEnded = false;
+  destroyed = false;
+  writableLength = 0;
+  afterEnd = 0;
+
+  resume(): void {}
+
+  destroy(): void {
+    this.destroyed = true;
+  }
+
+  write(bytes: Uint8Array): boolean {
+    if (this.destroyed) this.afterEnd++;
+    else this.writableLength += bytes.length;
+    return false;
+  }
+}
+
+test('stops writing when the send budget destroys its socket', () => {
+  const socket = new StuckSocket();
+  const streams: Stream[] = [];
+  const accepted = {
+    socket: socket as unknown as Socket,
+    trackBufferedBytes() {},
+    setTimeout() {},
+    onTimeout() {},
+    full: false,
+    tryReserve: () => {
+      socket.destroy();
+      return true;
+    },
+  } satisfies AcceptedConnection;
+  const host = {
+    options: { streamsPerConnectionMax: 10 },
+    streamLimit: new SharedLimit(100),
+    scheduleSend() {},
+    recordRead: () => true,
+    onRequest: (_: unknown, stream: Stream) => streams.push(stream),
+  } as unknown as GrpcHost;
+  const connection = new GrpcConnection(accepted, host);
+  connection.listen();
+  const windows = [settings([4, large]), windowUpdate(0, large)];
+  socket.emit('data', Buffer.concat([preface, emptySettings, ...windows, headers(1)]));
+  streams[0]?.message(Buffer.alloc(8 * writerBytes));
+  connection.send(new FrameWriter(writerBytes), clientSocketBytesMax);
+  expect([socket.destroyed, socket.afterEnd]).toEqual([true, 0]);
+});

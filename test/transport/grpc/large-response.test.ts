@@ -1,0 +1,43 @@
+/** Tests a multi-megabyte range response alongside other RPCs on the same connection. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { toNumber } from '../../../src/api/wire/int64.ts';
+import { wire } from '../../../src/api/wire/messages.ts';
+import { bytes, Fixture, type WireClient } from '../../api/wire-client.ts';
+
+const mebibyte = 1024 * 1024;
+const keyCount = 16;
+
+let fixture: Fixture;
+let client: WireClient;
+beforeEach(async () => {
+  // Far less than the list.
+  fixture = await Fixture.start({ accept: { unreadBytesPerConnectionMax: 2 * mebibyte } });
+  client = fixture.client();
+  for (let at = 0; at < keyCount; at++)
+    fixture.member.put(`big/${at}`, String.fromCharCode(65 + (at % 26)).repeat(mebibyte));
+  fixture.member.put('small', 'x');
+});
+afterEach(async () => {
+  await fixture.stop();
+  expect(fixture.bugs).toEqual([]);
+});
+
+const range = (message: Parameters<typeof wire.RangeRequest.encode>[0]) =>
+  client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, message);
+
+test('a large response arrives intact without blocking small RPCs', async () => {
+  let finished = false;
+  const list = range({ key: bytes('big/'), rangeEnd: bytes('big0') }).finally(() => {
+    finished = true;
+  });
+  let before = 0;
+  while (!finished) {
+    const { kvs } = await range({ key: bytes('small') });
+    expect(kvs).toHaveLength(1);
+    if (!finished) before++;
+  }
+  const { kvs, count } = await list;
+  expect(toNumber(count)).toBe(keyCount);
+  expect(kvs.every(({ value }) => value.length === mebibyte && value[0] === value.at(-1))).toBe(true);
+  expect(before).toBeGreaterThan(10);
+});

@@ -1,0 +1,161 @@
+import { expect, test } from 'vitest';
+import { decideStart, type ProbeResult } from '../../../src/transport/peer/bootstrap-probe.ts';
+import { MemoryBoots, TestMember, unreachableUrl, until } from './member.ts';
+
+const unknown: ProbeResult = { type: 'response', knownBoot: 0, fresh: false };
+const fresh: ProbeResult = { type: 'response', knownBoot: 0, fresh: true };
+const known: ProbeResult = { type: 'response', knownBoot: 3, fresh: false };
+const unreachable: ProbeResult = { type: 'unreachable', reason: 'ECONNREFUSED' };
+const foreign: ProbeResult = {
+  type: 'rejected',
+  rejection: { reason: 'clusterMismatch', text: 'cluster id mismatch' },
+};
+const busy: ProbeResult = { type: 'rejected', rejection: { reason: 'busy', text: 'busy' } };
+
+const decisions: readonly [readonly (ProbeResult | undefined)[], 'proceed' | 'wait' | 'refuse'][] = [
+  [[], 'proceed'],
+  [[unknown, unknown], 'proceed'],
+  [[fresh, fresh], 'proceed'],
+  [[fresh, unreachable], 'proceed'],
+  [[undefined, fresh], 'proceed'],
+  [[unknown, unreachable], 'wait'],
+  [[unreachable, unreachable], 'wait'],
+  [[undefined, undefined], 'wait'],
+  [[busy, unknown], 'wait'],
+  [[known, unknown], 'refuse'],
+  [[fresh, known], 'refuse'],
+  [[known, unreachable], 'refuse'],
+  [[foreign, fresh], 'proceed'],
+  [[foreign, unknown], 'wait'],
+  [[foreign, foreign], 'wait'],
+  [[fresh, unreachable, unreachable, unreachable], 'wait'],
+  [[fresh, fresh, unreachable, unreachable], 'proceed'],
+  [[fresh, unknown, unknown, unreachable], 'wait'],
+  [[fresh, unreachable, unreachable], 'wait'],
+  [[unreachable], 'wait'],
+  [[fresh], 'proceed'],
+];
+
+test.each(decisions)('probe results %j: %s', (results, expected) => {
+  const peers = results.map((_, i) => BigInt(i + 2));
+  const outcomes = new Map(results.flatMap((result, i) => (result === undefined ? [] : [[BigInt(i + 2), result]])));
+  expect(decideStart(1n, peers, outcomes as Map<bigint, ProbeResult>).type).toBe(expected);
+});
+
+test('the error names the member, the boot and the remedy in one line', () => {
+  const { text } = decideStart(0xabn, [2n], new Map([[2n, known]]));
+  expect(text).toBe(
+    'member ab is known to member 2 with data (start 3), but its data directory is empty: ' +
+      'restore its data directory, or remove this member and add a new one (docs/OPERATING.md#changing-members)',
+  );
+  expect(decideStart(1n, [2n], new Map([[2n, unreachable]])).text).toContain('2 (ECONNREFUSED)');
+});
+
+test('a removed member without data is advised how to start a replacement', () => {
+  const removed: ProbeResult = { type: 'rejected', rejection: { reason: 'removed', text: 'member 1 was removed' } };
+  const outcomes = new Map([2n, 3n].map((peer) => [peer, removed]));
+  expect(decideStart(1n, [2n, 3n], outcomes)).toEqual({
+    type: 'wait',
+    misconfigured: true,
+    text: 'empty data directory: member 1 was removed; start its replacement with --initial-cluster-state=existing',
+  });
+});
+
+test('a cluster id mismatch advises comparing the flags', () => {
+  expect(decideStart(1n, [2n], new Map([[2n, known]]))).toMatchObject({ flag: 'data-dir' });
+  const text =
+    'cluster id mismatch: member 2 is of cluster 7, member 1 of cluster 8; stop the one that does not belong there';
+  const decided = decideStart(
+    1n,
+    [2n],
+    new Map([[2n, { type: 'rejected', rejection: { reason: 'clusterMismatch', text } }]]),
+  );
+  expect(decided).toEqual({
+    type: 'wait',
+    misconfigured: true,
+    text:
+      'empty data directory: member 2 was started with another --initial-cluster or --initial-cluster-token ' +
+      '(cluster id mismatch: member 2 is of cluster 7, member 1 of cluster 8); ' +
+      'use identical values on all members, or stop it if another cluster runs there',
+  });
+});
+
+test('three new members that probe concurrently form a cluster', async () => {
+  const members = await Promise.all([1n, 2n, 3n].map((id) => TestMember.listening(id, [], { fresh: true })));
+  for (const member of members) {
+    member.peers.setPeers(members.filter((other) => other !== member).map((other) => other.address));
+  }
+  const decided = await Promise.all(members.map((member) => member.peers.probe(() => {})));
+  expect(decided.map((decision) => decision?.type)).toEqual(['proceed', 'proceed', 'proceed']);
+});
+
+test('two of three form a cluster one after the other; the third may join later', async () => {
+  const [a, b] = await Promise.all([1n, 2n].map((id) => TestMember.listening(id, [], { fresh: true })));
+  const address = (member: bigint) => ({ member, url: unreachableUrl });
+  a!.peers.setPeers([b!.address, address(3n)]);
+  b!.peers.setPeers([a!.address, address(3n)]);
+  expect((await a!.peers.probe(() => {}))?.type).toBe('proceed');
+  // The first has started, but nothing can be acknowledged without the second: it still counts as fresh.
+  a!.peers.start(1);
+  expect((await b!.peers.probe(() => {}))?.type).toBe('proceed');
+  b!.peers.start(1);
+  await until('they talk', () => a!.outgoing(2n).up && b!.outgoing(1n).up);
+  a!.fresh = false;
+  b!.fresh = false;
+  const c = await TestMember.listening(3n, [a!.address, b!.address], { fresh: true });
+  a!.peers.setPeers([b!.address, c.address]);
+  b!.peers.setPeers([a!.address, c.address]);
+  expect((await c.peers.probe(() => {}))?.type).toBe('proceed');
+});
+
+test('a member that lost its data directory may not start if any peer knows it', async () => {
+  const boots = new MemoryBoots();
+  boots.boots.set(1n, 3);
+  const b = await TestMember.listening(2n, [], { boots });
+  b.peers.setPeers([
+    { member: 1n, url: unreachableUrl },
+    { member: 3n, url: unreachableUrl },
+  ]);
+  b.peers.start(7);
+  const a = await TestMember.listening(1n, [b.address, { member: 3n, url: unreachableUrl }], { fresh: true });
+  const decision = await a.peers.probe(() => {});
+  expect(decision?.type).toBe('refuse');
+  expect(decision?.text).toContain('known to member 2 with data (start 3)');
+  // A probe does not record a boot.
+  expect(boots.recorded).toEqual([]);
+});
+
+test('a peer that is still loading its data does not count as fresh', async () => {
+  const boots = new MemoryBoots();
+  const b = await TestMember.listening(2n, [{ member: 1n, url: unreachableUrl }], { boots, fresh: false });
+  const waits: string[] = [];
+  const a = await TestMember.listening(1n, [b.address], { fresh: true });
+  const pending = a.peers.probe((text) => void waits.push(text));
+  await until('it waits', () => waits.length > 0);
+  expect(waits).toEqual(['empty data directory: waiting for a response from 2 (member 2 has not read its data yet)']);
+  // The peer has now loaded its data, and knows the probing member.
+  boots.boots.set(1n, 4);
+  b.peers.start(5);
+  expect((await pending)?.type).toBe('refuse');
+});
+
+test('a member reports unreachable peers and proceeds once they respond', async () => {
+  const waits: string[] = [];
+  const b = new TestMember(2n, [{ member: 1n, url: unreachableUrl }], { fresh: true });
+  const probe = await TestMember.listening(9n, []);
+  const port = probe.port;
+  await probe.peers.close();
+  const a = await TestMember.listening(1n, [{ member: 2n, url: `http://127.0.0.1:${port}` }], { fresh: true });
+  const decided = a.peers.probe((text) => void waits.push(text));
+  await until('a reason to wait', () => waits.length === 1);
+  expect(waits[0]).toContain('waiting for a response from 2 (');
+  await b.listen(port);
+  expect((await decided)?.type).toBe('proceed');
+});
+
+test('close aborts the probe', async () => {
+  const a = await TestMember.listening(1n, [{ member: 2n, url: unreachableUrl }], { fresh: true });
+  const decided = a.peers.probe(() => {});
+  await a.peers.close();
+  expect(await decided).toBeUndefined();
+});

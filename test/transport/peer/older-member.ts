@@ -1,0 +1,33 @@
+/**
+ * A fake member that supports neither fragments nor packs, like release 0.1 and early builds of 0.2. It records the frames that it
+ * receives.
+ */
+import { createServer, type Socket } from 'node:net';
+import { onTestFinished } from 'vitest';
+import { peerFrameBytesMax } from '../../../src/base/limits.ts';
+import { readHello } from '../../../src/transport/peer/handshake/hello.ts';
+import { type Frame, FrameParser } from '../../../src/transport/peer/wire/frame.ts';
+import { encodeHello } from './raw.ts';
+
+export async function olderMember(): Promise<{ readonly frames: Frame[]; readonly url: string }> {
+  const frames: Frame[] = [];
+  const server = createServer((socket: Socket) => {
+    const parser = new FrameParser(peerFrameBytesMax);
+    socket.on('error', () => {});
+    socket.on('data', (chunk: Buffer) => {
+      parser.push(chunk);
+      for (let frame = parser.next(); frame !== undefined && typeof frame !== 'string'; frame = parser.next()) {
+        const hello = frame.type === 'hello' ? readHello(frame.body) : undefined;
+        if (hello === undefined) frames.push(frame);
+        else if ('purpose' in hello) {
+          const { purpose } = hello;
+          socket.write(encodeHello({ member: 2n, target: 1n, boot: 3, purpose, reassembledBytesMax: 0 }));
+        }
+      }
+    });
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => void server.close());
+  const { port } = server.address() as { port: number };
+  return { frames, url: `http://127.0.0.1:${port}` };
+}

@@ -1,0 +1,60 @@
+/**
+ * Checks that key versions are sent in packs, or as individual records to a peer that does not support packs.
+ * @module-tag slow
+ */
+import { expect, test, vi } from 'vitest';
+import type { RecordOrPack } from '../../../src/storage/format/backend.ts';
+import { RecordPack } from '../../../src/storage/format/record-pack.ts';
+import {
+  readSnapshotEnd,
+  readSnapshotPacks,
+  readSnapshotRecords,
+} from '../../../src/transport/peer/wire/snapshot-codec.ts';
+import { encodePack, parsePacks, recordsWithValues, recordText } from '../../state/support/packs.ts';
+import { startPair, TestMember, until } from './member.ts';
+import { olderMember } from './older-member.ts';
+
+const header = {
+  from: 1n,
+  to: 2n,
+  term: 1,
+  meta: { index: 9, term: 1, configuration: { voters: [1n, 2n], learners: [] } },
+};
+
+async function* toChunks({ meta, versions }: ReturnType<typeof recordsWithValues>): AsyncGenerator<RecordOrPack[]> {
+  yield [meta];
+  yield parsePacks(encodePack(versions));
+}
+
+test('R11: packs arrive as packs, also one that is longer than a frame', async () => {
+  const { a, b } = await startPair();
+  const snapshot = recordsWithValues([...Array<number>(2_000).fill(200), 9_000_000, 0]);
+  const chunk = vi.spyOn(b.receiver, 'chunk');
+  expect(await a.peers.sendSnapshot(header, toChunks(snapshot))).toMatchObject({ ok: true });
+  expect(b.receiver.records.map(recordText)).toEqual([snapshot.meta, ...snapshot.versions].map(recordText));
+  expect(chunk.mock.calls.flat(2).filter((piece) => !(piece instanceof RecordPack))).toHaveLength(1);
+});
+
+test('a peer without pack support gets each record with its checksum', async () => {
+  const { url, frames } = await olderMember();
+  const a = await TestMember.listening(1n, [{ member: 2n, url }]);
+  a.peers.start(1);
+  const snapshot = recordsWithValues(Array<number>(2_000).fill(200));
+  void a.peers.sendSnapshot(header, toChunks(snapshot));
+  const frameBodies = (wanted: string): Buffer[] => frames.flatMap(({ type, body }) => (type === wanted ? [body] : []));
+  await until('the end', () => frameBodies('snapshotEnd').length > 0);
+  const records = frameBodies('snapshotChunk').flatMap((body) => readSnapshotRecords(body, false) ?? []);
+  expect(records.map(recordText)).toEqual([snapshot.meta, ...snapshot.versions].map(recordText));
+  expect(frameBodies('snapshotEnd').map(readSnapshotEnd)).toEqual([{ records: 2_001 }]);
+});
+
+test('a pack frame must hold complete versions, and is copied out of a shared read', () => {
+  const { meta, versions } = recordsWithValues([3]);
+  const bytes = encodePack(versions);
+  for (let end = 1; end < bytes.length; end++) expect(readSnapshotPacks(bytes.subarray(0, end), true)).toBeUndefined();
+  for (const rest of [Buffer.alloc(4), encodePack([meta])])
+    expect(readSnapshotPacks(Buffer.concat([bytes, rest]), true)).toBeUndefined();
+  const packs = readSnapshotPacks(bytes, false);
+  bytes.fill(0);
+  expect(packs?.map((pack) => pack.bytes)).toEqual([encodePack(versions)]);
+});

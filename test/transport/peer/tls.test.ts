@@ -1,0 +1,179 @@
+/** Tests peer TLS: certificate checks, and listeners that accept both TLS and plaintext. */
+
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import type { PeerAddress } from '../../../src/transport/peer/address.ts';
+import { connectTo } from '../../../src/transport/peer/connect.ts';
+import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
+import { type KeyPair, newAuthority, newCertificate } from '../../../src/transport/tls/authority.ts';
+import type { TlsSettings } from '../../../src/transport/tls/settings.ts';
+import { revocation } from '../../support/revocation.ts';
+import { tempDir } from '../../support/temp.ts';
+import { chain, intermediate, issue, loopback } from '../tls/pki.ts';
+import { TestMember, until } from './member.ts';
+
+const home = tempDir('leasehold-peer-tls-');
+const ca = newAuthority('members', 10, Date.now());
+const path = (name: string): string => join(home, name);
+writeFileSync(path('ca.pem'), ca.cert);
+const hostCertificate = (host: string, from: KeyPair = ca): KeyPair =>
+  newCertificate(from, { purpose: 'host', name: 'a member', hosts: [host], days: 10 }, Date.now());
+
+const logLines: string[] = [];
+const recordLog = (text: string, fields: object = {}): void => void logLines.push(`${text} ${JSON.stringify(fields)}`);
+
+async function openAcceptor(name: string, pair: KeyPair, overrides: Partial<TlsSettings> = {}): Promise<TlsAcceptor> {
+  writeFileSync(path(`${name}.crt`), pair.cert);
+  writeFileSync(path(`${name}.key`), pair.key);
+  const files = {
+    certFile: path(`${name}.crt`),
+    keyFile: path(`${name}.key`),
+    caFile: path('ca.pem'),
+    crlFile: undefined,
+  };
+  const caller = { clientCertFile: undefined, clientKeyFile: undefined };
+  const rules = {
+    requiresClientCert: true,
+    hostsAllowed: [],
+    namesAllowed: [],
+    selfSigned: undefined,
+    verifiesMemberHosts: true,
+  };
+  const versions = { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.3', ciphers: undefined } as const;
+  const tls = await TlsAcceptor.open(
+    { prefix: 'peer-', ...files, ...caller, ...rules, ...versions, ...overrides },
+    { info: recordLog, warn: recordLog },
+  );
+  onTestFinished(() => tls.close());
+  return tls;
+}
+
+/** Starts two members, of which the second dials the first. */
+async function pair(acceptors: readonly (TlsAcceptor | undefined)[], plain = false, scheme = 'https') {
+  const [one, two] = acceptors;
+  const first = new TestMember(1n, [], { overrides: { tls: one } });
+  first.port = await first.peers.listen('127.0.0.1', 0, { plain, secure: one !== undefined });
+  onTestFinished(() => first.peers.close());
+  const at = (member: bigint, port: number): PeerAddress => ({ member, url: `${scheme}://127.0.0.1:${port}` });
+  const second = new TestMember(2n, [at(1n, first.port)], { overrides: { tls: two } });
+  first.peers.setPeers([at(2n, 1)]);
+  onTestFinished(() => second.peers.close());
+  first.peers.start(1);
+  second.peers.start(1);
+  return { first, second };
+}
+
+test('members connect with certificates for their hosts', async () => {
+  const { first, second } = await pair([
+    await openAcceptor('a', hostCertificate('127.0.0.1')),
+    await openAcceptor('b', hostCertificate('127.0.0.1')),
+  ]);
+  await until('a message', () => {
+    second.sendNumber(1n, 7);
+    return first.receivedNumbers().includes(7);
+  });
+});
+
+test('a certificate that names no host of the member is rejected, unless that check is off', async () => {
+  const good = await openAcceptor('a', hostCertificate('127.0.0.1'));
+  const client = await openAcceptor('b', hostCertificate('worker.example'));
+  const { first } = await pair([good, client]);
+  await until('a refusal', () => first.rejections.length > 0);
+  expect(first.rejections[0]).toMatchObject({ reason: 'certificate', member: 2n, fatal: false });
+  expect(first.rejections[0]?.text).toContain('names none of its hosts (127.0.0.1)');
+  const lax = await pair([
+    await openAcceptor('c', hostCertificate('127.0.0.1'), { verifiesMemberHosts: false }),
+    client,
+  ]);
+  await until('a message', () => {
+    lax.second.sendNumber(1n, 8);
+    return lax.first.receivedNumbers().includes(8);
+  });
+});
+
+test('certificates from another CA and plaintext connections are rejected', async () => {
+  const other = newAuthority('others', 10, Date.now());
+  const { first, second } = await pair([
+    await openAcceptor('a', hostCertificate('127.0.0.1')),
+    await openAcceptor('b', hostCertificate('127.0.0.1', other)),
+  ]);
+  logLines.length = 0;
+  await until('a log line', () => logLines.some((line) => line.includes('not issued by a trusted CA')));
+  logLines.length = 0;
+  const plain = await pair([await openAcceptor('c', hostCertificate('127.0.0.1')), undefined], false, 'http');
+  await until('a log line', () => logLines.some((line) => line.includes('the handshake failed')));
+  second.sendNumber(1n, 9);
+  plain.second.sendNumber(1n, 9);
+  expect([...first.receivedNumbers(), ...plain.first.receivedNumbers()]).toEqual([]);
+});
+
+test('with an intermediate CA and allowed common names, hosts are checked if the certificate has any', async () => {
+  writeFileSync(path('intermediate.pem'), intermediate.cert);
+  const rules = { caFile: path('intermediate.pem'), namesAllowed: ['member'] };
+  const member = (profile = {}) =>
+    openAcceptor('a', chain(issue('member', intermediate, profile), intermediate), rules);
+  const tls = await member(loopback);
+  const elsewhere = await pair([tls, await member({ hosts: ['10.0.0.9'] })]);
+  await until('a refusal', () => elsewhere.first.rejections.length > 0);
+  expect(elsewhere.first.rejections[0]).toMatchObject({ reason: 'certificate' });
+  for (const other of [tls, await member()]) {
+    const { first, second } = await pair([tls, other]);
+    await until('a message', () => {
+      second.sendNumber(1n, 7);
+      return first.receivedNumbers().includes(7);
+    });
+  }
+});
+
+test('allow lists and CRLs also apply to outgoing connections', async () => {
+  const target = hostCertificate('127.0.0.1');
+  const first = new TestMember(1n, [], {
+    overrides: { tls: await openAcceptor('a', target) },
+    timings: { handshakeMs: 600_000 },
+  });
+  onTestFinished(() => first.peers.close());
+  const url = `https://127.0.0.1:${await first.peers.listen('127.0.0.1', 0, { plain: false, secure: true })}`;
+  const dial = (tls: TlsAcceptor) => connectTo({ url, tls, timeoutMs: 30_000 }, new AbortController().signal);
+  const own = hostCertificate('127.0.0.1');
+  expect(await dial(await openAcceptor('b', own, { namesAllowed: ['other'] }))).toContain('no allowed common name');
+  expect(await dial(await openAcceptor('b', own, { hostsAllowed: ['other'] }))).toContain('no allowed host name');
+  writeFileSync(path('crl'), revocation());
+  const tls = await openAcceptor('b', own, { crlFile: path('crl') });
+  const socket = await dial(tls);
+  if (typeof socket === 'string') throw new Error(socket);
+  writeFileSync(path('crl'), revocation(target));
+  await Promise.all([once(socket, 'close'), tls.reload()]);
+  expect(await dial(tls)).toContain('revoked');
+});
+
+test('a stalled handshake times out', async () => {
+  const first = new TestMember(1n, [], {
+    overrides: { tls: await openAcceptor('a', hostCertificate('127.0.0.1')) },
+    timings: { handshakeMs: 200 },
+  });
+  onTestFinished(() => first.peers.close());
+  const port = await first.peers.listen('127.0.0.1', 0, { plain: false, secure: true });
+  const sockets = ['', '\x16\x03\x01\x02'].map((opening) => {
+    const socket = connect(port, '127.0.0.1').resume();
+    socket.write(opening, 'latin1');
+    return socket;
+  });
+  await until('both are closed', () => sockets.every(({ closed }) => closed));
+});
+
+test('a listener for both schemes accepts TLS and plaintext', async () => {
+  const tls = await openAcceptor('a', hostCertificate('127.0.0.1'));
+  for (const [other, scheme] of [
+    [await openAcceptor('b', hostCertificate('127.0.0.1')), 'https'],
+    [undefined, 'http'],
+  ] as const) {
+    const { first, second } = await pair([tls, other], true, scheme);
+    await until('a message', () => {
+      second.sendNumber(1n, 10);
+      return first.receivedNumbers().includes(10);
+    });
+  }
+});
