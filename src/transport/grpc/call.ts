@@ -35,6 +35,7 @@ export interface CallOptions {
   readonly certificatesNameUsers?: boolean;
 }
 
+/** The connection-level operations that an RPC needs. */
 export interface CallConnection {
   /** `host:port`. */
   readonly name: string;

@@ -9,38 +9,6 @@ import type { FrameWriter } from './frame-writer.ts';
 import type { GrpcStatus, HpackEncoder, ResponseField } from './hpack/encoder.ts';
 import { flags, frameHeaderBytes, framePayloadBytesMax, frameTypes } from './protocol.ts';
 
-/** Consumed elements are removed from the arrays in batches of this size. */
-const consumedMax = 64;
-
-export class MessageQueue {
-  readonly #messages: Uint8Array[] = [];
-  readonly #prefixes: number[] = [];
-  #next = 0;
-
-  add(message: Uint8Array, prefix: number): void {
-    this.#messages.push(message);
-    this.#prefixes.push(prefix);
-  }
-
-  /** The prefix length of the message that `take` returns next. */
-  get prefix(): number {
-    return this.#prefixes[this.#next] as number;
-  }
-
-  /** Removes the oldest message. The queue must not be empty. */
-  take(): Uint8Array {
-    const message = this.#messages[this.#next] as Uint8Array;
-    // Lets the message be collected before the arrays are compacted.
-    this.#messages[this.#next] = emptyBytes;
-    if (++this.#next === consumedMax) {
-      this.#messages.splice(0, consumedMax);
-      this.#prefixes.splice(0, consumedMax);
-      this.#next = 0;
-    }
-    return message;
-  }
-}
-
 /** Receives the events of a stream. */
 export interface StreamHandler {
   /** The handler may retain the bytes. It calls `consume` when it has processed them. */
@@ -358,4 +326,37 @@ export class Stream {
 /** Returns one byte of gRPC's message prefix: the compressed flag (0), then the length. */
 function prefixByte(message: Uint8Array, offset: number): number {
   return offset === 0 ? 0 : (message.length >>> (8 * (prefixBytes - 1 - offset))) & 0xff;
+}
+
+/** Consumed elements are removed from the arrays in batches of this size. */
+const consumedMax = 64;
+
+/** The messages that wait behind the first one of a stream. */
+class MessageQueue {
+  readonly #messages: Uint8Array[] = [];
+  readonly #prefixes: number[] = [];
+  #next = 0;
+
+  add(message: Uint8Array, prefix: number): void {
+    this.#messages.push(message);
+    this.#prefixes.push(prefix);
+  }
+
+  /** The prefix length of the message that `take` returns next. */
+  get prefix(): number {
+    return this.#prefixes[this.#next] as number;
+  }
+
+  /** Removes the oldest message. The queue must not be empty. */
+  take(): Uint8Array {
+    const message = this.#messages[this.#next] as Uint8Array;
+    // Lets the message be collected before the arrays are compacted.
+    this.#messages[this.#next] = emptyBytes;
+    if (++this.#next === consumedMax) {
+      this.#messages.splice(0, consumedMax);
+      this.#prefixes.splice(0, consumedMax);
+      this.#next = 0;
+    }
+    return message;
+  }
 }

@@ -326,7 +326,7 @@ export class Acceptor {
 }
 
 /** Proves this member's secret to a dialer (S9). Returns undefined if either side has no secret. */
-export function proveIdentity(hello: Hello, { checks, secrets }: Dialer, reason?: RejectionReason): string | undefined {
+function proveIdentity(hello: Hello, { checks, secrets }: Dialer, reason?: RejectionReason): string | undefined {
   const secret = secrets()?.known.get(checks.self);
   return secret === undefined || hello.challenge === undefined ? undefined : computeProof(secret, hello, reason);
 }
@@ -334,7 +334,7 @@ export function proveIdentity(hello: Hello, { checks, secrets }: Dialer, reason?
 /**
  * Reads and verifies the dialer's secrets, and stores the new ones. It runs before the dialer's boot is recorded or a message is read (S9).
  */
-export async function authenticateDialer(
+async function authenticateDialer(
   channel: Channel,
   hello: Hello,
   { checks, secrets }: Dialer,

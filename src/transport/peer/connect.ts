@@ -7,7 +7,7 @@ import { Channel } from './channel.ts';
 import type { PeerEndpoints } from './endpoints.ts';
 import type { PeerTimings } from './timings.ts';
 
-export type ConnectResult = { readonly channel: Channel; readonly url: string } | { readonly why: string };
+export type ConnectResult = { readonly channel: Channel; readonly url: string } | { readonly error: string };
 
 export interface DialOptions {
   readonly timings: PeerTimings;
@@ -48,7 +48,7 @@ export function connectToPeer(
           if (race.signal.aborted) result.end('another connection came first');
           else settle({ channel: result, url });
         } else if (!race.signal.aborted && started < urls.length) tryNext();
-        else if (inFlight === 0) settle({ why: result });
+        else if (inFlight === 0) settle({ error: result });
       });
     };
     tryNext();
@@ -76,7 +76,7 @@ async function openChannel(
   return typeof result === 'string' ? result : new Channel(result);
 }
 
-export interface ConnectOptions {
+interface ConnectOptions {
   readonly url: string;
   /** Needed for `https://`. */
   readonly tls: TlsAcceptor | undefined;

@@ -79,7 +79,7 @@ export async function dial(
   let last: DialResult = { type: 'failed', reason: 'stopped' };
   while (urls.length > 0 && !signal.aborted) {
     const connection = await connectToPeer(peer, urls, dialer, signal);
-    if ('why' in connection) return last.type === 'rejected' ? last : { type: 'failed', reason: connection.why };
+    if ('error' in connection) return last.type === 'rejected' ? last : { type: 'failed', reason: connection.error };
     const { channel, url } = connection;
     events.onConnected?.();
     last = await handshake(dialer, peer, { channel, url, purpose, protocol: newestPeerProtocol }, signal);
@@ -104,7 +104,7 @@ async function handshakeRelease01(
   const tooOld = checkFormat({ member: peer.member, ...release01 }, dialer.checks);
   if (tooOld !== undefined) return { type: 'rejected', by: 'us', isAuthenticated: false, url, rejection: tooOld };
   const connection = await connectToPeer(peer, [url], dialer, signal);
-  if ('why' in connection) return { type: 'failed', reason: connection.why };
+  if ('error' in connection) return { type: 'failed', reason: connection.error };
   return handshake(dialer, peer, { channel: connection.channel, url, purpose, protocol: 1 }, signal);
 }
 

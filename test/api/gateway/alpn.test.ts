@@ -26,7 +26,7 @@ async function connectTo(makeListener) {
     { ...defaultTls, ...files, requiresClientCert: false },
     { info() {}, warn() {} },
   );
-  const accept = { tls: { door: acceptor, only: true } };
+  const accept = { tls: { acceptor, only: true } };
   const listener = makeListener({
     member: new FakeMember(),
     metrics: new Metrics(),

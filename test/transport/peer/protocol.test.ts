@@ -10,7 +10,7 @@ import { encodeFrame, encodeHello, RawPeer } from './raw.ts';
 
 // Treats `timeoutNow` as a message that requires data format 2.
 vi.mock('../../../src/transport/peer/wire/message-formats.ts', () => ({
-  formatOfMessage: (type: string) => (type === 'timeoutNow' ? 2 : 1),
+  requiredDataFormat: (type: string) => (type === 'timeoutNow' ? 2 : 1),
 }));
 
 const format2Message = { type: 'timeoutNow', from: 1n, to: 2n, term: 1 } as const;

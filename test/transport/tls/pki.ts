@@ -1,13 +1,12 @@
 /** Certificates that `leasectl cert` does not issue, and temporary files for them. Needs no external program. */
 import { generateKeyPairSync, randomBytes, sign, X509Certificate } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { AsnConvert, OctetString } from '@peculiar/asn1-schema';
 import * as x509 from '@peculiar/asn1-x509';
-import { afterAll } from 'vitest';
 import type { KeyPair } from '../../../src/transport/tls/authority.ts';
+import { tempDir } from '../../support/temp.ts';
 
 interface Profile {
   readonly isCa?: boolean;
@@ -83,8 +82,7 @@ export function chain(leaf: KeyPair, ...others: readonly KeyPair[]): KeyPair {
 
 /** New paths in a directory that is removed after the test file. */
 export function scratch() {
-  const home = mkdtempSync(join(tmpdir(), 'leasehold-tls-'));
-  afterAll(() => rmSync(home, { recursive: true, force: true }));
+  const home = tempDir('leasehold-tls-');
   let count = 0;
   const newPath = () => join(home, `file-${++count}`);
   const save = (data: string | Uint8Array) => {

@@ -1,19 +1,14 @@
 /**
- * The first frame in each direction: speaker, cluster, start, purpose, and the data formats that its program reads. Owns the layout;
- * `validate.ts` checks the values. Values only, no socket.
+ * Encodes and decodes the hello, the first frame in each direction. It identifies the sender, its cluster and its boot, and states the
+ * purpose of the connection and the sender's capabilities. `validate.ts` checks the values.
  *
- *     protocol 1   magic · 1 · cluster u64 · member u64 · target u64 · boot varint · token u64 · purpose u8
- *     protocol 2   the same with 2 · oldest, newest and current data format (varints) · URL · release (texts)
- *                  · longest frame joined from parts (varint; 0 where it is missing)
- *                  · number of the member list (varint; 1 where it is missing)
- *                  · challenge of a dialer with marks (u64) · proof of an acceptor's mark (text); both as `secrets.ts` says
- *                  · whether it answers a `look` (bool; false where it is missing)
- *                  · tokens of the starts before (count varint, each u64; none where it is missing)
- *                  · whether it takes packs in a snapshot (bool; false where it is missing)
- *                  · whether it exchanges health reports (bool; false where it is missing)
- *                  · whether it accepts the purpose `damage` (bool; false where it is missing) · later fields
+ *     protocol 1   magic · protocol varint · clusterId u64 · member u64 · target u64 · boot varint · token u64 · purpose u8
+ *     protocol 2   the above · oldestFormat, newestFormat, dataFormat varints · url text · release text
+ *     optional     reassembledBytesMax varint · listNumber varint · challenge u64 · proof text · servesStatus bool
+ *                  · earlierTokens (count varint, each u64) · acceptsPacks, reportsHealth, acceptsDamageReports bools
  *
- * Readers of protocol 2 skip unknown fields at the end, so that new ones need no protocol 3.
+ * A protocol 2 hello may end before any optional field. Missing fields are zero, empty or false, except that `listNumber` is 1. Readers
+ * ignore unknown trailing fields, so adding one does not need a new protocol version.
  */
 import { newestDataFormat, oldestDataFormat, release } from '../../../base/data-format.ts';
 import { peerReassembledBytesMax } from '../../../base/limits.ts';

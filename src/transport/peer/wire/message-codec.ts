@@ -19,42 +19,6 @@ import { changeRejections } from '../../../storage/format/member-change.ts';
 import { ByteReader } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 
-const digestBytes = 16;
-
-type Format2Message = DigestMessage | TtlTransfer;
-
-export function writeFormat2(writer: ByteWriter, message: Format2Message): void {
-  writer.varint(message.index);
-  if (message.type === 'handOver') {
-    writer.varint(message.entryTerm);
-    writer.bytes(message.leases);
-    return;
-  }
-  if (message.type === 'askDigest') return;
-  if (message.type === 'tellDigest') writer.varint(message.entryTerm);
-  else writer.bool(message.agreed);
-  writer.bytes(Buffer.from(message.digest, 'hex'));
-}
-
-/** Reads a message added in data format 2: state comparison (D6) or leadership transfer. */
-export function readFormat2(
-  reader: ByteReader,
-  type: Format2Message['type'],
-  envelope: Pick<Format2Message, 'from' | 'to' | 'term'>,
-): Format2Message {
-  const index = reader.varint();
-  if (type === 'handOver') return { type, ...envelope, index, entryTerm: reader.varint(), leases: reader.bytes() };
-  if (type === 'askDigest') return { type, ...envelope, index };
-  if (type === 'otherDigest') return { type, ...envelope, index, agreed: reader.bool(), digest: readDigest(reader) };
-  return { type, ...envelope, index, entryTerm: reader.varint(), digest: readDigest(reader) };
-}
-
-function readDigest(reader: ByteReader): string {
-  const bytes = reader.bytes();
-  if (bytes.length !== digestBytes) reader.fail();
-  return bytes.toString('hex');
-}
-
 /** Type numbers on the wire; their meaning never changes. */
 const tags: Readonly<Record<PeerMessage['type'], number>> = {
   preVote: 1,
@@ -345,7 +309,7 @@ function readReply(reader: ByteReader): PeerResponse {
   }
 }
 
-export function writeHealth(writer: ByteWriter, report: HealthReport): void {
+function writeHealth(writer: ByteWriter, report: HealthReport): void {
   writer.u64(report.leader);
   writer.varint(report.sentMs);
   writer.varint(report.echoMs);
@@ -357,7 +321,7 @@ export function writeHealth(writer: ByteWriter, report: HealthReport): void {
   writer.bool(report.wantsResponse);
 }
 
-export function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 'to' | 'term'>): HealthReport {
+function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 'to' | 'term'>): HealthReport {
   return {
     type: 'health',
     ...envelope,
@@ -371,4 +335,40 @@ export function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'fro
     isCoolingDown: reader.bool(),
     wantsResponse: reader.bool(),
   };
+}
+
+const digestBytes = 16;
+
+type Format2Message = DigestMessage | TtlTransfer;
+
+function writeFormat2(writer: ByteWriter, message: Format2Message): void {
+  writer.varint(message.index);
+  if (message.type === 'handOver') {
+    writer.varint(message.entryTerm);
+    writer.bytes(message.leases);
+    return;
+  }
+  if (message.type === 'askDigest') return;
+  if (message.type === 'tellDigest') writer.varint(message.entryTerm);
+  else writer.bool(message.agreed);
+  writer.bytes(Buffer.from(message.digest, 'hex'));
+}
+
+/** Reads a message added in data format 2: state comparison (D6) or leadership transfer. */
+function readFormat2(
+  reader: ByteReader,
+  type: Format2Message['type'],
+  envelope: Pick<Format2Message, 'from' | 'to' | 'term'>,
+): Format2Message {
+  const index = reader.varint();
+  if (type === 'handOver') return { type, ...envelope, index, entryTerm: reader.varint(), leases: reader.bytes() };
+  if (type === 'askDigest') return { type, ...envelope, index };
+  if (type === 'otherDigest') return { type, ...envelope, index, agreed: reader.bool(), digest: readDigest(reader) };
+  return { type, ...envelope, index, entryTerm: reader.varint(), digest: readDigest(reader) };
+}
+
+function readDigest(reader: ByteReader): string {
+  const bytes = reader.bytes();
+  if (bytes.length !== digestBytes) reader.fail();
+  return bytes.toString('hex');
 }

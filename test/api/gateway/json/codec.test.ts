@@ -110,9 +110,9 @@ describe('bodies', () => {
 
   test('are rejected above the size limit or the shared budget', () => {
     const pieces = Array.from({ length: 20 }, () => Buffer.from('[[[[['));
-    expect(readValues(pieces, new SharedLimit(1e9).account(''), 50)[0]).toEqual({ type: 'refused', why: 'tooLong' });
+    expect(readValues(pieces, new SharedLimit(1e9).account(''), 50)[0]).toEqual({ type: 'refused', cause: 'tooLong' });
     const budget = new SharedLimit(50).account('');
-    expect(readValues(pieces, budget)[0]).toEqual({ type: 'refused', why: 'tooMany' });
+    expect(readValues(pieces, budget)[0]).toEqual({ type: 'refused', cause: 'tooMany' });
     expect(budget.used).toBe(0);
   });
 });
