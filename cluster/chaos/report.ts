@@ -15,7 +15,7 @@ export function renderReport(report: ChaosReport, repeat: string): string {
       ? '<p class="verdict good">0 violations</p>'
       : `<div class="verdict bad"><p>${count} violation${count === 1 ? '' : 's'}</p>
 <p class="first">First, at ${formatClock(first.atMs)}: ${escapeHtml(first.text)}</p></div>`;
-  const facts: readonly (readonly [what: string, value: string])[] = [
+  const facts: readonly (readonly [label: string, value: string])[] = [
     ['time', formatClock(1_000 * seconds)],
     ['faults', String(report.rounds)],
     ['longest until a put succeeded', formatDuration(report.unavailableMs.max)],

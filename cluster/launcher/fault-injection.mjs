@@ -53,11 +53,11 @@ if (disk !== undefined) {
   fs.write = (fd, ...rest) => {
     if (synced.has(fd) && fs.existsSync(`${disk}.stuck`)) return open(`${disk}.stuck`, 'r', rest.at(-1));
     if (!synced.has(fd) || !fs.existsSync(`${disk}.hang`)) return write(fd, ...rest);
-    const look = () => {
-      if (!fs.existsSync(`${disk}.fail`)) setTimeout(look, 5);
+    const poll = () => {
+      if (!fs.existsSync(`${disk}.fail`)) setTimeout(poll, 5);
       else rest.at(-1)(failed());
     };
-    look();
+    poll();
   };
 }
 
@@ -67,9 +67,9 @@ if (sync !== undefined) {
   const file = `${process.argv.find((each) => each.startsWith('--data-dir='))?.slice('--data-dir='.length)}.sync`;
   fs.write = (fd, ...rest) => {
     if (!synced.has(fd) || !fs.existsSync(file)) return write(fd, ...rest);
-    const said = fs.readFileSync(file, 'utf8');
-    if (said === 'fail') setImmediate(() => rest.at(-1)(failed()));
-    else setTimeout(() => write(fd, ...rest), Number(said));
+    const mode = fs.readFileSync(file, 'utf8');
+    if (mode === 'fail') setImmediate(() => rest.at(-1)(failed()));
+    else setTimeout(() => write(fd, ...rest), Number(mode));
   };
 }
 
@@ -99,12 +99,12 @@ if (full !== undefined) {
 }
 
 if (put !== undefined) {
-  const { Kv } = await import(new URL('../state/kv.js', pathToFileURL(process.argv[1])).href);
-  const { put: apply } = Kv.prototype;
+  const { KvStore } = await import(new URL('../state/mvcc/kv-store.js', pathToFileURL(process.argv[1])).href);
+  const { put: apply } = KvStore.prototype;
   const name = process.argv.find((each) => each.startsWith('--name='))?.slice('--name='.length);
-  Kv.prototype.put = function (command) {
-    const isStrange = fs.existsSync(`${put}.${name}`);
-    return apply.call(this, isStrange ? { ...command, value: Buffer.from('strange') } : command);
+  KvStore.prototype.put = function (command) {
+    const isFaulty = fs.existsSync(`${put}.${name}`);
+    return apply.call(this, isFaulty ? { ...command, value: Buffer.from('strange') } : command);
   };
 }
 

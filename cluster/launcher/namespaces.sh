@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs a command beside three machines of its own, 10.0.0.1 to 10.0.0.3: the network namespaces n1 to n3. To be started by
-# `unshare --mount --net`, so that they are gone when it has ended.
+# Creates the network namespaces n1 to n3 (10.0.0.1 to 10.0.0.3), then runs a command. Start it with `unshare --mount --net`, so that the
+# namespaces are removed when it exits.
 set -eu
 mount -t tmpfs tmpfs /run
 mkdir /run/netns

@@ -5,7 +5,7 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
-const setupScript = fileURLToPath(new URL('machines.sh', import.meta.url));
+const setupScript = fileURLToPath(new URL('namespaces.sh', import.meta.url));
 /** The `unshare` arguments that set up three network namespaces and run the command that follows. */
 export const unshareArguments: readonly string[] = ['--mount', '--net', setupScript];
 /** Set in the re-executed process. */

@@ -47,7 +47,7 @@ export interface BootOptions {
   readonly hook?: StepHook;
 }
 
-/** A member's state as loaded from its disks. */
+/** A member's state as loaded from disk. */
 export interface BootResult {
   /** Includes this start's boot and token, which are on disk. */
   readonly identity: Identity;

@@ -210,7 +210,7 @@ export class DiskRepair {
  * Presents an in-memory snapshot as a backend, for a single reader that closes it. `damaged` is called if the records do not match the
  * digest.
  */
-export function memorySource(snapshot: StateSnapshot, damaged: () => void): BackendSource {
+function memorySource(snapshot: StateSnapshot, damaged: () => void): BackendSource {
   return {
     directory: 'memory',
     isOpen: true,

@@ -65,7 +65,8 @@ import { LogSuffix } from './wal/log-suffix.ts';
 import type { ClosableWal, WalProvider } from './wal/provider.ts';
 import { WriteGate } from './write-gate.ts';
 
-export interface Generation {
+/** The open WAL and backend of one generation. */
+interface Generation {
   readonly wal: ClosableWal;
   readonly suffix: LogSuffix;
   readonly backend: DiskBackend;
@@ -351,7 +352,7 @@ export class MemberStorage {
     const old = this.#current;
     const { suffix } = old;
     const base = { index: header.meta.index, term: header.meta.term };
-    assert(base.index === suffix.base, 'S10: the new log begins where the new image ends');
+    assert(base.index === suffix.base, 'S10: the new log begins where the new backend ends');
     const next = this.#nextIdentity();
     await scrubBackend(stage.staged.backend, next, new ScrubReader(async () => check()));
     await this.backendWrites.close();

@@ -3,8 +3,7 @@
  * served must be one that the log produced.
  * @module-tag slow
  */
-import { cp, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
@@ -16,6 +15,7 @@ import { KnownBoots } from '../../src/storage/datadir/known-boots.ts';
 import { createMember, disownMember } from '../../src/storage/datadir/member.ts';
 import { type DataPaths, dataPaths, memberPaths } from '../../src/storage/datadir/paths.ts';
 import { pathExists } from '../../src/storage/fs/durable.ts';
+import { tempDir } from '../support/temp.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
   boot,
@@ -44,7 +44,7 @@ let originals: Originals;
 
 beforeAll(async () => {
   const make = async (dropLog: boolean, runs: readonly number[]): Promise<DataPaths> => {
-    const paths = dataPaths(await mkdtemp(join(tmpdir(), 'leasehold-faults-')));
+    const paths = dataPaths(tempDir());
     await createMember(paths, creation);
     // Each restart flushes LevelDB's log to a table.
     for (const upTo of runs) await run(paths, { upTo, backendEvery: 10, dropLog });
@@ -54,9 +54,6 @@ beforeAll(async () => {
     untrimmed: await make(false, [25, lastIndex]),
     trimmed: await make(true, [25, lastIndex]),
     older: await make(true, [25]),
-  };
-  return async () => {
-    for (const paths of Object.values(originals)) await rm(paths.root, { recursive: true, force: true });
   };
 }, 60_000);
 
@@ -223,7 +220,7 @@ describe('the backend', () => {
     let lost = 0;
     const flips = 150;
     for (let at = 0; at < flips; at++) {
-      const copy = join(await scratchDirectory(), 'image');
+      const copy = join(await scratchDirectory(), 'backend');
       await cp(backend, copy, { recursive: true });
       const name = prng.pick((await readdir(copy)).filter((file) => !/^LO/.test(file)).sort());
       const { length } = await readFile(join(copy, name));
@@ -264,7 +261,7 @@ describe('the WAL at startup', () => {
     const path = join(generationOf(paths).log, segment ?? '');
     await flip(path, (await readFile(path)).indexOf('value 10 ') + 3);
     const before = await readdir(generationOf(paths).backend);
-    await expect(boot(paths)).rejects.toMatchObject({ trouble: 'damaged' });
+    await expect(boot(paths)).rejects.toMatchObject({ kind: 'damaged' });
     await expect(boot(paths)).rejects.toThrow(path);
     expect((await readdir(generationOf(paths).backend)).length).toBeGreaterThanOrEqual(before.length - 1);
     expect(await pathExists(`${generationOf(paths).backend}.damaged`)).toBe(false);
@@ -288,7 +285,7 @@ describe('IDENTITY and PEERS', () => {
     await damage(paths);
     for (let start = 0; start < 2; start++) {
       const rejected = boot(paths);
-      await expect(rejected).rejects.toMatchObject({ name: 'DataDirError', trouble: kind });
+      await expect(rejected).rejects.toMatchObject({ name: 'DataDirError', kind });
       await expect(rejected).rejects.toThrow(/^\/\S+\/member\/\S+: [^\n]+$/);
     }
   });
@@ -312,7 +309,7 @@ test('a disowned directory never starts again', async () => {
   expect(await pathExists(memberPaths(paths.member).disowned)).toBe(false);
   expect(disownMember(paths, reason, before)).toBe(true);
   for (let start = 0; start < 10; start++) {
-    await expect(boot(paths)).rejects.toMatchObject({ trouble: 'damaged', path: memberPaths(paths.member).disowned });
+    await expect(boot(paths)).rejects.toMatchObject({ kind: 'damaged', path: memberPaths(paths.member).disowned });
   }
   // The boot counter is unchanged. Otherwise a stale copy would eventually appear to be newer.
   expect(await readIdentity(memberPaths(paths.member).identity)).toEqual(before);

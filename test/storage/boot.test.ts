@@ -75,7 +75,7 @@ describe('createMember', () => {
     };
     const other = dataPaths(await scratchDirectory());
     const failed = createMember(other, { ...creation, logs: full });
-    await expect(failed).rejects.toMatchObject({ trouble: 'fileSystem' });
+    await expect(failed).rejects.toMatchObject({ kind: 'fileSystem' });
     await expect(failed).rejects.toThrow(/cannot create a member in it \(ENOSPC\); free some space/);
     expect(await memberExists(other)).toBe(false);
   });
@@ -151,7 +151,7 @@ describe('boot', () => {
     const older = await readIdentity(identityFile);
     await rename(generationOf(paths, 1).directory, generationOf(paths, 2).directory);
     await writeIdentity(identityFile, older);
-    await expect(boot(paths)).rejects.toMatchObject({ trouble: 'missing' });
+    await expect(boot(paths)).rejects.toMatchObject({ kind: 'missing' });
     expect(await pathExists(generationOf(paths, 2).log)).toBe(true);
   });
 
@@ -163,7 +163,7 @@ describe('boot', () => {
     await run(older, { upTo: 6, backendEvery: 1000 });
     await replace(generationOf(older).log, generationOf(paths).log);
     const rejected = boot(paths);
-    await expect(rejected).rejects.toMatchObject({ trouble: 'damaged' });
+    await expect(rejected).rejects.toMatchObject({ kind: 'damaged' });
     await expect(rejected).rejects.toThrow(generationOf(paths).log);
     expect(await pathExists(`${generationOf(paths).backend}.damaged`)).toBe(false);
     await expect(boot(paths)).rejects.toThrow(generationOf(paths).log);

@@ -62,7 +62,7 @@ export async function formatIsRaisedFirst(): Promise<void> {
     const { dataFormat } = await readIdentity(memberPaths(paths.member).identity);
     const meta = await peekMeta(backend);
     if (dataFormat === 1 && !(meta?.type === 'meta' && meta.format === 2))
-      throw new Error('D5: the image was written in a format that IDENTITY does not name yet');
+      throw new Error('D5: the backend was written in a format that IDENTITY does not name yet');
   });
 }
 

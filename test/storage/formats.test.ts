@@ -46,7 +46,7 @@ const newerFormats: [string, string, (paths: DataPaths) => Promise<void>][] = [
     (paths) => writeNewerFormat(join(generationOf(paths).backend, 'OWNER'), 'image-owner'),
   ],
   [
-    'the meta record of the image',
+    'the meta record of the backend',
     'image format 77',
     async (paths) => {
       const { backend } = generationOf(paths);
@@ -77,7 +77,7 @@ describe('a format from a newer release', () => {
       const before = await hashFiles(paths.root);
       for (let start = 0; start < 3; start++) {
         const rejected = boot(paths);
-        await expect(rejected).rejects.toMatchObject({ trouble: 'format' });
+        await expect(rejected).rejects.toMatchObject({ kind: 'format' });
         await expect(rejected).rejects.toThrow(
           `written in ${description} by a newer leasehold, this is ${release}; start the leasehold that wrote it, or restore a backup`,
         );
@@ -93,7 +93,7 @@ describe('a format from a newer release', () => {
     const unknownRecord = sealRecord({ bytes: Buffer.from('\x09what\0\0\0\0', 'latin1'), keyLength: 1 });
     await writeInto(backend, [unknownRecord]);
     for (let start = 0; start < 2; start++) {
-      await expect(boot(paths)).rejects.toMatchObject({ trouble: 'format', path: backend });
+      await expect(boot(paths)).rejects.toMatchObject({ kind: 'format', path: backend });
       expect((await peekMeta(backend))?.type).toBe('meta');
     }
     await writeInto(backend, [{ key: unknownRecord.key, value: undefined }]);

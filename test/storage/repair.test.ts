@@ -6,7 +6,7 @@ import { fileFaults, listFiles } from '../../cluster/chaos/damage/file-faults.ts
 import { Prng } from '../../src/base/prng.ts';
 import { loadState } from '../../src/state/load/state-loader.ts';
 import { unpackRecords } from '../../src/state/schema/version-pack.ts';
-import * as imageOwner from '../../src/storage/backend/owner-file.ts';
+import * as ownerFile from '../../src/storage/backend/owner-file.ts';
 import { nextBoot, readIdentity, writeIdentity } from '../../src/storage/datadir/identity.ts';
 import { createMember } from '../../src/storage/datadir/member.ts';
 import { dataPaths } from '../../src/storage/datadir/paths.ts';
@@ -308,7 +308,7 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
   test('repairs after an attempt that could not create the new backend', async () => {
     const member = await openMember();
     await member.damage();
-    vi.spyOn(imageOwner, 'writeOwner').mockRejectedValueOnce(new Error('ENOSPC'));
+    vi.spyOn(ownerFile, 'writeOwner').mockRejectedValueOnce(new Error('ENOSPC'));
     await expect(member.repair.run()).rejects.toThrow('ENOSPC');
     await member.repair.run();
     await member.expectIntactAfterRestart();

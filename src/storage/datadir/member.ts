@@ -69,7 +69,7 @@ export async function createMember(paths: DataPaths, options: CreateMemberOption
       options.initial,
     );
     await wal.close();
-    hook('make image');
+    hook('make backend');
     const backend = await createBackend(generation.backend, owner);
     try {
       await options.fill?.(backend);

@@ -32,20 +32,6 @@ import { type SegmentInfo, type TailState, WalTail } from './wal-tail.ts';
 
 const smallCopiesPerStep = 64;
 
-/**
- * Payloads are views that keep their whole segment in memory. This copies those from position `from` onward if they fill less than half of
- * `file`.
- */
-export function* copyIfSparse(entries: Entry[], from: number, file: Uint8Array): Generator<undefined, void> {
-  const segmentEntries = entries.slice(from);
-  if (2 * segmentEntries.reduce((sum, { payload }) => sum + payload.length, 0) >= file.length) return;
-  const pauses = new PauseCounter(smallCopiesPerStep);
-  for (const [at, entry] of segmentEntries.entries()) {
-    if (pauses.due(valueCost(entry.payload.length))) yield;
-    if (entry.payload.buffer === file.buffer) entries[from + at] = { ...entry, payload: Buffer.from(entry.payload) };
-  }
-}
-
 /** Requirements on the log; any mismatch is damage. */
 export interface WalExpectation {
   readonly identity: WalIdentity;
@@ -312,5 +298,19 @@ export class WalRecovery {
     if (blank && number === (this.#segments.at(-1)?.number ?? 0) + 1)
       this.#spare = { segment: number, sizeBytes: file.length };
     return undefined;
+  }
+}
+
+/**
+ * Payloads are views that keep their whole segment in memory. This copies those from position `from` onward if they fill less than half of
+ * `file`.
+ */
+export function* copyIfSparse(entries: Entry[], from: number, file: Uint8Array): Generator<undefined, void> {
+  const segmentEntries = entries.slice(from);
+  if (2 * segmentEntries.reduce((sum, { payload }) => sum + payload.length, 0) >= file.length) return;
+  const pauses = new PauseCounter(smallCopiesPerStep);
+  for (const [at, entry] of segmentEntries.entries()) {
+    if (pauses.due(valueCost(entry.payload.length))) yield;
+    if (entry.payload.buffer === file.buffer) entries[from + at] = { ...entry, payload: Buffer.from(entry.payload) };
   }
 }

@@ -18,7 +18,7 @@ async function collect(chunks: AsyncIterable<BackendRecord[]>): Promise<BackendR
 }
 
 backendContract('level', async (): Promise<BackendHarness> => {
-  const directory = join(await scratchDirectory(), 'image');
+  const directory = join(await scratchDirectory(), 'backend');
   let failure: Error | undefined;
   const hook = {
     beforeWrite: () => {
@@ -65,7 +65,7 @@ backendContract('level', async (): Promise<BackendHarness> => {
 
 describe('DiskBackend', () => {
   test('retries a write while descriptors are exhausted', async () => {
-    const directory = join(await scratchDirectory(), 'image');
+    const directory = join(await scratchDirectory(), 'backend');
     let rejections = 3;
     const text = 'IO error: 000004.log: Too many open files';
     const beforeWrite = (): void => {
@@ -80,14 +80,14 @@ describe('DiskBackend', () => {
   });
 
   test('opening a missing backend fails without creating one', async () => {
-    const directory = join(await scratchDirectory(), 'image');
+    const directory = join(await scratchDirectory(), 'backend');
     await expect(DiskBackend.open(directory)).rejects.toThrow();
     const names = await readdir(directory).catch(() => []);
     expect(names.filter((name) => name === 'CURRENT' || name.startsWith('MANIFEST'))).toEqual([]);
   });
 
   test('creating over an existing backend fails and leaves it intact', async () => {
-    const directory = join(await scratchDirectory(), 'image');
+    const directory = join(await scratchDirectory(), 'backend');
     const backend = await DiskBackend.create(directory);
     await new Promise<void>((resolve) =>
       backend.write({ ops: [{ key: Buffer.from('a'), value: Buffer.from('1') }], appliedIndex: 1 }, () => resolve()),
@@ -100,7 +100,7 @@ describe('DiskBackend', () => {
   });
 
   test('reads a large backend in order, in bounded chunks', async () => {
-    const backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+    const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
     const ops = Array.from({ length: 5000 }, (_, at) => {
       const key = Buffer.alloc(8);
       key.writeBigUInt64BE(BigInt(at * 7919));
@@ -124,7 +124,7 @@ describe('DiskBackend', () => {
 });
 
 test('a large batch yields to the event loop after a bounded number of operations', async () => {
-  const backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
   const length = 3 * backendOpsPerStepMax + 1;
   let step = 0;
   let counting = true;
@@ -163,7 +163,7 @@ describe('a batch that is written in parts', () => {
   const oldKeys = ['a', 'n1', 'z'];
 
   test('becomes visible to readers atomically', async () => {
-    const directory = join(await scratchDirectory(), 'image');
+    const directory = join(await scratchDirectory(), 'backend');
     const backend = await DiskBackend.create(directory);
     await write(backend, old);
     const seen: Promise<BackendRecord[]>[] = [];
@@ -189,7 +189,7 @@ describe('a batch that is written in parts', () => {
   });
 
   test('stays invisible between retries', async () => {
-    const backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+    const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
     await write(backend, old);
     let tries = 0;
     let seen: Promise<BackendRecord[]> | undefined;
@@ -208,7 +208,7 @@ describe('a batch that is written in parts', () => {
   });
 
   test('is rolled back by the next start if it is interrupted', async () => {
-    const directory = join(await scratchDirectory(), 'image');
+    const directory = join(await scratchDirectory(), 'backend');
     const backend = await DiskBackend.create(directory);
     await write(backend, old);
     function* broken(): Generator<BackendOp> {
@@ -230,7 +230,7 @@ describe('a batch that is written in parts', () => {
 });
 
 test('a reader that stops early leaks no memory', async () => {
-  const backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
   const value = Buffer.alloc(4 * 1024, 7);
   const ops = Array.from({ length: 250 }, (_, n) => ({ key: Buffer.from(String(n)), value }));
   await new Promise<void>((resolve) => backend.write({ ops, appliedIndex: 1 }, () => resolve()));
@@ -253,7 +253,7 @@ test('a reader that stops early leaks no memory', async () => {
 });
 
 test('a slow reader gets the error when it reaches the damage, without an unhandled rejection', async () => {
-  const directory = join(await scratchDirectory(), 'image');
+  const directory = join(await scratchDirectory(), 'backend');
   const filled = await DiskBackend.create(directory);
   const ops = Array.from({ length: 4_000 }, (_, at) => ({
     key: Buffer.from(`k${10_000 + at}`),

@@ -22,7 +22,7 @@ async function writeLargeBackend(
   transform = (op: BackendOp): BackendOp => op,
   roundsInTables = 10,
 ): Promise<{ directory: string; feeder: MachineDriver }> {
-  const directory = join(await scratchDirectory(), 'image');
+  const directory = join(await scratchDirectory(), 'backend');
   const backend = await createBackend(directory, owner);
   const prng = new Prng(1n, 'threads');
   const feeder = new MachineDriver(new StateMachine());

@@ -123,7 +123,7 @@ describe('a lost backend with a trimmed WAL', () => {
     const before = await hashFiles(paths.member);
     for (let start = 0; start < 3; start++) {
       const rejected = boot(paths);
-      await expect(rejected).rejects.toMatchObject({ trouble: 'damaged', path: backend });
+      await expect(rejected).rejects.toMatchObject({ kind: 'damaged', path: backend });
       await expect(rejected).rejects.toThrow(
         /backend is lost \(its file OWNER is missing\), .* no longer begins at 1, .* nothing was changed: .* a backup$/,
       );

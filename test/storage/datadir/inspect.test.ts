@@ -33,17 +33,17 @@ test('rejects damage, a newer format and a disowned directory, naming the file',
   const { identity, disowned } = memberPaths(paths.member);
   expect(disownMember(paths, 'nobody of ours has started yet', undefined)).toBe(false);
   expect(disownMember(paths, 'it comes with start 1', await readIdentity(identity))).toBe(true);
-  await expect(inspectDataDir(paths)).rejects.toMatchObject({ trouble: 'damaged', path: disowned });
+  await expect(inspectDataDir(paths)).rejects.toMatchObject({ kind: 'damaged', path: disowned });
   await expect(inspectDataDir(paths)).rejects.toThrow(
     /newer boot of this member \(it comes with start 1\); put back a copy/,
   );
   await rm(disowned);
   await writeFile(identity, formatChecksummed('identity', 99, []));
-  await expect(inspectDataDir(paths)).rejects.toMatchObject({ trouble: 'format', path: identity });
+  await expect(inspectDataDir(paths)).rejects.toMatchObject({ kind: 'format', path: identity });
   await rm(identity);
-  await expect(inspectDataDir(paths)).rejects.toMatchObject({ trouble: 'missing', path: identity });
+  await expect(inspectDataDir(paths)).rejects.toMatchObject({ kind: 'missing', path: identity });
   await writeFile(join(paths.root, 'file'), '');
-  await expect(inspectDataDir(dataPaths(join(paths.root, 'file')))).rejects.toMatchObject({ trouble: 'fileSystem' });
+  await expect(inspectDataDir(dataPaths(join(paths.root, 'file')))).rejects.toMatchObject({ kind: 'fileSystem' });
 });
 
 test('recognizes an etcd directory and leaves it unchanged', async () => {
@@ -52,7 +52,7 @@ test('recognizes an etcd directory and leaves it unchanged', async () => {
   await mkdir(join(paths.member, 'wal'));
   await writeFile(join(paths.member, 'snap', 'db'), 'bbolt');
   const rejected = inspectDataDir(paths);
-  await expect(rejected).rejects.toMatchObject({ trouble: 'foreign' });
+  await expect(rejected).rejects.toMatchObject({ kind: 'foreign' });
   await expect(rejected).rejects.toThrow(
     'this is a data directory of etcd; use another --data-dir, which `leasehold restore` can fill from this one',
   );

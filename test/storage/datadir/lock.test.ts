@@ -27,7 +27,7 @@ test('a second lock fails with the directory, process, host and remedy, until th
   const lock = await lockDataDir(paths);
   expect((await stat(paths.root)).mode & 0o777).toBe(0o700);
   const message = `${paths.root}: in use by process ${process.pid} on ${hostname()}; stop it, or use another --data-dir`;
-  await expect(lockDataDir(paths)).rejects.toMatchObject({ trouble: 'locked', message });
+  await expect(lockDataDir(paths)).rejects.toMatchObject({ kind: 'locked', message });
   expect((await otherProcess(paths)).line).toBe(`locked ${message}`);
   await lock.release();
   await (await lockDataDir(paths)).release();
@@ -60,7 +60,7 @@ test('a damaged lock database is reset', async () => {
     await (await lockDataDir(paths)).release();
     await damage(paths.lock);
     const lock = await lockDataDir(paths);
-    await expect(lockDataDir(paths)).rejects.toMatchObject({ trouble: 'locked' });
+    await expect(lockDataDir(paths)).rejects.toMatchObject({ kind: 'locked' });
     await lock.release();
   }
 });
@@ -75,6 +75,6 @@ test('an unusable data directory is reported with its path', { tags: ['posix'] }
   const file = join(await scratchDirectory(), 'file');
   await writeFile(file, '');
   const rejected = lockDataDir(dataPaths(file));
-  await expect(rejected).rejects.toMatchObject({ trouble: 'fileSystem' });
+  await expect(rejected).rejects.toMatchObject({ kind: 'fileSystem' });
   await expect(rejected).rejects.toThrow(/^\S+file: cannot use the data directory \(ENOTDIR|EEXIST\)/);
 });

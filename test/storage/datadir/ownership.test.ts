@@ -1,11 +1,11 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { type Identity, writeIdentity } from '../../../src/storage/datadir/identity.ts';
 import { Ownership } from '../../../src/storage/datadir/ownership.ts';
+import { tempDir } from '../../support/temp.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'leasehold-ownership-'));
+const folder = tempDir();
 const path = join(folder, 'IDENTITY');
 const ours: Identity = { dataFormat: 1, clusterId: 1n, memberId: 2n, generation: 1, boot: 3, bootToken: 4n };
 afterEach(() => {
@@ -40,13 +40,13 @@ test('writes wait for a pending check', async () => {
   const nowMs = performance.now() + 5_000;
   vi.spyOn(performance, 'now').mockReturnValue(nowMs);
   const events: string[] = [];
-  for (const description of ['log', 'image'])
+  for (const description of ['log', 'backend'])
     ownership.ifOwned(
       () => events.push(`${description} written`),
       () => events.push(`${description} kept back`),
     );
   await ownership.settled();
-  expect(events).toEqual(['log kept back', 'image kept back']);
+  expect(events).toEqual(['log kept back', 'backend kept back']);
   await expect(ownership.assertOwned()).rejects.toThrow('another process has taken /data over');
 });
 

@@ -163,9 +163,9 @@ describe('IDENTITY', () => {
 
   test('distinguishes a missing file from a newer format', async () => {
     const path = join(await scratchDirectory(), 'IDENTITY');
-    await expect(readIdentity(path)).rejects.toMatchObject({ trouble: 'missing', path });
+    await expect(readIdentity(path)).rejects.toMatchObject({ kind: 'missing', path });
     await writeFile(path, formatChecksummed('identity', 9, [['release', '4.5.6']]));
-    await expect(readIdentity(path)).rejects.toMatchObject({ trouble: 'format' });
+    await expect(readIdentity(path)).rejects.toMatchObject({ kind: 'format' });
     await expect(readIdentity(path)).rejects.toThrow(
       /written in data format 9 by leasehold 4\.5\.6, this is \d+\.\d+\.\d+; start the leasehold that wrote it, or restore a backup$/,
     );
@@ -301,9 +301,9 @@ describe('PEERS', () => {
       );
     }
     const path = join(await scratchDirectory(), 'PEERS');
-    await expect(KnownBoots.open(path)).rejects.toMatchObject({ trouble: 'missing' });
+    await expect(KnownBoots.open(path)).rejects.toMatchObject({ kind: 'missing' });
     await writeFile(path, formatChecksummed('peers', 9, []));
-    await expect(KnownBoots.open(path)).rejects.toMatchObject({ trouble: 'format' });
+    await expect(KnownBoots.open(path)).rejects.toMatchObject({ kind: 'format' });
   });
 });
 

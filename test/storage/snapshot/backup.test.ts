@@ -24,7 +24,7 @@ function write(backend: DiskBackend, batch: BackendBatch): Promise<void> {
 }
 
 async function createBackendFrom(machine: StateMachine): Promise<DiskBackend> {
-  const backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
   const batch = machine.takeBackendBatch();
   if (batch !== undefined) await write(backend, batch);
   return backend;
@@ -109,7 +109,7 @@ describe('a snapshot file', () => {
     await write(backend, { ops: [{ key: Uint8Array.of(2, 0), value: Uint8Array.of(1) }], appliedIndex: 51 });
     await expect(openSnapshotFile(backend)).rejects.toBeInstanceOf(BackendUnreadableError);
     await backend.close();
-    const empty = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+    const empty = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
     await expect(openSnapshotFile(empty)).rejects.toThrow(/meta record is missing/);
     await empty.close();
   });
@@ -128,7 +128,7 @@ describe('a snapshot file', () => {
 });
 
 test('defragmentation reclaims deleted space while writes continue', async () => {
-  const directory = join(await scratchDirectory(), 'image');
+  const directory = join(await scratchDirectory(), 'backend');
   const backend = await DiskBackend.create(directory);
   const sizeOf = async (): Promise<number> => {
     const files = (await readdir(directory)).filter((name) => name.endsWith('.ldb'));

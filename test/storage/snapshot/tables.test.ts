@@ -21,7 +21,7 @@ function write(batch: BackendBatch): Promise<void> {
 }
 
 beforeEach(async () => {
-  backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
   const batch = machineAt(600).takeBackendBatch();
   if (batch === undefined) throw new Error('the machine holds nothing');
   await write(batch);

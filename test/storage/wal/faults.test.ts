@@ -3,10 +3,9 @@
  * instead. There is never a silent gap.
  * @module-tag slow
  */
-import { cp, mkdtemp, readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
 import type { WriteGroup } from '../../../src/storage/format/entry.ts';
 import { decodeGroupHeader } from '../../../src/storage/format/wal-group.ts';
@@ -20,6 +19,7 @@ import {
 } from '../../../src/storage/format/wal-segment.ts';
 import { FsWal } from '../../../src/storage/wal/fs-wal.ts';
 import { WalDamageError } from '../../../src/storage/wal/open.ts';
+import { tempDir } from '../../support/temp.ts';
 import { entries, entry, hardState, LogModel } from '../format/wal-model.ts';
 
 const identity = { clusterId: 0xc1n, memberId: 0xa1n, generation: 3 };
@@ -108,11 +108,10 @@ async function currentSegment(): Promise<number> {
 
 describe('faults in the WAL files', () => {
   beforeEach(async () => {
-    directory = join(await mkdtemp(join(tmpdir(), 'leasehold-faults-')), 'log');
+    directory = join(tempDir(), 'log');
     log = await writeLog(directory);
     expect(await currentSegment()).toBeGreaterThan(4);
   });
-  afterEach(() => rm(join(directory, '..'), { recursive: true, force: true }));
 
   const whole = (): string => (log.models.at(-1) as LogModel).text();
   const withoutLast = (): string => (log.models.at(-2) as LogModel).text();
@@ -363,12 +362,11 @@ describe('faults in the WAL files', () => {
 
 describe('every byte of a small log flipped, one at a time', () => {
   it('yields the full log, the log without its last group, or an error', async () => {
-    const path = join(await mkdtemp(join(tmpdir(), 'leasehold-flips-')), 'log');
+    const path = join(tempDir(), 'log');
     const { models, groups } = await writeLog(path, identity.memberId, 8);
     const files = await Promise.all(
       (await readdir(path)).sort().map(async (name) => ({ name, bytes: await readFile(join(path, name)) })),
     );
-    await rm(join(path, '..'), { recursive: true });
     const whole = (models.at(-1) as LogModel).text();
     const lastGroup = groups.at(-1) as WriteGroup;
     const shorter = (models.at(-2) as LogModel).withVoteOf(lastGroup).text();
@@ -405,12 +403,11 @@ describe('every byte of a small log flipped, one at a time', () => {
   });
 
   it('never yields a wrong log when a sector is lost, duplicated or moved', async () => {
-    const path = join(await mkdtemp(join(tmpdir(), 'leasehold-sectors-')), 'log');
+    const path = join(tempDir(), 'log');
     const { models, groups } = await writeLog(path);
     const files = await Promise.all(
       (await readdir(path)).sort().map(async (name) => ({ name, bytes: await readFile(join(path, name)) })),
     );
-    await rm(join(path, '..'), { recursive: true });
     const lastGroup = groups.at(-1) as WriteGroup;
     const previous = models.at(-2) as LogModel;
     const allowed = [(models.at(-1) as LogModel).text(), previous.text(), previous.withVoteOf(lastGroup).text()];

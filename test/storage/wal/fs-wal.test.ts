@@ -1,14 +1,14 @@
 /** @module-tag slow */
 import { constants } from 'node:fs';
-import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import type { Prng } from '../../../src/base/prng.ts';
 import type { LogBase, WriteGroup } from '../../../src/storage/format/entry.ts';
 import { parseSegmentName, segmentName } from '../../../src/storage/format/wal-segment.ts';
 import { FsWal, type FsWalOpenOptions } from '../../../src/storage/wal/fs-wal.ts';
 import { realWalCalls, type WalCalls } from '../../../src/storage/wal/segment-files.ts';
+import { tempDir } from '../../support/temp.ts';
 import { type ReopenResult, type WalHarness, walContract } from '../format/wal-contract.ts';
 import { entries, entry, hardState, LogModel } from '../format/wal-model.ts';
 import { CrashingCalls } from './crashing-calls.ts';
@@ -99,18 +99,13 @@ class FsHarness implements WalHarness {
   }
 }
 
-walContract(
-  'on files',
-  async () => new FsHarness(await mkdtemp(join(tmpdir(), 'leasehold-wal-'))),
-  Number(process.env['SEEDS'] ?? 15),
-);
+walContract('on files', async () => new FsHarness(tempDir()), Number(process.env['SEEDS'] ?? 15));
 
 describe('FsWal', () => {
   let directory: string;
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'leasehold-wal-'));
+  beforeEach(() => {
+    directory = tempDir();
   });
-  afterEach(() => rm(directory, { recursive: true, force: true }));
 
   it('preallocates the current and the spare segment with owner-only permissions', async () => {
     const wal = await FsWal.create(join(directory, 'log'), {

@@ -1,13 +1,13 @@
 /**
  * S4: after the first failed write or sync nothing is acknowledged any more, and a restart trusts no byte that was not synced.
  */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import type { WriteGroup } from '../../../src/storage/format/entry.ts';
 import { FsWal } from '../../../src/storage/wal/fs-wal.ts';
 import { realWalCalls, type WalCalls } from '../../../src/storage/wal/segment-files.ts';
+import { tempDir } from '../../support/temp.ts';
 import { entry, hardState, LogModel } from '../format/wal-model.ts';
 
 const identity = { clusterId: 1n, memberId: 2n, generation: 1 };
@@ -21,10 +21,9 @@ function tryWrite(wal: FsWal, group: WriteGroup): Promise<Error | undefined> {
 
 describe('a WAL on a failing disk', () => {
   let directory: string;
-  beforeEach(async () => {
-    directory = join(await mkdtemp(join(tmpdir(), 'leasehold-eio-')), 'log');
+  beforeEach(() => {
+    directory = join(tempDir(), 'log');
   });
-  afterEach(() => rm(join(directory, '..'), { recursive: true, force: true }));
 
   for (const broken of ['sync', 'write'] as const) {
     it(`reports the first failed ${broken}, and fails all later writes`, async () => {

@@ -23,53 +23,6 @@ import {
 import { tableName, tablesInUse } from './manifest.ts';
 import { mergeTables, shouldFallBackToLevel, type TableRange } from './table-merge.ts';
 
-/** Limit on native memory for one read of the iterator. */
-const readBytesMax = 1024 * 1024;
-
-/** A key range, as in LevelDB's iterator options. */
-type Bounds = Partial<Record<'gt' | 'gte' | 'lt', Uint8Array>>;
-
-/** Reads the records in key order, in chunks of limited size. Without `snapshot` it reads the current ones. */
-export async function* readChunks(
-  store: Database,
-  snapshot: LevelSnapshot | undefined,
-  bounds: Bounds = {},
-): AsyncIterable<BackendRecord[]> {
-  const iterator = store.iterator({
-    ...bounds,
-    snapshot,
-    fillCache: false,
-    highWaterMarkBytes: readBytesMax,
-  });
-  // Prefetch the next chunk while the caller processes this one. The caller gets any error when it requests that chunk.
-  const read = () => {
-    const entries = iterator.nextv(backendScanRecordsMax);
-    entries.catch(() => undefined);
-    return entries;
-  };
-  let reading = read();
-  try {
-    for (;;) {
-      const entries = await reading;
-      if (entries.length === 0) return;
-      reading = read();
-      yield entries.map(([key, value]) => ({ key, value }));
-    }
-  } finally {
-    await reading.catch(() => undefined);
-    await releaseReadBuffer(iterator);
-    await iterator.close();
-  }
-}
-
-/**
- * Frees the iterator's read buffer by reading one more record. A reader that stops early would otherwise leave up to 1 MiB of native memory
- * until the next garbage collection: 300 MB a minute on a leader that keeps retrying a snapshot.
- */
-async function releaseReadBuffer(iterator: { nextv(size: number): Promise<unknown> }): Promise<void> {
-  await iterator.nextv(1).catch(() => undefined);
-}
-
 /** Lets tests make a write fail. */
 export interface LevelStoreHook {
   /** Called just before the batch goes to LevelDB. Throwing fails the write. */
@@ -297,4 +250,51 @@ function listTables(store: Database): string {
 
 function parseTableNames(list: string): Set<string> {
   return new Set(Array.from(list.matchAll(/^ (\d+):/gm), ([, number]) => tableName(Number(number))));
+}
+
+/** Limit on native memory for one read of the iterator. */
+const readBytesMax = 1024 * 1024;
+
+/** A key range, as in LevelDB's iterator options. */
+type Bounds = Partial<Record<'gt' | 'gte' | 'lt', Uint8Array>>;
+
+/** Reads the records in key order, in chunks of limited size. Without `snapshot` it reads the current ones. */
+async function* readChunks(
+  store: Database,
+  snapshot: LevelSnapshot | undefined,
+  bounds: Bounds = {},
+): AsyncIterable<BackendRecord[]> {
+  const iterator = store.iterator({
+    ...bounds,
+    snapshot,
+    fillCache: false,
+    highWaterMarkBytes: readBytesMax,
+  });
+  // Prefetch the next chunk while the caller processes this one. The caller gets any error when it requests that chunk.
+  const read = () => {
+    const entries = iterator.nextv(backendScanRecordsMax);
+    entries.catch(() => undefined);
+    return entries;
+  };
+  let reading = read();
+  try {
+    for (;;) {
+      const entries = await reading;
+      if (entries.length === 0) return;
+      reading = read();
+      yield entries.map(([key, value]) => ({ key, value }));
+    }
+  } finally {
+    await reading.catch(() => undefined);
+    await releaseReadBuffer(iterator);
+    await iterator.close();
+  }
+}
+
+/**
+ * Frees the iterator's read buffer by reading one more record. A reader that stops early would otherwise leave up to 1 MiB of native memory
+ * until the next garbage collection: 300 MB a minute on a leader that keeps retrying a snapshot.
+ */
+async function releaseReadBuffer(iterator: { nextv(size: number): Promise<unknown> }): Promise<void> {
+  await iterator.nextv(1).catch(() => undefined);
 }

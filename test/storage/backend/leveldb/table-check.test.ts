@@ -24,7 +24,7 @@ test('CRC-32C gives the published values (RFC 3720 B.4)', () => {
 
 /** A table as LevelDB writes it. */
 async function table(valueBytes = 40): Promise<Buffer> {
-  const directory = join(await scratchDirectory(), 'image');
+  const directory = join(await scratchDirectory(), 'backend');
   const prng = new Prng(1);
   const backend = await DiskBackend.create(directory);
   const ops = Array.from({ length: 300 }, (_, at) => ({

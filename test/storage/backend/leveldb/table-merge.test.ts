@@ -44,7 +44,7 @@ function generateOps(prng: Prng, count: number): BackendOp[] {
 
 test('overlapping tables with replaced and deleted records match LevelDB, in full and in ranges', async () => {
   const prng = new Prng(1n, 'tables');
-  let backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
   for (let round = 1; round <= 12; round++) {
     await write(backend, generateOps(prng, 150));
     // Compact before LevelDB does so at an unpredictable time.
@@ -67,7 +67,7 @@ test('overlapping tables with replaced and deleted records match LevelDB, in ful
 });
 
 test('a merge pauses among entries that are deleted, replaced or before its range', async () => {
-  let backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
   const records = Array.from({ length: 200 }, (_, n) => ({ key: Uint8Array.of(9, n), value: Uint8Array.of(n) }));
   await write(backend, records);
   await write(
@@ -86,7 +86,7 @@ test('a merge pauses among entries that are deleted, replaced or before its rang
 
 test('listed tables survive compactions before and after the listing', async () => {
   const prng = new Prng(2n, 'tables');
-  let backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
   await write(backend, generateOps(prng, 50));
   backend = await reopen(backend);
   const expected = await backend.level.readTables(textsOf);
@@ -112,7 +112,7 @@ test('listed tables survive compactions before and after the listing', async () 
 });
 
 test('a visitor can stop the scan, and tables are not read directly after a write', async () => {
-  let backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
   await write(backend, [{ key: Uint8Array.of(0), value: Uint8Array.of(1) }]);
   backend = await reopen(backend);
   const scan = (shouldContinue: boolean) => backend.level.readTables((all) => mergeTables(all, () => shouldContinue));
@@ -123,7 +123,7 @@ test('a visitor can stop the scan, and tables are not read directly after a writ
 });
 
 test('a corrupted or truncated table is either read to its end or reported as malformed', async () => {
-  const backend = await DiskBackend.create(join(await scratchDirectory(), 'image'));
+  const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
   await write(
     backend,
     Array.from({ length: 20 }, (_, n) => ({ key: Uint8Array.of(9, n), value: Buffer.alloc(n) })),

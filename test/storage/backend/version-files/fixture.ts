@@ -33,7 +33,7 @@ export class BackendFixture {
 
   /** `bytes` is the size of a version file until `reopen`. */
   static async create(bytes = fileBytes): Promise<BackendFixture> {
-    return new BackendFixture((await createBackend(join(await scratchDirectory(), 'image'), owner)).level, bytes);
+    return new BackendFixture((await createBackend(join(await scratchDirectory(), 'backend'), owner)).level, bytes);
   }
 
   /** The expected records, in the format of `dumpRecords`. */
