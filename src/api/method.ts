@@ -14,6 +14,53 @@ import { readScheduler } from './wire/read-scheduler.ts';
 import type { CallContext, Method, Reply, UnaryResponse } from './wire/transport.ts';
 import { ChainedWaiter, type MaybePromise, settle, toPromise, type Waiter } from './wire/waiter.ts';
 
+/** Creates a unary method from an async handler. `requestBytes` is the encoded size of the request. */
+export function unary<Request, Response>(
+  request: WireType<Request>,
+  response: WireType<Response>,
+  handler: (message: Request, ctx: CallContext, requestBytes: number) => Promise<Sparse<Response>>,
+): Method {
+  return encodedUnary(request, async (message, ctx, requestBytes) => {
+    const encoded = response.encode(await handler(message, ctx, requestBytes));
+    readScheduler.charge(encoded.length);
+    return encoded;
+  });
+}
+
+/** Like `unary`, for a handler that encodes its own response. It must pass a potentially large response through `accountResponse`. */
+export function encodedUnary<Request>(
+  request: WireType<Request>,
+  handler: (message: Request, ctx: CallContext, requestBytes: number) => Promise<UnaryResponse>,
+): Method {
+  return callbackUnary(request, (message, ctx, reply, requestBytes) =>
+    settle(reply, handler(message, ctx, requestBytes)),
+  );
+}
+
+/** Like `encodedUnary`, but without promises, for the busiest methods. `handler` may throw only before it has passed `reply` on. */
+export function callbackUnary<Request>(
+  request: WireType<Request>,
+  handler: (message: Request, ctx: CallContext, reply: Reply, requestBytes: number) => void,
+): Method {
+  return {
+    kind: 'unary',
+    call: (bytes, ctx, reply) => {
+      if (ctx.isBacklogged) throw rpcError('tooManyRequests');
+      handler(request.decode(bytes), ctx, reply, bytes.length);
+    },
+  };
+}
+
+/** Charges a response to the read scheduler's budget. For a `LargeResponse`, computes its length first. */
+export function accountResponse(response: UnaryResponse, ctx: CallContext): MaybePromise<UnaryResponse> {
+  if (!(response instanceof Uint8Array))
+    return measureResponse(response, ctx.peer).then((sized) =>
+      sized instanceof Uint8Array ? accountResponse(sized, ctx) : sized,
+    );
+  readScheduler.charge(response.length);
+  return response;
+}
+
 /** A txn result with more responses than this counts as large without further inspection. */
 const inspectedResponsesMax = 512;
 
@@ -89,51 +136,4 @@ function mayBeLarge(result: Result): boolean {
     }
   };
   return visit(result);
-}
-
-/** Creates a unary method from an async handler. `requestBytes` is the encoded size of the request. */
-export function unary<Request, Response>(
-  request: WireType<Request>,
-  response: WireType<Response>,
-  handler: (message: Request, ctx: CallContext, requestBytes: number) => Promise<Sparse<Response>>,
-): Method {
-  return encodedUnary(request, async (message, ctx, requestBytes) => {
-    const encoded = response.encode(await handler(message, ctx, requestBytes));
-    readScheduler.charge(encoded.length);
-    return encoded;
-  });
-}
-
-/** Like `unary`, for a handler that encodes its own response. It must pass a potentially large response through `accountResponse`. */
-export function encodedUnary<Request>(
-  request: WireType<Request>,
-  handler: (message: Request, ctx: CallContext, requestBytes: number) => Promise<UnaryResponse>,
-): Method {
-  return callbackUnary(request, (message, ctx, reply, requestBytes) =>
-    settle(reply, handler(message, ctx, requestBytes)),
-  );
-}
-
-/** Like `encodedUnary`, but without promises, for the busiest methods. `handler` may throw only before it has passed `reply` on. */
-export function callbackUnary<Request>(
-  request: WireType<Request>,
-  call: (message: Request, ctx: CallContext, reply: Reply, requestBytes: number) => void,
-): Method {
-  return {
-    kind: 'unary',
-    call: (bytes, ctx, reply) => {
-      if (ctx.isBacklogged) throw rpcError('tooManyRequests');
-      call(request.decode(bytes), ctx, reply, bytes.length);
-    },
-  };
-}
-
-/** Charges a response to the read scheduler's budget. For a `LargeResponse`, computes its length first. */
-export function accountResponse(response: UnaryResponse, ctx: CallContext): MaybePromise<UnaryResponse> {
-  if (!(response instanceof Uint8Array))
-    return measureResponse(response, ctx.peer).then((sized) =>
-      sized instanceof Uint8Array ? accountResponse(sized, ctx) : sized,
-    );
-  readScheduler.charge(response.length);
-  return response;
 }

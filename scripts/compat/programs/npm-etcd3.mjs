@@ -63,7 +63,7 @@ await check('lock and election', async () => {
       .lock('door')
       .acquire()
       .then(
-        () => 'two hold it',
+        () => 'the lock has two holders',
         (error) => error.constructor.name,
       ),
   );
@@ -97,7 +97,7 @@ const put = async (value) => {
 };
 for (let i = 0; i < 50; i++) await put(i);
 await requestAction('kill the leader');
-await check('leader killed: writes go on', async () => {
+await check('leader killed: writes continue', async () => {
   const before = acknowledged.length;
   for (let i = 50; acknowledged.length < before + 50; i++) await put(i);
 });

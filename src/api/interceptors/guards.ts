@@ -12,12 +12,54 @@ import { RpcError, rpcError, TryAnotherMember } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
 import { type CallContext, type Method, type Outgoing, onCallEnd, type ServiceTable } from '../wire/transport.ts';
 
+interface Guard {
+  /** Returns the error to reject the RPC with, or undefined to admit it. `request` is passed only for unary RPCs. */
+  readonly check: (ctx: CallContext, request?: Uint8Array) => RpcError | undefined;
+  /** Called for each admitted stream before its method runs. */
+  readonly onStream?: (outgoing: Outgoing, ctx: CallContext) => void;
+}
+
+export function withGuard(method: Method, { check, onStream }: Guard): Method {
+  const admitStream = (outgoing: Outgoing, ctx: CallContext): boolean => {
+    const error = check(ctx);
+    if (error === undefined) onStream?.(outgoing, ctx);
+    else outgoing.fail(error);
+    return error === undefined;
+  };
+  switch (method.kind) {
+    case 'unary':
+      return {
+        kind: 'unary',
+        call: (request, ctx, reply) => {
+          const error = check(ctx, request);
+          if (error === undefined) method.call(request, ctx, reply);
+          else reply.failed(error);
+        },
+      };
+    case 'serverStream':
+      return {
+        kind: 'serverStream',
+        call: (request, outgoing, ctx) => {
+          if (admitStream(outgoing, ctx)) method.call(request, outgoing, ctx);
+        },
+      };
+    case 'bidi':
+      return {
+        kind: 'bidi',
+        call: (incoming, outgoing, ctx) => {
+          if (admitStream(outgoing, ctx)) method.call(incoming, outgoing, ctx);
+        },
+      };
+  }
+}
+
 interface OpenStream {
   readonly outgoing: Outgoing;
   readonly ctx: CallContext;
 }
 
-export class OpenStreams {
+/** The open streams that a guard may have to end, and a timer that runs while there are any. */
+class OpenStreams {
   readonly #streams = new AscendingMap<OpenStream>();
   readonly #startTimer: () => HostTimer;
   #timer: HostTimer | undefined;
@@ -187,45 +229,4 @@ export function guardState(table: ServiceTable, member: Member): ServiceTable {
   return Object.fromEntries(
     Object.entries(table).map(([name, method]) => [name, withGuard(method, createGuard(name))]),
   );
-}
-
-export interface Guard {
-  /** Returns the error to reject the RPC with, or undefined to admit it. `request` is passed only for unary RPCs. */
-  readonly check: (ctx: CallContext, request?: Uint8Array) => RpcError | undefined;
-  /** Called for each admitted stream before its method runs. */
-  readonly onStream?: (outgoing: Outgoing, ctx: CallContext) => void;
-}
-
-export function withGuard(method: Method, { check, onStream }: Guard): Method {
-  const admitStream = (outgoing: Outgoing, ctx: CallContext): boolean => {
-    const error = check(ctx);
-    if (error === undefined) onStream?.(outgoing, ctx);
-    else outgoing.fail(error);
-    return error === undefined;
-  };
-  switch (method.kind) {
-    case 'unary':
-      return {
-        kind: 'unary',
-        call: (request, ctx, reply) => {
-          const error = check(ctx, request);
-          if (error === undefined) method.call(request, ctx, reply);
-          else reply.failed(error);
-        },
-      };
-    case 'serverStream':
-      return {
-        kind: 'serverStream',
-        call: (request, outgoing, ctx) => {
-          if (admitStream(outgoing, ctx)) method.call(request, outgoing, ctx);
-        },
-      };
-    case 'bidi':
-      return {
-        kind: 'bidi',
-        call: (incoming, outgoing, ctx) => {
-          if (admitStream(outgoing, ctx)) method.call(incoming, outgoing, ctx);
-        },
-      };
-  }
 }

@@ -16,6 +16,38 @@ import { ChainedWaiter, type MaybePromise, settle } from '../wire/waiter.ts';
 /** A read that takes more steps must be admitted as a large read. */
 const smallReadStepsMax = 4;
 
+/** Resolves when the read may run. */
+export async function waitUntilReadable(member: Member, ctx: CallContext, serializable: boolean): Promise<void> {
+  if (!serializable) await member.barrier(ctx);
+  else if (isCatchingUp(member)) await waitForCatchUp(member, ctx);
+  await readScheduler.acquire(ctx.peer);
+  checkCanRespond(member, ctx);
+}
+
+/** The callback form of `waitUntilReadable`: runs `read` when it is allowed, and replies with its result. */
+export function runWhenReadable(
+  member: Member,
+  ctx: CallContext,
+  serializable: boolean,
+  reply: Reply,
+  read: () => MaybePromise<UnaryResponse>,
+): void {
+  const checkedRead = (): MaybePromise<UnaryResponse> => {
+    checkCanRespond(member, ctx);
+    return read();
+  };
+  const waiter = new ChainedWaiter(reply, () => readScheduler.submit(ctx.peer, checkedRead));
+  if (!serializable) member.barrierFor(waiter, ctx);
+  else if (isCatchingUp(member)) settle(waiter, waitForCatchUp(member, ctx));
+  else waiter.done(undefined);
+}
+
+function checkCanRespond(member: Member, ctx: CallContext): void {
+  if (ctx.isBacklogged) throw rpcError('tooManyRequests');
+  // The member may have been suspended while this caller waited.
+  if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
+}
+
 export interface ReadResult<T> {
   readonly result: T;
   /** The store's revision when the read began. */
@@ -61,36 +93,4 @@ export async function readInSteps<T>(
     }
     if (queued !== undefined) await queued;
   }
-}
-
-/** Resolves when the read may run. */
-export async function waitUntilReadable(member: Member, ctx: CallContext, serializable: boolean): Promise<void> {
-  if (!serializable) await member.barrier(ctx);
-  else if (isCatchingUp(member)) await waitForCatchUp(member, ctx);
-  await readScheduler.acquire(ctx.peer);
-  checkCanRespond(member, ctx);
-}
-
-/** The callback form of `waitUntilReadable`: runs `read` when it is allowed, and replies with its result. */
-export function runWhenReadable(
-  member: Member,
-  ctx: CallContext,
-  serializable: boolean,
-  reply: Reply,
-  read: () => MaybePromise<UnaryResponse>,
-): void {
-  const checkedRead = (): MaybePromise<UnaryResponse> => {
-    checkCanRespond(member, ctx);
-    return read();
-  };
-  const waiter = new ChainedWaiter(reply, () => readScheduler.submit(ctx.peer, checkedRead));
-  if (!serializable) member.barrierFor(waiter, ctx);
-  else if (isCatchingUp(member)) settle(waiter, waitForCatchUp(member, ctx));
-  else waiter.done(undefined);
-}
-
-function checkCanRespond(member: Member, ctx: CallContext): void {
-  if (ctx.isBacklogged) throw rpcError('tooManyRequests');
-  // The member may have been suspended while this caller waited.
-  if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
 }

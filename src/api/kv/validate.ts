@@ -12,6 +12,23 @@ import type { DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnReques
 import { type FlatTxnRequest, isFullyDecoded, txnOpsPerStep } from '../wire/txn-decode.ts';
 import { type KeyRange, KeySet } from './key-set.ts';
 
+export function checkRange(message: RangeRequest): void {
+  if (message.key.length === 0) throw rpcError('emptyKey');
+  if (message.sortOrder < 0 || message.sortOrder > 2 || message.sortTarget < 0 || message.sortTarget > 4) {
+    throw rpcError('invalidSortOption');
+  }
+}
+
+export function checkPut(message: PutRequest): void {
+  if (message.key.length === 0) throw rpcError('emptyKey');
+  if (message.ignoreValue && message.value.length !== 0) throw rpcError('valueProvided');
+  if (message.ignoreLease && toBigInt(message.lease) !== 0n) throw rpcError('leaseProvided');
+}
+
+export function checkDeleteRange(message: DeleteRangeRequest): void {
+  if (message.key.length === 0) throw rpcError('emptyKey');
+}
+
 /** The cost of a key lookup, relative to checking one operation. */
 const keyLookupCost = 1 / 4;
 
@@ -146,21 +163,4 @@ function deletedRange({ request, requestDeleteRange }: RequestOp): KeyRange | un
   const { key, rangeEnd } = requestDeleteRange;
   const from = byteString(key);
   return { from, to: rangeEnd.length === 0 ? `${from}\0` : byteString(rangeEnd) };
-}
-
-export function checkRange(message: RangeRequest): void {
-  if (message.key.length === 0) throw rpcError('emptyKey');
-  if (message.sortOrder < 0 || message.sortOrder > 2 || message.sortTarget < 0 || message.sortTarget > 4) {
-    throw rpcError('invalidSortOption');
-  }
-}
-
-export function checkPut(message: PutRequest): void {
-  if (message.key.length === 0) throw rpcError('emptyKey');
-  if (message.ignoreValue && message.value.length !== 0) throw rpcError('valueProvided');
-  if (message.ignoreLease && toBigInt(message.lease) !== 0n) throw rpcError('leaseProvided');
-}
-
-export function checkDeleteRange(message: DeleteRangeRequest): void {
-  if (message.key.length === 0) throw rpcError('emptyKey');
 }

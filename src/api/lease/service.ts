@@ -23,32 +23,6 @@ import { etcdKeepAliveFormat } from './keep-alive-formats.ts';
 import { keepAliveMethod } from './keep-alive-stream.ts';
 import { timeToLiveMethod } from './time-to-live.ts';
 
-interface LeaseMessage {
-  readonly id: Int;
-  readonly ttlMs: Int;
-}
-
-/** Messages of leasehold.v1.Lease/Grant, which takes a TTL in milliseconds. */
-export const grantWire = {
-  NewLease: wireType<LeaseMessage>('leasehold.v1.NewLease'),
-  GrantResponse: wireType<BaseResponse & LeaseMessage>('leasehold.v1.GrantResponse'),
-};
-
-export function leaseGrantService(member: Member, observer: LeaseObserver): ServiceMethods {
-  const headers = new ResponseHeaders(member);
-  const { options } = member;
-  return {
-    '/leasehold.v1.Lease/Grant': unary(grantWire.NewLease, grantWire.GrantResponse, async (message, ctx, bytes) => {
-      const ttlMs = Math.max(toNumber(message.ttlMs), options.minTtlMs);
-      const id = toBigInt(message.id) || options.newLeaseId();
-      const { result, revision } = await write(member, { type: 'grant', id, ttlMs }, 'grant', ctx, bytes);
-      observer.leaseGranted(result.ttlMs / 1_000);
-      member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, true), member.clock.nowMs());
-      return { header: headers.at(revision), id: toInt64(result.id), ttlMs: result.ttlMs };
-    }),
-  };
-}
-
 export function leaseService(
   member: Member,
   observer: LeaseObserver,
@@ -98,6 +72,32 @@ export function leaseService(
       if (authorizer.enabled)
         throwIfDenied(await readScheduler.runSteps(authorizer.checkLeases(ctx.caller, ids), ctx.peer));
       return accountResponse(await readScheduler.runSteps(encodeLeasesResponse(header, ids), ctx.peer), ctx);
+    }),
+  };
+}
+
+interface LeaseMessage {
+  readonly id: Int;
+  readonly ttlMs: Int;
+}
+
+/** Messages of leasehold.v1.Lease/Grant, which takes a TTL in milliseconds. */
+export const grantWire = {
+  NewLease: wireType<LeaseMessage>('leasehold.v1.NewLease'),
+  GrantResponse: wireType<BaseResponse & LeaseMessage>('leasehold.v1.GrantResponse'),
+};
+
+export function leaseGrantService(member: Member, observer: LeaseObserver): ServiceMethods {
+  const headers = new ResponseHeaders(member);
+  const { options } = member;
+  return {
+    '/leasehold.v1.Lease/Grant': unary(grantWire.NewLease, grantWire.GrantResponse, async (message, ctx, bytes) => {
+      const ttlMs = Math.max(toNumber(message.ttlMs), options.minTtlMs);
+      const id = toBigInt(message.id) || options.newLeaseId();
+      const { result, revision } = await write(member, { type: 'grant', id, ttlMs }, 'grant', ctx, bytes);
+      observer.leaseGranted(result.ttlMs / 1_000);
+      member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, true), member.clock.nowMs());
+      return { header: headers.at(revision), id: toInt64(result.id), ttlMs: result.ttlMs };
     }),
   };
 }

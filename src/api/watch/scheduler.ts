@@ -8,6 +8,41 @@ import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts
 import { watchPullsPerTurnMax } from '../../base/limits.ts';
 import type { Incoming } from '../wire/transport.ts';
 
+/** A stream that may have something to send. */
+export interface Sender extends Linked<Sender> {
+  /** Sends events using at most `pullsMax` pulls, and returns the number used. The sender reschedules itself if it has more. */
+  send(pullsMax: number): number;
+}
+
+export class WatchScheduler {
+  readonly #waiting = new LinkedQueue<Sender>();
+  #isScheduled = false;
+
+  /** May be called inside a turn of the node: sending starts after it. */
+  add(sender: Sender): void {
+    this.#waiting.add(sender);
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    queueMicrotask(() => this.#run());
+  }
+
+  remove(sender: Sender): void {
+    this.#waiting.remove(sender);
+  }
+
+  #run(): void {
+    let pullsLeft = watchPullsPerTurnMax;
+    // A sender added again during this loop comes last in it.
+    for (let sender = this.#waiting.take(); sender !== undefined; sender = this.#waiting.take()) {
+      // Even a sender with nothing to pull costs some time.
+      pullsLeft -= Math.max(1, sender.send(pullsLeft));
+      if (pullsLeft <= 0) break;
+    }
+    this.#isScheduled = !this.#waiting.isEmpty;
+    if (this.#isScheduled) setImmediate(() => this.#run());
+  }
+}
+
 export const watchTasksPerIterationMax = 32;
 
 /** A sequence of tasks that yields after each. */
@@ -78,40 +113,5 @@ export class WatchTaskQueue {
       this.#charge();
       if (tasks.next().done !== true) this.#waiting.add(tasks);
     }
-  }
-}
-
-/** A stream that may have something to send. */
-export interface Sender extends Linked<Sender> {
-  /** Sends events using at most `pullsMax` pulls, and returns the number used. The sender reschedules itself if it has more. */
-  send(pullsMax: number): number;
-}
-
-export class WatchScheduler {
-  readonly #waiting = new LinkedQueue<Sender>();
-  #isScheduled = false;
-
-  /** May be called inside a turn of the node: sending starts after it. */
-  add(sender: Sender): void {
-    this.#waiting.add(sender);
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
-    queueMicrotask(() => this.#run());
-  }
-
-  remove(sender: Sender): void {
-    this.#waiting.remove(sender);
-  }
-
-  #run(): void {
-    let pullsLeft = watchPullsPerTurnMax;
-    // A sender added again during this loop comes last in it.
-    for (let sender = this.#waiting.take(); sender !== undefined; sender = this.#waiting.take()) {
-      // Even a sender with nothing to pull costs some time.
-      pullsLeft -= Math.max(1, sender.send(pullsLeft));
-      if (pullsLeft <= 0) break;
-    }
-    this.#isScheduled = !this.#waiting.isEmpty;
-    if (this.#isScheduled) setImmediate(() => this.#run());
   }
 }

@@ -37,7 +37,7 @@ export interface SharedWatchState {
   readonly onDenied: () => void;
 }
 
-export interface StreamWatcher extends Linked<StreamWatcher> {
+interface StreamWatcher extends Linked<StreamWatcher> {
   readonly id: bigint;
   /** `id`, encoded. */
   readonly idField: FieldBytes;
@@ -48,7 +48,8 @@ export interface StreamWatcher extends Linked<StreamWatcher> {
   quiet: boolean;
 }
 
-export class StreamWatchers {
+/** The watchers of one stream, by id. */
+class StreamWatchers {
   readonly live = new Map<bigint, StreamWatcher>();
   /** Ids of watchers ended by compaction. They stay taken until the caller cancels them too, as in etcd. */
   readonly compacted = new Set<bigint>();
@@ -71,7 +72,7 @@ export class StreamWatchers {
 }
 
 /** Returns etcd's `cancel_reason` if the caller may not watch this range. Checked at creation and before each pull (A1). */
-export function watchDenial(
+function watchDenial(
   { state }: Member,
   { caller }: CallContext,
   spec: WatchSpec,

@@ -28,7 +28,7 @@ func main() {
 		watch(client, &versions[i])
 	}
 	write(root, 2*lifetime)
-	ask("kill the leader")
+	requestAction("kill the leader")
 	write(root, 2*lifetime)
 	verify("a leader kill", root, versions)
 	must(root.UserChangePassword(context.Background(), "app", password))

@@ -54,7 +54,7 @@ func keys(ctx context.Context, client *clientv3.Client) (string, error) {
 		{"limit", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithLimit(2)}},
 		{"count", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithCountOnly()}},
 		{"keys only", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithKeysOnly()}},
-		{"by change, falling", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithSort(clientv3.SortByModRevision, clientv3.SortDescend)}},
+		{"by mod revision, descending", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithSort(clientv3.SortByModRevision, clientv3.SortDescend)}},
 		{"by value", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithSort(clientv3.SortByValue, clientv3.SortAscend), clientv3.WithLimit(1)}},
 		{"then", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithRev(t.base + 1)}},
 		{"serializable", []clientv3.OpOption{clientv3.WithLimit(1), clientv3.WithSerializable()}},
@@ -110,8 +110,8 @@ func txn(ctx context.Context, client *clientv3.Client) (string, error) {
 	return t.String(), nil
 }
 
-// refusals checks the code and text of errors, as programs compare them with the client's own values.
-func refusals(ctx context.Context, client *clientv3.Client) (string, error) {
+// rejections checks the code and text of errors, as programs compare them with the client's own values.
+func rejections(ctx context.Context, client *clientv3.Client) (string, error) {
 	t := &transcript{}
 	_, err := client.Put(ctx, "", "x")
 	t.add("no key: %v", err)
@@ -134,15 +134,15 @@ func refusals(ctx context.Context, client *clientv3.Client) (string, error) {
 	_, err = client.Compact(ctx, 1<<40)
 	t.add("compact the future: %v", err)
 	_, err = client.Revoke(ctx, 4711)
-	t.add("revoke nothing: %v", err)
+	t.add("revoke an unknown lease: %v", err)
 	_, err = client.KeepAliveOnce(ctx, 4711)
-	t.add("keep nothing alive: %v", err)
+	t.add("renew an unknown lease: %v", err)
 	_, err = client.Grant(ctx, 9000000001)
 	t.add("for ever: %v", err)
 	_, err = client.MemberRemove(ctx, 4711)
-	t.add("remove nobody: %v", err)
+	t.add("remove an unknown member: %v", err)
 	_, err = client.MemberPromote(ctx, 4711)
-	t.add("promote nobody: %v", err)
+	t.add("promote an unknown member: %v", err)
 	short, cancel := context.WithTimeout(ctx, 0)
 	defer cancel()
 	_, err = client.Get(short, "refused")

@@ -17,16 +17,16 @@ func leaderDies(client *clientv3.Client) {
 	defer cancel()
 	session, err := concurrency.NewSession(client, concurrency.WithTTL(15))
 	if err != nil {
-		tell("failed", "leader killed: session", err.Error())
+		emit("failed", "leader killed: session", err.Error())
 		return
 	}
 	mutex := concurrency.NewMutex(session, "through/lock")
 	if err := mutex.Lock(ctx); err != nil {
-		tell("failed", "leader killed: lock", err.Error())
+		emit("failed", "leader killed: lock", err.Error())
 		return
 	}
 	if _, err := client.Put(ctx, "through/leased", "x", clientv3.WithLease(session.Lease())); err != nil {
-		tell("failed", "leader killed: put", err.Error())
+		emit("failed", "leader killed: put", err.Error())
 		return
 	}
 	seen := make(chan int, 100_000)
@@ -57,8 +57,8 @@ func leaderDies(client *clientv3.Client) {
 		acknowledged <- done
 	}()
 	time.Sleep(500 * time.Millisecond)
-	ask("kill the leader")
-	check("leader killed: writes go on", func(ctx context.Context) (string, error) {
+	requestAction("kill the leader")
+	check("leader killed: writes continue", func(ctx context.Context) (string, error) {
 		for {
 			one, cancel := context.WithTimeout(ctx, 10*time.Second)
 			_, err := client.Put(one, "through/next", "x")
@@ -70,7 +70,7 @@ func leaderDies(client *clientv3.Client) {
 		}
 	})
 	time.Sleep(3 * time.Second)
-	ask("start it again")
+	requestAction("start it again")
 	time.Sleep(time.Second)
 	stop.Store(true)
 	done := <-acknowledged

@@ -16,20 +16,20 @@ import (
 
 var endpoints []string
 
-// more are checks that only some versions of the client have.
+// more holds the checks that only some client versions support.
 var more []func(*clientv3.Client)
 
 func main() {
 	endpoints = strings.Split(os.Args[1], ",")
 	client, err := clientv3.New(config())
 	if err != nil {
-		tell("failed", "connect", err.Error())
+		emit("failed", "connect", err.Error())
 		return
 	}
 	defer client.Close()
 	check("keys", func(ctx context.Context) (string, error) { return keys(ctx, client) })
 	check("txn", func(ctx context.Context) (string, error) { return txn(ctx, client) })
-	check("refusals", func(ctx context.Context) (string, error) { return refusals(ctx, client) })
+	check("rejections", func(ctx context.Context) (string, error) { return rejections(ctx, client) })
 	check("compaction", func(ctx context.Context) (string, error) { return compaction(ctx, client) })
 	check("watch", func(ctx context.Context) (string, error) { return watch(ctx, client) })
 	check("leases", func(ctx context.Context) (string, error) { return leases(ctx, client) })
@@ -55,7 +55,7 @@ func main() {
 func config() clientv3.Config {
 	quiet := zap.NewProductionConfig()
 	quiet.Level = zap.NewAtomicLevelAt(zap.FatalLevel)
-	return guarded(clientv3.Config{
+	return withCredentials(clientv3.Config{
 		Endpoints: endpoints, DialTimeout: 10 * time.Second, LogConfig: &quiet,
 		DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 5 * time.Second,
 	})

@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// The runner reads these lines, fields divided by tabs:
+// The runner reads these lines of tab-separated fields:
 //
-//	passed  CHECK  what was seen, which must be the same on etcd
-//	failed  CHECK  why
-//	ask     WHAT   do this, and write a line when it is done
+//	passed  CHECK  the result, which must be the same on etcd
+//	failed  CHECK  the reason
+//	ask     WHAT   an action, which the runner acknowledges with a line on stdin
 
 const limit = 45 * time.Second
 
 var answers = bufio.NewReader(os.Stdin)
 
-// check runs one check and reports its result. One that never ends has failed.
+// check runs one check and reports its result. A check that times out fails.
 func check(name string, run func(context.Context) (string, error)) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -40,24 +40,24 @@ func check(name string, run func(context.Context) (string, error)) {
 	select {
 	case e := <-ended:
 		if e.err != nil {
-			tell("failed", name, e.err.Error())
+			emit("failed", name, e.err.Error())
 		} else {
-			tell("passed", name, e.saw)
+			emit("passed", name, e.saw)
 		}
 	case <-time.After(limit + 5*time.Second):
-		tell("failed", name, fmt.Sprint("goes on after ", limit))
+		emit("failed", name, fmt.Sprint("timed out after ", limit))
 	}
 }
 
-// ask has the runner do something to the cluster, and waits until it is done.
-func ask(what string) {
-	tell("ask", what)
+// requestAction has the runner act on the cluster, and waits until it is done.
+func requestAction(what string) {
+	emit("ask", what)
 	if _, err := answers.ReadString('\n'); err != nil {
 		os.Exit(1)
 	}
 }
 
-func tell(fields ...string) {
+func emit(fields ...string) {
 	for i, field := range fields {
 		fields[i] = strings.Join(strings.Fields(field), " ")
 	}

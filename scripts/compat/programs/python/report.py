@@ -1,4 +1,4 @@
-"""Tells the runner how each check ended, and asks it for what only it can do. Fields are divided by tabs."""
+"""Reports check results and requests cluster actions from the runner, in lines of tab-separated fields."""
 
 import sys
 import time
@@ -6,25 +6,25 @@ import time
 ENDPOINTS = [(each.split(':')[0], int(each.split(':')[1])) for each in sys.argv[1].split(',')]
 
 
-def tell(*fields):
+def emit(*fields):
     print('\t'.join(' '.join(str(field).split()) for field in fields), flush=True)
 
 
 def check(name, run):
     try:
-        tell('passed', name, run())
-    except Exception as error:  # whatever a client throws is its verdict
-        tell('failed', name, f'{type(error).__name__}: {error}')
+        emit('passed', name, run())
+    except Exception as error:  # any client exception fails the check
+        emit('failed', name, f'{type(error).__name__}: {error}')
 
 
-def ask(what):
-    tell('ask', what)
+def request_action(what):
+    emit('ask', what)
     if not sys.stdin.readline():
         sys.exit(1)
 
 
 def until(holds, what, seconds=30):
-    """These clients know one member each: after a member's death its callers go to another."""
+    """Polls until holds() is true. Errors are retried, because each client talks to one member, which may be down."""
     end = time.monotonic() + seconds
     while True:
         try:
@@ -33,5 +33,5 @@ def until(holds, what, seconds=30):
         except Exception as error:
             what = f'{what}: {error}'[:300]
         if time.monotonic() > end:
-            raise TimeoutError(f'in vain waited until {what}')
+            raise TimeoutError(f'timed out waiting until {what}')
         time.sleep(0.1)

@@ -1,9 +1,9 @@
-"""What programs do with aetcd, unmodified: gRPC on asyncio."""
+"""Test program for the unmodified aetcd: gRPC on asyncio."""
 
 import asyncio
 
 import aetcd
-from report import ENDPOINTS, ask, check, until
+from report import ENDPOINTS, check, request_action, until
 
 loop = asyncio.new_event_loop()
 
@@ -93,9 +93,9 @@ check('locks', lambda: run(locks))
 check('watch', lambda: run(watch))
 check('members and status', lambda: run(maintenance))
 run(hold)
-ask('kill the leader')
-check('leader killed: writes go on', lambda: until(lambda: any(passes(member) for member in members), 'a write passes'))
-ask('start it again')
+request_action('kill the leader')
+check('leader killed: writes continue', lambda: until(lambda: any(passes(member) for member in members), 'a write passes'))
+request_action('start it again')
 check(
     'leader killed: the leased key is there',
     lambda: until(lambda: all(run(held, member) for member in members), 'every member has the key'),

@@ -1,9 +1,9 @@
-"""What programs do with python etcd3, unmodified: gRPC on threads."""
+"""Test program for the unmodified python etcd3: gRPC on threads."""
 
 import os
 
 import etcd3
-from report import ENDPOINTS, ask, check, until
+from report import ENDPOINTS, check, request_action, until
 
 CACERT, CERT, KEY, PASSWORD = (os.environ.get(f'COMPAT_{name}') for name in ('CACERT', 'CERT', 'KEY', 'PASSWORD'))
 GUARDED = {'ca_cert': CACERT, 'cert_cert': CERT, 'cert_key': KEY, 'user': 'app', 'password': PASSWORD} if CERT else {}
@@ -59,9 +59,9 @@ check('locks', locks)
 check('watch', watch)
 check('members and status', lambda: (len(list(client.members)), client.status().db_size > 0, list(client.list_alarms())))
 client.put('through', 'x', lease=client.lease(60))
-ask('kill the leader')
-check('leader killed: writes go on', lambda: until(lambda: any(put(member) for member in members), 'a write passes'))
-ask('start it again')
+request_action('kill the leader')
+check('leader killed: writes continue', lambda: until(lambda: any(put(member) for member in members), 'a write passes'))
+request_action('start it again')
 check(
     'leader killed: the leased key is there',
     lambda: until(lambda: all(member.get('through')[0] == b'x' for member in members), 'every member has the key'),

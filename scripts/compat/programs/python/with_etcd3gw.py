@@ -1,9 +1,9 @@
-"""What programs do with etcd3gw, unmodified: JSON over HTTP."""
+"""Test program for the unmodified etcd3gw: JSON over HTTP."""
 
 import threading
 
 from etcd3gw.client import Etcd3Client
-from report import ENDPOINTS, ask, check, until
+from report import ENDPOINTS, check, request_action, until
 
 members = [Etcd3Client(host=host, port=port, api_path='/v3/', timeout=10) for host, port in ENDPOINTS]
 client = members[0]
@@ -59,7 +59,7 @@ check('locks', locks)
 check('watch', watch)
 kept = client.lease(ttl=30)
 client.put('through', 'x', lease=kept)
-ask('kill the leader')
-check('leader killed: writes go on', lambda: until(lambda: any(put(member) for member in members), 'a write passes'))
-ask('start it again')
+request_action('kill the leader')
+check('leader killed: writes continue', lambda: until(lambda: any(put(member) for member in members), 'a write passes'))
+request_action('start it again')
 check('leader killed: the leased key is there', found_by_all)

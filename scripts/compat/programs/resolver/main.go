@@ -1,5 +1,5 @@
-// gRPC's service discovery through etcd, as its makers publish it (naming/resolver): resolver <port,…> <host:port,…>. Three services
-// register themselves; a client that knows only their name reaches all of them, and no longer one that is gone.
+// gRPC's service discovery through etcd (the unmodified naming/resolver): resolver <port,…> <host:port,…>. Three services
+// register themselves; a client that knows only their name reaches all of them, and stops calling one that deregisters.
 package main
 
 import (
@@ -27,13 +27,13 @@ func main() {
 	ports := strings.Split(os.Args[1], ",")
 	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Args[2], ","), DialTimeout: 10 * time.Second})
 	if err != nil {
-		tell("failed", "connect", err.Error())
+		emit("failed", "connect", err.Error())
 		return
 	}
 	defer client.Close()
 	register, err := endpoints.NewManager(client, service)
 	if err != nil {
-		tell("failed", "register", err.Error())
+		emit("failed", "register", err.Error())
 		return
 	}
 	var connection *grpc.ClientConn
@@ -55,13 +55,13 @@ func main() {
 		}
 		return "three", reached(ctx, connection, ports)
 	})
-	check("one that signs off is not called", func(ctx context.Context) (string, error) {
+	check("a deregistered service is not called", func(ctx context.Context) (string, error) {
 		if err := register.DeleteEndpoint(ctx, service+"/"+ports[0]); err != nil {
 			return "", err
 		}
 		return "two", reached(ctx, connection, ports[1:])
 	})
-	ask("kill the leader")
+	requestAction("kill the leader")
 	check("leader killed: a new one is found", func(ctx context.Context) (string, error) {
 		for {
 			one, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -73,8 +73,8 @@ func main() {
 		}
 		return "three", reached(ctx, connection, ports)
 	})
-	ask("start it again")
-	check("leader killed: who is registered stays so", func(ctx context.Context) (string, error) {
+	requestAction("start it again")
+	check("leader killed: services stay registered", func(ctx context.Context) (string, error) {
 		time.Sleep(3 * time.Second)
 		return "three", reached(ctx, connection, ports)
 	})

@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 
 type Saw = std::result::Result<String, Box<dyn std::error::Error + Send + Sync>>;
 
-fn tell(fields: &[&str]) {
+fn emit(fields: &[&str]) {
     let plain: Vec<String> = fields
         .iter()
         .map(|field| field.split_whitespace().collect::<Vec<_>>().join(" "))
@@ -17,14 +17,14 @@ fn tell(fields: &[&str]) {
 
 async fn check(name: &str, run: impl std::future::Future<Output = Saw>) {
     match timeout(Duration::from_secs(45), run).await {
-        Ok(Ok(saw)) => tell(&["passed", name, &saw]),
-        Ok(Err(error)) => tell(&["failed", name, &error.to_string()]),
-        Err(_) => tell(&["failed", name, "goes on after 45 s"]),
+        Ok(Ok(saw)) => emit(&["passed", name, &saw]),
+        Ok(Err(error)) => emit(&["failed", name, &error.to_string()]),
+        Err(_) => emit(&["failed", name, "timed out after 45 s"]),
     }
 }
 
-fn ask(what: &str) {
-    tell(&["ask", what]);
+fn request_action(what: &str) {
+    emit(&["ask", what]);
     let mut answer = String::new();
     std::io::stdin().lock().read_line(&mut answer).expect("an answer");
 }
@@ -94,7 +94,7 @@ async fn locks(mut client: Client) -> Saw {
     let held = client.lock("door", Some(LockOptions::new().with_lease(lease))).await?;
     let mut other = client.clone();
     if timeout(Duration::from_millis(500), other.lock("door", None)).await.is_ok() {
-        return Err("two hold it".into());
+        return Err("the lock has two holders".into());
     }
     client.unlock(held.key()).await?;
     let won = client.campaign("chair", "one", lease).await?;
@@ -125,8 +125,8 @@ async fn leader_dies(mut client: Client, endpoints: &[String]) {
     let lease = client.lease_grant(60, None).await.expect("a lease").id();
     let leased = Some(PutOptions::new().with_lease(lease));
     client.put("through", "x", leased).await.expect("a put");
-    ask("kill the leader");
-    check("leader killed: writes go on", async {
+    request_action("kill the leader");
+    check("leader killed: writes continue", async {
         loop {
             for endpoint in endpoints {
                 if let Ok(mut one) = Client::connect([endpoint], None).await {
@@ -140,7 +140,7 @@ async fn leader_dies(mut client: Client, endpoints: &[String]) {
         }
     })
     .await;
-    ask("start it again");
+    request_action("start it again");
     check("leader killed: the leased key is there", async {
         let mut one = Client::connect(endpoints, None).await?;
         Ok(format!("{} key", one.get("through", None).await?.count()))

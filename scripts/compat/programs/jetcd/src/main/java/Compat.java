@@ -51,18 +51,18 @@ public final class Compat {
 
   static void check(String name, Run run) {
     try {
-      tell("passed", name, run.run());
+      emit("passed", name, run.run());
     } catch (Throwable error) {
-      tell("failed", name, error.toString());
+      emit("failed", name, error.toString());
     }
   }
 
-  static void ask(String what) throws Exception {
-    tell("ask", what);
+  static void requestAction(String what) throws Exception {
+    emit("ask", what);
     answers.readLine();
   }
 
-  private static void tell(String... fields) {
+  private static void emit(String... fields) {
     for (int i = 0; i < fields.length; i++) fields[i] = fields[i].replaceAll("\\s+", " ");
     System.out.println(String.join("\t", fields));
   }
@@ -149,7 +149,7 @@ public final class Compat {
     var waiting = client.getLockClient().lock(bytes("door"), other);
     try {
       waiting.get(500, TimeUnit.MILLISECONDS);
-      throw new IllegalStateException("two hold it");
+      throw new IllegalStateException("the lock has two holders");
     } catch (TimeoutException expected) {
       soon(client.getLockClient().unlock(held));
     }
@@ -178,14 +178,14 @@ public final class Compat {
     try (AutoCloseable renewals = keep(lease)) {
       Thread.sleep(1000);
       puts(0, 50, acknowledged);
-      ask("kill the leader");
-      check("leader killed: writes go on", () -> {
+      requestAction("kill the leader");
+      check("leader killed: writes continue", () -> {
         int before = acknowledged.size();
         for (int i = 50; acknowledged.size() < before + 50 && i < 5000; i++) puts(i, i + 1, acknowledged);
-        if (acknowledged.size() < before + 50) throw new IllegalStateException("no 50 writes passed");
+        if (acknowledged.size() < before + 50) throw new IllegalStateException("fewer than 50 writes succeeded");
         return "";
       });
-      ask("start it again");
+      requestAction("start it again");
       check("leader killed: the watch misses nothing", () -> {
         List<Integer> seen = new ArrayList<>();
         while (!seen.containsAll(acknowledged)) {

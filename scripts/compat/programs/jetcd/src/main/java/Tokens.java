@@ -43,7 +43,7 @@ public final class Tokens {
     // jetcd never logs in again for a keep-alive. When a token does become invalid, some other call has to replace it.
     boolean tokensExpire = System.getenv("COMPAT_TOKEN").equals("JWT");
     writeForTwoLifetimes(tokensExpire);
-    Compat.ask("kill the leader");
+    Compat.requestAction("kill the leader");
     writeForTwoLifetimes(tokensExpire);
     verify("a leader kill");
     // The auth client does not retry with a new token.

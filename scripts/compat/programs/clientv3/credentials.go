@@ -8,8 +8,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// guarded adds certificates and a user, if the cluster asks for them.
-func guarded(config clientv3.Config) clientv3.Config {
+// withCredentials adds certificates and a user, if the cluster requires them.
+func withCredentials(config clientv3.Config) clientv3.Config {
 	file := os.Getenv("COMPAT_CERT")
 	if file == "" {
 		return config

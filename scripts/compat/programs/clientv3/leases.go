@@ -22,7 +22,7 @@ func watch(ctx context.Context, client *clientv3.Client) (string, error) {
 	all := client.Watch(ctx, "watched/", clientv3.WithPrefix(), clientv3.WithRev(t.base), clientv3.WithPrevKV(), clientv3.WithFragment())
 	deletes := client.Watch(ctx, "watched/", clientv3.WithPrefix(), clientv3.WithFilterPut(), clientv3.WithCreatedNotify())
 	if created := <-deletes; !created.Created {
-		return "", fmt.Errorf("no word that the watch is there: %v", created)
+		return "", fmt.Errorf("no created response: %v", created)
 	}
 	for i := 1; i <= 3; i++ {
 		if _, err := client.Put(ctx, "watched/a", fmt.Sprint(i)); err != nil {
@@ -135,10 +135,10 @@ func lock(ctx context.Context, client *clientv3.Client) (string, error) {
 	go func() { had <- waits.Lock(ctx) }()
 	select {
 	case err := <-had:
-		return "", fmt.Errorf("two hold it: %v", err)
+		return "", fmt.Errorf("the lock has two holders: %v", err)
 	case <-time.After(300 * time.Millisecond):
 	}
-	// The lock goes on when its holder's session ends, not only when it is unlocked.
+	// The lock passes to the next waiter when its holder's session ends, not only when it is unlocked.
 	if err := holder.Close(); err != nil {
 		return "", err
 	}
