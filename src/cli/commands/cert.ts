@@ -129,7 +129,7 @@ function formatNextSteps(
   const [firstClient] = clients;
   if (firstClient === undefined) return lines.map((line) => `${line}\n`).join('');
   const folder = join(path, firstClient);
-  const [host = '10.0.0.1'] = members[0]?.hosts ?? [];
+  const [host = 'MEMBER_HOST'] = members[0]?.hosts ?? [];
   const files = `--cacert=${folder}/ca.crt --cert=${folder}/client.crt --key=${folder}/client.key`;
   lines.push(`A browser imports ${join(folder, browserFile)}, with the password ${browserPassword}.`);
   lines.push('To connect:');

@@ -34,7 +34,9 @@ clients (with authentication, only to root). Exits with 1 if it finds a problem.
       ),
     ]);
     const unreachable = results.filter((each) => 'error' in each);
-    const members = results.filter((each) => 'metrics' in each);
+    const members = results.flatMap((each, i) =>
+      'metrics' in each ? [{ ...each, release: reports[i]?.report?.release }] : [],
+    );
     const findings = [...diagnose(members, unreachable, Date.now() / 1_000), ...healthFindings(reports)];
     context.output.rows({
       simple: () => findings.map((each) => formatFinding(context, each)),

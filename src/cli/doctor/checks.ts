@@ -4,7 +4,10 @@ import type { ParsedMetrics } from './metrics.ts';
 
 export interface MemberStatus {
   readonly name: string;
+  /** The etcd version that the member reports. */
   readonly version: string;
+  /** Its leasehold release. etcd and release 0.1.0 report none. */
+  readonly release?: string | undefined;
   readonly isLeader: boolean;
   /** The alarms that the member reports, such as `NOSPACE of n2`. */
   readonly alarms: readonly string[];
@@ -196,8 +199,10 @@ function checkAlarms(members: readonly MemberStatus[]): Finding | undefined {
   };
 }
 
+/** Compares leasehold releases if all members report one, and etcd versions otherwise. */
 function checkVersions(members: readonly MemberStatus[]): Finding | undefined {
-  const all = [...new Set(members.map(({ version }) => version))].sort();
+  const hasReleases = members.every(({ release }) => release);
+  const all = [...new Set(members.map(({ release, version }) => (hasReleases ? release : version)))].sort();
   if (all.length === 0) return undefined;
   const ok = all.length === 1;
   return {

@@ -75,3 +75,7 @@ test('keeps existing certificates, and renews those that expire soon', async () 
   expect(renewed.subjectAltName).toBe('IP Address:10.0.0.1, IP Address:0:0:0:0:0:0:0:1');
   expect(Date.parse(renewed.validTo)).toBeGreaterThan(Date.now() + 360 * 86_400_000);
 });
+
+test('the connection hint has a placeholder if no member is given', async () => {
+  expect((await cert('--client=backup')).out).toContain('--endpoints=https://MEMBER_HOST:2379 ');
+});

@@ -1,5 +1,6 @@
 /** Tests the findings of `leasectl doctor` for healthy members, unreachable members and each kind of problem. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { toolVersion } from '../../../src/cli/commands/tool.ts';
 import { diagnose, type MemberStatus } from '../../../src/cli/doctor/checks.ts';
 import { ParsedMetrics } from '../../../src/cli/doctor/metrics.ts';
 import { startLeasehold } from '../../real-clients/targets.ts';
@@ -114,6 +115,15 @@ test('reports a member that is waiting for a snapshot', () => {
   expect(found.filter(({ ok }) => !ok)).toMatchObject([{ check: 'state', says: 'n2 is waiting for a snapshot' }]);
 });
 
+test.each([
+  ['0.3.0', { ok: true, says: '0.3.0' }],
+  ['0.2.0', { ok: false, says: '0.2.0, 0.3.0' }],
+  [undefined, { ok: true, says: '3.7.4' }],
+])('compares release 0.3.0 with release %s', (release, expected) => {
+  const members = [member('n1', '', { release: '0.3.0' }), member('n2', '', { release })];
+  expect(diagnose(members, [], nowSeconds).find(({ check }) => check === 'versions')).toMatchObject(expected);
+});
+
 let target: Target;
 beforeAll(async () => {
   target = await startLeasehold({ members: 1 });
@@ -126,6 +136,7 @@ test('checks a running member, and exits with 1 when it is down', { tags: ['slow
   const found = JSON.parse(out) as readonly { readonly check: string; readonly ok: boolean; readonly says: string }[];
   expect(err).toBe('');
   expect(found[0]).toMatchObject({ check: 'members', ok: true, says: '1 responding; n1 is the leader' });
+  expect(found).toContainEqual({ check: 'versions', ok: true, says: toolVersion, fix: '' });
   const checks = found.map(({ check }) => check);
   for (const check of ['disk sync', 'event loop', 'open files', 'heap', 'space']) expect(checks).toContain(check);
   await target.kill(0);
