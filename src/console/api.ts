@@ -93,7 +93,7 @@ async function post(url: string, requests: readonly object[], timeoutMs: number)
 export async function callUnary<T>(
   path: string,
   request: object,
-  { origin = currentOrigin(), waitMsMax: timeoutMs = requestTimeoutMs } = {},
+  { origin = currentOrigin(), timeoutMs = requestTimeoutMs } = {},
 ): Promise<T> {
   return (await (await post(`${origin}${path}`, [request], timeoutMs)).json()) as T;
 }

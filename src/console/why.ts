@@ -63,7 +63,7 @@ export async function fetchCause(id: string): Promise<Cause | undefined> {
   const response = await callUnary<JsonExplainResponse>(
     '/v1/lease/explain',
     { id },
-    { waitMsMax: causeTimeoutMs },
+    { timeoutMs: causeTimeoutMs },
   ).catch(() => undefined);
   return causes[response?.end?.cause ?? ''];
 }

@@ -6,12 +6,12 @@
  * @module-tag slow
  */
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { Target } from '../support/etcd-cluster.ts';
+import { tempDir } from '../support/temp.ts';
 import { etcdctl, Mask, type Run, RunningCommand } from './run-etcdctl.ts';
 import { checkPackages, debian, startBoth } from './targets.ts';
 
@@ -390,31 +390,27 @@ test('per-endpoint commands accept URLs', async () => {
 });
 
 test('defrag and snapshot save work, and etcdctl reads a leasehold snapshot', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'snapshots-'));
-  try {
-    await expectSame(async (side) => {
-      const file = join(folder, side.endpoint.replace(/\D/g, ''));
-      await side.run('put kept x');
-      const defrags = await side.run('defrag', '', side.all);
-      const saved = await side.run(`snapshot save ${file}`);
-      // The file consists of whole sectors, followed by their SHA-256.
-      const bytes = readFileSync(file);
-      const sum = createHash('sha256').update(bytes.subarray(0, -32)).digest();
-      return [
-        side.mask.apply(defrags.out).split('\n').sort(),
-        defrags.code,
-        [saved.out.replaceAll(file, '<file>'), saved.code],
-        [bytes.length % 512, sum.equals(bytes.subarray(-32))],
-        await side.run('snapshot save', ''),
-        (await side.run(`snapshot save ${file}`, '', side.all)).code,
-      ];
-    });
-    const own = join(folder, 'own');
-    await etcdctl(ours().endpoints[0] as string, ['snapshot', 'save', own]);
-    expect(await etcdctl(ours().endpoints[0] as string, ['snapshot', 'status', own])).toMatchObject({ code: 0 });
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
+  const folder = tempDir();
+  await expectSame(async (side) => {
+    const file = join(folder, side.endpoint.replace(/\D/g, ''));
+    await side.run('put kept x');
+    const defrags = await side.run('defrag', '', side.all);
+    const saved = await side.run(`snapshot save ${file}`);
+    // The file consists of whole sectors, followed by their SHA-256.
+    const bytes = readFileSync(file);
+    const sum = createHash('sha256').update(bytes.subarray(0, -32)).digest();
+    return [
+      side.mask.apply(defrags.out).split('\n').sort(),
+      defrags.code,
+      [saved.out.replaceAll(file, '<file>'), saved.code],
+      [bytes.length % 512, sum.equals(bytes.subarray(-32))],
+      await side.run('snapshot save', ''),
+      (await side.run(`snapshot save ${file}`, '', side.all)).code,
+    ];
+  });
+  const own = join(folder, 'own');
+  await etcdctl(ours().endpoints[0] as string, ['snapshot', 'save', own]);
+  expect(await etcdctl(ours().endpoints[0] as string, ['snapshot', 'status', own])).toMatchObject({ code: 0 });
 });
 
 test('move-leader: to a follower, to an unknown member, and through a follower', async () => {

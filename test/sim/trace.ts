@@ -1,19 +1,19 @@
 /**
- * A run in words: one line an event, the newest last. Each has virtual milliseconds, the member, if any, and what happened:
+ * Produces a readable trace of a run. Each line has the simulation time in milliseconds, the member if any, and one event:
  *
- *     starts, boot 3, applied 120               third start; its image stood at index 120
- *     crashes / is ruined: …                    loses what was not synced / and refuses to start again
- *     gets append 40+2 commit 41 term 7 from n2 2 entries behind index 40; n2 has committed 41
- *     gets accept 42 / gets reject 40           the sender has all up to 42 / lacks entry 40
+ *     starts, boot 3, applied 120               third start; its backend is at index 120
+ *     crashes / is unrecoverable: …             loses unsynced data / cannot start again
+ *     gets append 40+2 commit 41 term 7 from n2 2 entries after index 40; n2 has committed 41
+ *     gets accept 42 / gets reject 40           the sender has everything up to 42 / lacks entry 40
  *     gets vote 42/6 term 8                     a campaign in term 8; the log ends at 42 of term 6
  *     applies 42/7 grant,put                    index 42 of term 7, and its commands
- *     installed the snapshot at 300             image and log were replaced
+ *     installed the snapshot at 300             the backend and log were replaced
  *     FAULT peersCut for 4200 ms {…}            until "over: peersCut"; see test/sim/faults/kinds.ts
  *     c2 calls n1: #17 keepAlive 7              client 2, its call 17, lease 7
  *     c2 #17 ends: ok …                         or refused, notDone, unknown
- *     c1 watch #3 up to 88: 2 events            all up to revision 88 was seen
- *     c4 holds q6 with token 630, found at 661  the lock's key was made at revision 630
- *     HEAL n1,n3                                no more faults for these
+ *     c1 watch #3 up to 88: 2 events            everything up to revision 88 was seen
+ *     c4 holds q6 with token 630, found at 661  the lock's key was created at revision 630
+ *     HEAL n1,n3                                the faults of these members end
  */
 import { runSchedule } from './run.ts';
 import type { Schedule } from './schedule/schedule.ts';

@@ -17,43 +17,6 @@ import type { MemberReport } from '../why/timeline.ts';
 
 const progressIntervalMs = 50;
 
-export async function readHolderHistory(context: Context, name: string, pastMax: number): Promise<HolderHistory> {
-  // The range covers the key itself and its lock queue, because `0` is the character after `/`.
-  const range = { key: Buffer.from(name), rangeEnd: Buffer.from(`${name}0`) };
-  const currentRevision = getHeader(await context.call('range', { ...range, countOnly: true }, 'read')).revision;
-  const lanes = new WatchStreamPool((await context.client()).core);
-  const reader = new HolderTracker(name, pastMax);
-  // A member responds to a progress request only after it has sent all pending events.
-  const progressTimer = setInterval(() => lanes.requestProgress(), progressIntervalMs);
-  try {
-    for (let startRevision = 1n; ; ) {
-      const watcher = new RawWatcher(lanes, { ...range, startRevision });
-      let compacted = 0n;
-      try {
-        for await (const response of watcher.responses()) {
-          for (const event of response.events) reader.apply(event);
-          if (isProgress(response) && getHeader(response).revision >= currentRevision) return reader.history;
-          if (!response.canceled) continue;
-          compacted = response.compactRevision;
-          if (compacted === 0n) throw new Exit(exitCodes.error, response.cancelReason);
-        }
-      } finally {
-        watcher.close();
-      }
-      // Earlier events were compacted, so start from the keys that existed at the compaction revision.
-      const { kvs } = await context.call(
-        'range',
-        { ...range, revision: compacted, sortTarget: 2, sortOrder: 1 },
-        'read',
-      );
-      for (const kv of kvs) reader.apply({ type: 0, kv }, 0n);
-      startRevision = compacted + 1n;
-    }
-  } finally {
-    clearInterval(progressTimer);
-  }
-}
-
 /** Keeps the complete response, for JSON output. */
 interface WireReport extends MemberReport {
   readonly response?: ResponseOf<'explain'>;
@@ -102,7 +65,8 @@ function show({ output }: Context, rows: readonly Row[], json: JsonValue): void 
     table: () => formatTable(['SUBJECT', 'DETAILS'], rows),
     json: () => json,
     fields: (lines) => {
-      for (const [label, text] of rows) lines.quoted(label.trim(), text);
+      // Scripts know the cause as `so`, which is also its key in JSON.
+      for (const [label, text] of rows) lines.quoted(label === '  cause' ? 'so' : label.trim(), text);
     },
   });
 }
@@ -134,6 +98,44 @@ async function fetchReport(
     if (!(error instanceof LeaseError)) throw error;
     if (error.code === 'permission_denied') throw new Exit(exitCodes.error, formatError(error));
     return { ...member, failure: error.code === 'unimplemented' ? 'does not support this query' : 'is not responding' };
+  }
+}
+
+/** Replays the events of a key and its lock queue since the last compaction. */
+async function readHolderHistory(context: Context, name: string, pastMax: number): Promise<HolderHistory> {
+  // The range covers the key itself and its lock queue, because `0` is the character after `/`.
+  const range = { key: Buffer.from(name), rangeEnd: Buffer.from(`${name}0`) };
+  const currentRevision = getHeader(await context.call('range', { ...range, countOnly: true }, 'read')).revision;
+  const lanes = new WatchStreamPool((await context.client()).core);
+  const reader = new HolderTracker(name, pastMax);
+  // A member responds to a progress request only after it has sent all pending events.
+  const progressTimer = setInterval(() => lanes.requestProgress(), progressIntervalMs);
+  try {
+    for (let startRevision = 1n; ; ) {
+      const watcher = new RawWatcher(lanes, { ...range, startRevision });
+      let compacted = 0n;
+      try {
+        for await (const response of watcher.responses()) {
+          for (const event of response.events) reader.apply(event);
+          if (isProgress(response) && getHeader(response).revision >= currentRevision) return reader.history;
+          if (!response.canceled) continue;
+          compacted = response.compactRevision;
+          if (compacted === 0n) throw new Exit(exitCodes.error, response.cancelReason);
+        }
+      } finally {
+        watcher.close();
+      }
+      // Earlier events were compacted, so start from the keys that existed at the compaction revision.
+      const { kvs } = await context.call(
+        'range',
+        { ...range, revision: compacted, sortTarget: 2, sortOrder: 1 },
+        'read',
+      );
+      for (const kv of kvs) reader.apply({ type: 0, kv }, 0n);
+      startRevision = compacted + 1n;
+    }
+  } finally {
+    clearInterval(progressTimer);
   }
 }
 

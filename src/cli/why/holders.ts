@@ -127,6 +127,7 @@ export interface LockMode {
   readonly capacity: number;
 }
 
+/** Reads the mode of a lock from a key in its queue. `src/client/lock` writes these keys. */
 export function parseLockMode(name: string, key: string): LockMode {
   const suffix = key.slice(name.length + 1);
   if (suffix.startsWith('shared:')) return { kind: 'shared', capacity: Number.POSITIVE_INFINITY };

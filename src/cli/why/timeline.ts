@@ -88,26 +88,26 @@ const stallMsMin = 1_000n;
 
 /** Times in the result are relative to `nowMs`. */
 export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): LeaseTimeline {
-  const told = reports.flatMap(({ response, receivedAtMs = nowMs, ...member }) =>
+  const received = reports.flatMap(({ response, receivedAtMs = nowMs, ...member }) =>
     response === undefined ? [] : [{ ...member, response: ageResponse(response, nowMs - receivedAtMs) }],
   );
-  const liveStates = told.flatMap(({ response: { life } }) => life ?? []);
+  const liveStates = received.flatMap(({ response: { life } }) => life ?? []);
   const withTtl = liveStates.find(({ leftMs }) => leftMs > 0n);
-  const end = withTtl === undefined ? mergeEnds(told.map(({ response }) => response)) : undefined;
+  const end = withTtl === undefined ? mergeEnds(received.map(({ response }) => response)) : undefined;
   // Without a leader, the remaining TTL is unknown.
   const life = withTtl ?? (end === undefined ? liveStates[0] : undefined);
   const memberName = (id: bigint): string => reports.find((each) => each.id === id)?.name ?? id.toString(16);
   const { agoMs: toAgoMs = 0, grantedMs = 0 } = end ?? {};
-  const freezes = findFreezes(told);
+  const freezes = findFreezes(received);
   const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalTtlsMax * grantedMs + failoverMs, freezes);
-  const renewal = findLastRenewal(told, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
+  const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
   const lastTtlAgoMs = rewindLeaseClock(toAgoMs, end?.grantedMs ?? Number(life?.grantedMs ?? 0n), freezes);
   // Events during a long freeze, well before the last renewal, cannot have caused the expiry.
   const fromAgoMs = Math.min(
     earliestAgoMs,
     (renewal?.agoMs ?? earliestAgoMs) + survivalTtlsMax * grantedMs + failoverMs,
   );
-  const views = (end === undefined ? [] : told).map((each) => {
+  const views = (end === undefined ? [] : received).map((each) => {
     const leaderChanges = findLeaderChanges(each, memberName, fromAgoMs, toAgoMs);
     return {
       name: each.name,
@@ -134,7 +134,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
       lastTtlAgoMs,
       ...leaderChanges.flatMap(({ agoMs }, index) => (leaderChanges[index - 1]?.leader === name ? [agoMs] : [])),
     );
-  const restarted = told.flatMap(({ name, response: { remembersMs } }) =>
+  const restarted = received.flatMap(({ name, response: { remembersMs } }) =>
     end !== undefined && Number(remembersMs) < neededMs(name) ? [{ name, reason: 'has restarted since' }] : [],
   );
   return {
@@ -146,7 +146,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     },
     end,
     renewal,
-    backAgoMs: Math.max(0, ...told.map(({ response: { renewals } }) => Number(renewals?.backAgoMs ?? 0n))),
+    backAgoMs: Math.max(0, ...received.map(({ response: { renewals } }) => Number(renewals?.backAgoMs ?? 0n))),
     leaderChanges,
     leaderless: best?.gap,
     isolation: views.find(({ name }) => name === renewal?.member)?.gap,
@@ -155,7 +155,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
         ? []
         : freezes.filter((each) => each.fromAgoMs > toAgoMs && each.toAgoMs <= (renewal?.agoMs ?? lastTtlAgoMs)),
     missing: [...unreachable, ...restarted],
-    remembersMs: Math.max(0, ...told.map(({ response: { remembersMs } }) => Number(remembersMs))),
+    remembersMs: Math.max(0, ...received.map(({ response: { remembersMs } }) => Number(remembersMs))),
   };
 }
 
@@ -204,8 +204,8 @@ export function rewindLeaseClock(agoMs: number, leaseMs: number, freezes: readon
 }
 
 /** A renewal before `earliestAgoMs` belongs to an earlier lease with the same ID, and is ignored. */
-function findLastRenewal(told: readonly SuccessfulReport[], earliestAgoMs: number): Renewal | undefined {
-  const renewals = told.flatMap(({ name, response: { renewals: each } }): readonly Renewal[] => {
+function findLastRenewal(received: readonly SuccessfulReport[], earliestAgoMs: number): Renewal | undefined {
+  const renewals = received.flatMap(({ name, response: { renewals: each } }): readonly Renewal[] => {
     if (!each || each.lastAgoMs === 0n) return [];
     const { address, user, onlyGranted: isGrant } = each;
     const client = clientStates[each.client] ?? 'unknown';

@@ -3,12 +3,12 @@
  * @module-tag slow
  */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { formatSnapshotHeader, snapshotBodyBytes } from '../../../src/base/snapshot-header.ts';
 import { collectGarbage } from '../../support/collect-garbage.ts';
+import { tempDir } from '../../support/temp.ts';
 import { runLeasectl } from '../run-leasectl.ts';
 import { type Script, ScriptedServer } from '../scripted-server.ts';
 
@@ -18,12 +18,11 @@ const header = { cluster_id: '15118495548433857066', member_id: member, revision
 let server: ScriptedServer | undefined;
 let home = '';
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'leasectl-'));
+  home = tempDir();
 });
 afterEach(() => {
   server?.stop();
   server = undefined;
-  rmSync(home, { recursive: true, force: true });
 });
 
 async function serve(script: Script): Promise<(...argv: string[]) => ReturnType<typeof runLeasectl>> {

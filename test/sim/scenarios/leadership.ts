@@ -29,20 +29,20 @@ function checkRenewalHonoured(sim: Simulation, cutOff: SimMember, sentMs: number
 }
 
 /** Lease 7, just granted. */
-function freshLease(seed: number): { world: Simulation; leader: SimMember } {
+function freshLease(seed: number): { sim: Simulation; leader: SimMember } {
   const { sim, leader } = startWithLeader(seed);
   grant(sim, leader, 7n, longTtlMs);
-  return { world: sim, leader };
+  return { sim, leader };
 }
 
 /** Lease 7 at 460 of 900 s, checkpointed. */
-function checkpointedLease(seed: number): { world: Simulation; leader: SimMember } {
-  const { world: sim, leader } = freshLease(seed);
+function checkpointedLease(seed: number): { sim: Simulation; leader: SimMember } {
+  const { sim, leader } = freshLease(seed);
   sim.run(460_000);
   const machine = leader.node?.machine;
   if (sim.leader !== leader || !((machine?.lessor.remainingMsAt(machine.lessor.slotOf(7n)) ?? 0) > 0))
     throw new Violation('L7', 'a long lease that nobody renews has no checkpoint after half its time');
-  return { world: sim, leader };
+  return { sim, leader };
 }
 
 /**
@@ -50,7 +50,7 @@ function checkpointedLease(seed: number): { world: Simulation; leader: SimMember
  * leader is paused until the others have elected a new one.
  */
 export function peersCut(seed: number): { readonly acknowledged: number } {
-  const { world: sim, leader } = seed % 2 === 0 ? checkpointedLease(seed) : freshLease(seed);
+  const { sim, leader } = seed % 2 === 0 ? checkpointedLease(seed) : freshLease(seed);
   cutPeers(sim, leader);
   if (seed % 2 === 1) {
     leader.pause(6_000, seed % 4 === 1, (seed % 3) as 0 | 1 | 2);
@@ -70,7 +70,7 @@ export function peersCut(seed: number): { readonly acknowledged: number } {
 
 /** Like `peersCut`, but the seed selects the stage of the renewal: before the round, during the clear, or just after the response. */
 export function cutAtEveryStage(seed: number): { readonly acknowledged: number } {
-  const { world: sim, leader } = checkpointedLease(seed);
+  const { sim, leader } = checkpointedLease(seed);
   const sentMs = sim.nowMs;
   const record = sim.clients.call(0, leader, renewal(7n), 7_000);
   sim.run((seed % 40) / 8);

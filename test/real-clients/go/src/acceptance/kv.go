@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/mvcc/mvccpb"
 )
 
-// txn: compares of every target, both branches, nesting, and what is refused as a whole.
+// txn tests every compare target, both branches, nesting, and rejected transactions.
 func txn(s *scenario) {
 	p := s.prefix
 	base := s.put("a", "1").Header.Revision
@@ -24,10 +24,10 @@ func txn(s *scenario) {
 		defer cancel()
 		answer, err := s.client.Txn(ctx).If(cmps...).Then(then...).Else(otherwise...).Commit()
 		if err != nil {
-			s.say("%s: %v", what, err)
+			s.record("%s: %v", what, err)
 			return
 		}
-		s.say("%s: %v at +%d: %s", what, answer.Succeeded, answer.Header.Revision-base, said(answer.Responses, p, base))
+		s.record("%s: %v at +%d: %s", what, answer.Succeeded, answer.Header.Revision-base, formatResponses(answer.Responses, p, base))
 	}
 	get := []clientv3.Op{clientv3.OpGet(p, clientv3.WithPrefix())}
 	for _, c := range []struct {
@@ -65,28 +65,28 @@ func txn(s *scenario) {
 		clientv3.OpPut(p+"d", "1"), clientv3.OpPut(p+"e", "2", clientv3.WithLease(12345)),
 	}, nil)
 	commit("unknown lease in the other branch", yes, nil, []clientv3.Op{clientv3.OpPut(p+"e", "2", clientv3.WithLease(12345))})
-	s.say("left: %s", s.keys(""))
+	s.record("left: %s", s.keys(""))
 }
 
-// refusedInside: a read that a txn cannot serve refuses all of it. Not for etcd 3.4: there the member that was asked refuses, the
-// others do not hear of it and write, and from then on they differ.
+// refusedInside tests that a failing read aborts its whole txn. It is not run on etcd 3.4, where only the serving member
+// rejects the txn, and the others apply its writes and diverge.
 func refusedInside(s *scenario) {
 	s.put("a", "1")
 	for i := range s.endpoints {
 		one := s.connect(s.endpoints[i : i+1])
 		ctx, cancel := within(10 * time.Second)
 		_, err := one.Txn(ctx).Then(clientv3.OpPut(s.prefix+"a", "2"), clientv3.OpGet(s.prefix+"a", clientv3.WithRev(1<<40))).Commit()
-		s.say("member %d: %v", i, err)
+		s.record("member %d: %v", i, err)
 		answer, err := one.Get(ctx, s.prefix+"a")
 		s.must(err)
-		s.say("member %d: a=%s v%d", i, answer.Kvs[0].Value, answer.Kvs[0].Version)
+		s.record("member %d: a=%s v%d", i, answer.Kvs[0].Value, answer.Kvs[0].Version)
 		cancel()
 		one.Close()
 	}
 }
 
-// said puts the answers of a txn in words.
-func said(answers []*etcdserverpb.ResponseOp, prefix string, base int64) string {
+// formatResponses describes the responses of a txn.
+func formatResponses(answers []*etcdserverpb.ResponseOp, prefix string, base int64) string {
 	words := []string{}
 	for _, each := range answers {
 		switch answer := each.Response.(type) {
@@ -95,7 +95,7 @@ func said(answers []*etcdserverpb.ResponseOp, prefix string, base int64) string 
 		case *etcdserverpb.ResponseOp_ResponseDeleteRange:
 			words = append(words, fmt.Sprintf("deleted %d, %d shown", answer.ResponseDeleteRange.Deleted, len(answer.ResponseDeleteRange.PrevKvs)))
 		case *etcdserverpb.ResponseOp_ResponseTxn:
-			words = append(words, fmt.Sprintf("txn %v (%s)", answer.ResponseTxn.Succeeded, said(answer.ResponseTxn.Responses, prefix, base)))
+			words = append(words, fmt.Sprintf("txn %v (%s)", answer.ResponseTxn.Succeeded, formatResponses(answer.ResponseTxn.Responses, prefix, base)))
 		case *etcdserverpb.ResponseOp_ResponseRange:
 			got := []string{}
 			for _, kv := range answer.ResponseRange.Kvs {
@@ -114,8 +114,8 @@ func valueOf(kv *mvccpb.KeyValue) string {
 	return string(kv.Value)
 }
 
-// stm: software transactions of the concurrency package; eight writers move money about, none is made or lost. By one
-// member: the package reads at a revision that another member may not have yet, and ends when it is told so.
+// stm runs transfers from eight writers in software transactions, which must preserve the total. It uses one member,
+// because the package fails if it reads at a revision that a member has not reached.
 func stm(s *scenario) {
 	client := s.connect(s.endpoints[:1])
 	defer client.Close()
@@ -142,10 +142,10 @@ func stm(s *scenario) {
 		}()
 	}
 	all.Wait()
-	s.say("in the end: %s", s.keys("account"))
+	s.record("in the end: %s", s.keys("account"))
 }
 
-// kubernetes: what the apiserver's storage does: optimistic writes with a lease, paging at one revision, a watch from a revision.
+// kubernetes imitates the apiserver: optimistic writes with a lease, pagination at one revision, and a watch from a revision.
 func kubernetes(s *scenario) {
 	p := s.prefix
 	lease := s.grant(60)
@@ -159,7 +159,7 @@ func kubernetes(s *scenario) {
 	}
 	made, base := create("pods/a", "v1")
 	again, _ := create("pods/a", "v2")
-	s.say("created %v, again %v", made, again)
+	s.record("created %v, again %v", made, again)
 	for _, name := range []string{"b", "c", "d", "e"} {
 		create("pods/"+name, "v1")
 	}
@@ -169,16 +169,16 @@ func kubernetes(s *scenario) {
 		answer, err := s.client.KV.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(p+key), "=", expected)).
 			Then(op).Else(clientv3.OpGet(p + key)).Commit()
 		s.must(err)
-		s.say("update %s of +%d: %v, %s", key, expected-base, answer.Succeeded, said(answer.Responses, p, base))
+		s.record("update %s of +%d: %v, %s", key, expected-base, answer.Succeeded, formatResponses(answer.Responses, p, base))
 	}
 	update("pods/a", base, clientv3.OpPut(p+"pods/a", "v2", clientv3.WithLease(lease)))
 	update("pods/a", base, clientv3.OpPut(p+"pods/a", "v3", clientv3.WithLease(lease)))
 	update("pods/b", base+1, clientv3.OpDelete(p+"pods/b"))
 	first := s.get("pods/", clientv3.WithPrefix(), clientv3.WithLimit(2))
-	s.say("page 1: %d of %d, more %v", len(first.Kvs), first.Count, first.More)
+	s.record("page 1: %d of %d, more %v", len(first.Kvs), first.Count, first.More)
 	s.put("pods/z", "later")
 	next := s.get("pods/c", clientv3.WithRange(clientv3.GetPrefixRangeEnd(p+"pods/")), clientv3.WithRev(first.Header.Revision))
-	s.say("the rest at the same revision: %d, more %v", len(next.Kvs), next.More)
+	s.record("the rest at the same revision: %d, more %v", len(next.Kvs), next.More)
 
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -187,21 +187,21 @@ func kubernetes(s *scenario) {
 	for answer := range watched {
 		s.must(answer.Err())
 		for _, event := range answer.Events {
-			s.say("%s %s=%s, before %q, +%d", event.Type, strings.TrimPrefix(string(event.Kv.Key), p), event.Kv.Value, valueOf(event.PrevKv), event.Kv.ModRevision-base)
+			s.record("%s %s=%s, before %q, +%d", event.Type, strings.TrimPrefix(string(event.Kv.Key), p), event.Kv.Value, valueOf(event.PrevKv), event.Kv.ModRevision-base)
 			events++
 		}
 		if events >= 8 {
 			break
 		}
 	}
-	// Who compacts is agreed on by the version of a key.
+	// The version of a key decides which client compacts.
 	compact := func(version, revision int64) {
 		ctx, cancel := within(10 * time.Second)
 		defer cancel()
 		answer, err := s.client.KV.Txn(ctx).If(clientv3.Compare(clientv3.Version(p+"compact_rev_key"), "=", version)).
 			Then(clientv3.OpPut(p+"compact_rev_key", fmt.Sprint(revision))).Else(clientv3.OpGet(p + "compact_rev_key")).Commit()
 		s.must(err)
-		s.say("compacts at version %d: %v", version, answer.Succeeded)
+		s.record("compacts at version %d: %v", version, answer.Succeeded)
 		if answer.Succeeded {
 			_, err = s.client.Compact(ctx, revision)
 			s.must(err)
@@ -212,11 +212,11 @@ func kubernetes(s *scenario) {
 	past, pastCancel := within(10 * time.Second)
 	defer pastCancel()
 	_, err := s.client.Get(past, p+"pods/", clientv3.WithPrefix(), clientv3.WithRev(base+5))
-	s.say("page before: %v", err)
+	s.record("page before: %v", err)
 	for answer := range s.client.Watch(past, p+"pods/", clientv3.WithPrefix(), clientv3.WithRev(base+1)) {
-		s.say("watch from before: %v, compacted at +%d", answer.Err(), answer.CompactRevision-base)
+		s.record("watch from before: %v, compacted at +%d", answer.Err(), answer.CompactRevision-base)
 	}
 	_, err = s.client.Revoke(context.Background(), lease)
 	s.must(err)
-	s.say("without the lease: %s", s.keys("pods/"))
+	s.record("without the lease: %s", s.keys("pods/"))
 }

@@ -10,47 +10,47 @@ import (
 	"go.etcd.io/etcd/clientv3/concurrency"
 )
 
-// leases: the five calls, and what the dead answer.
+// leases tests the five lease RPCs, on live and revoked leases.
 func leases(s *scenario) {
 	ctx, cancel := within(20 * time.Second)
 	defer cancel()
 	for _, ttl := range []int64{0, 1, 2, 60, 9000000000} {
 		answer, err := s.client.Grant(ctx, ttl)
 		s.must(err)
-		s.say("grant %d: %d", ttl, answer.TTL)
+		s.record("grant %d: %d", ttl, answer.TTL)
 	}
 	_, err := s.client.Grant(ctx, 9000000001)
-	s.say("grant of too much: %v", err)
+	s.record("grant of too much: %v", err)
 	id := s.grant(60)
 	s.put("b", "1", clientv3.WithLease(id))
 	s.put("a", "1", clientv3.WithLease(id))
 	asked, err := s.client.TimeToLive(ctx, id, clientv3.WithAttachedKeys())
 	s.must(err)
-	s.say("time to live: %v of %d, %d keys", asked.TTL > 55, asked.GrantedTTL, len(asked.Keys))
+	s.record("time to live: %v of %d, %d keys", asked.TTL > 55, asked.GrantedTTL, len(asked.Keys))
 	listed, err := s.client.Leases(ctx)
 	s.must(err)
 	found := false
 	for _, lease := range listed.Leases {
 		found = found || lease.ID == id
 	}
-	s.say("listed: %v", found)
+	s.record("listed: %v", found)
 	_, err = s.client.Revoke(ctx, id)
 	s.must(err)
-	s.say("after the revoke: %q", s.keys(""))
+	s.record("after the revoke: %q", s.keys(""))
 	_, err = s.client.Revoke(ctx, id)
-	s.say("revoke again: %v", err)
+	s.record("revoke again: %v", err)
 	asked, err = s.client.TimeToLive(ctx, id)
 	s.must(err)
-	s.say("time to live of the dead: %d of %d", asked.TTL, asked.GrantedTTL)
+	s.record("time to live of the dead: %d of %d", asked.TTL, asked.GrantedTTL)
 	_, err = s.client.KeepAliveOnce(ctx, id)
-	s.say("keep-alive of the dead: %v", err)
+	s.record("keep-alive of the dead: %v", err)
 	ch, err := s.client.KeepAlive(ctx, id)
 	s.must(err)
 	_, open := <-ch
-	s.say("the channel of the dead is open: %v", open)
+	s.record("the channel of the dead is open: %v", open)
 }
 
-// keepAliveOnce: 2,000 calls, each a stream that is reset at its end. None may fail, whatever becomes of the connections.
+// keepAliveOnce makes 2,000 calls, each on a stream that the client resets. None may fail.
 func keepAliveOnce(s *scenario) {
 	id := s.grant(60)
 	calls := make(chan int)
@@ -75,10 +75,10 @@ func keepAliveOnce(s *scenario) {
 	}
 	close(calls)
 	all.Wait()
-	s.say("2000 calls")
+	s.record("2000 calls")
 }
 
-// channels: a channel that nobody reads keeps its lease; a closed client says that it has halted; a lost context ends renewals.
+// channels tests keep-alives with an unread channel, a closed client and a cancelled context.
 func channels(s *scenario) {
 	unread := s.grant(2)
 	s.put("unread", "x", clientv3.WithLease(unread))
@@ -93,11 +93,11 @@ func channels(s *scenario) {
 	cancel()
 	for range ch {
 	}
-	s.say("a channel ends with its context")
+	s.record("a channel ends with its context")
 	s.eventually("the lease that nobody renews is gone", func() bool { return len(s.get("left").Kvs) == 0 })
-	// Ten TTLs: more answers than the channel holds.
+	// Ten TTLs produce more responses than the channel can buffer.
 	time.Sleep(20 * time.Second)
-	s.say("ten TTLs later: %s", s.keys(""))
+	s.record("ten TTLs later: %s", s.keys(""))
 
 	other := s.connect(s.endpoints)
 	kept, err := other.KeepAlive(context.Background(), unread)
@@ -108,11 +108,11 @@ func channels(s *scenario) {
 	}
 	_, err = other.KeepAlive(context.Background(), unread)
 	_, halted := err.(clientv3.ErrKeepAliveHalted)
-	s.say("after Close a keep-alive has halted: %v", halted)
+	s.record("after Close a keep-alive has halted: %v", halted)
 	other.Close()
 }
 
-// session: kept alive beyond its TTL, ended by Close, orphaned, and ended by somebody else's revoke.
+// session tests sessions that are kept alive, closed, orphaned, and revoked by another client.
 func session(s *scenario) {
 	one, err := concurrency.NewSession(s.client, concurrency.WithTTL(2))
 	s.must(err)
@@ -123,23 +123,23 @@ func session(s *scenario) {
 	orphan.Orphan()
 	s.eventually("the orphan is gone", func() bool { return len(s.get("orphan").Kvs) == 0 })
 	time.Sleep(time.Second)
-	s.say("after the orphan's end: %s", s.keys(""))
+	s.record("after the orphan's end: %s", s.keys(""))
 	s.must(one.Close())
 	<-one.Done()
-	s.say("after Close: %q", s.keys(""))
+	s.record("after Close: %q", s.keys(""))
 	two, err := concurrency.NewSession(s.client, concurrency.WithTTL(3))
 	s.must(err)
 	_, err = s.client.Revoke(context.Background(), two.Lease())
 	s.must(err)
 	select {
 	case <-two.Done():
-		s.say("a session whose lease is revoked is done")
+		s.record("a session whose lease is revoked is done")
 	case <-time.After(10 * time.Second):
-		s.say("a session whose lease was revoked goes on")
+		s.record("a session whose lease was revoked goes on")
 	}
 }
 
-// requireLeader: two keep-alives of one lease on one client; the member they talk to loses the others.
+// requireLeader runs two keep-alives for one lease while their member loses its quorum.
 func requireLeader(s *scenario) {
 	alone := s.connect(s.endpoints[:1])
 	defer alone.Close()
@@ -149,7 +149,7 @@ func requireLeader(s *scenario) {
 	patient, err := alone.KeepAlive(context.Background(), id)
 	s.must(err)
 	<-guarded
-	s.ask("take the others away")
+	s.request("take the others away")
 	ended := make(chan bool)
 	go func() {
 		for range guarded {
@@ -158,29 +158,29 @@ func requireLeader(s *scenario) {
 	}()
 	select {
 	case <-ended:
-		s.say("the guarded one ends")
+		s.record("the guarded one ends")
 	case <-time.After(15 * time.Second):
-		s.say("the guarded one goes on without a leader")
+		s.record("the guarded one goes on without a leader")
 	}
-	s.ask("bring the others back")
+	s.request("bring the others back")
 	answered := time.After(20 * time.Second)
 	for {
 		select {
 		case answer, open := <-patient:
 			if !open {
-				s.say("the patient one ended")
+				s.record("the patient one ended")
 				return
 			}
 			if answer.TTL == 30 {
 				asked, err := s.client.TimeToLive(context.Background(), id)
 				s.must(err)
 				if asked.TTL >= 28 {
-					s.say("the patient one goes on")
+					s.record("the patient one goes on")
 					return
 				}
 			}
 		case <-answered:
-			s.say("the patient one is silent")
+			s.record("the patient one is silent")
 			return
 		}
 	}

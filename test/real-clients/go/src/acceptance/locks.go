@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/etcd/clientv3/concurrency"
 )
 
-// mutex: six holders, one at a time; waiters in the order of their keys; a dead holder lets the next one in.
+// mutex tests mutual exclusion among six clients, the order of waiters, and the failure of a holder.
 func mutex(s *scenario) {
 	inside, most, count := 0, 0, 0
 	var guard sync.Mutex
@@ -45,7 +45,7 @@ func mutex(s *scenario) {
 		}()
 	}
 	all.Wait()
-	s.say("%d turns, at most %d at a time; left: %q", count, most, s.keys("lock"))
+	s.record("%d turns, at most %d at a time; left: %q", count, most, s.keys("lock"))
 
 	dying, err := concurrency.NewSession(s.client, concurrency.WithTTL(2))
 	s.must(err)
@@ -68,17 +68,17 @@ func mutex(s *scenario) {
 	ctx, cancel := within(300 * time.Millisecond)
 	impatient, err := concurrency.NewSession(s.client, concurrency.WithTTL(10))
 	s.must(err)
-	s.say("with a deadline: %v", concurrency.NewMutex(impatient, s.prefix+"lock").Lock(ctx))
+	s.record("with a deadline: %v", concurrency.NewMutex(impatient, s.prefix+"lock").Lock(ctx))
 	cancel()
-	// A deadline that passes while the key is being made leaves it there: it goes with the session.
+	// If the deadline passes while the key is being created, the key remains until the session ends.
 	s.must(impatient.Close())
 	dying.Orphan()
-	s.say("after the holder's death: %s, %s, %s", <-queue, <-queue, <-queue)
+	s.record("after the holder's death: %s, %s, %s", <-queue, <-queue, <-queue)
 	all.Wait()
 	s.eventually("nobody waits", func() bool { return s.keys("lock") == "" })
 }
 
-// election: candidates in order, the leader's words, and the way down.
+// election tests the order of candidates, proclaiming and resigning.
 func election(s *scenario) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -89,7 +89,7 @@ func election(s *scenario) {
 	}
 	_, one := run(10)
 	_, err := one.Leader(ctx)
-	s.say("before: %v", err)
+	s.record("before: %v", err)
 	heard := make(chan string, 16)
 	go func() {
 		for answer := range one.Observe(ctx) {
@@ -97,9 +97,9 @@ func election(s *scenario) {
 		}
 	}()
 	s.must(one.Campaign(ctx, "one"))
-	s.say("observed: %s", <-heard)
+	s.record("observed: %s", <-heard)
 	s.must(one.Proclaim(ctx, "one again"))
-	s.say("observed: %s", <-heard)
+	s.record("observed: %s", <-heard)
 	dying, two := run(2)
 	_, three := run(10)
 	elected := make(chan string, 2)
@@ -109,13 +109,13 @@ func election(s *scenario) {
 	s.eventually("three waits", func() bool { return len(s.get("e", clientv3.WithPrefix()).Kvs) == 3 })
 	leader, err := one.Leader(ctx)
 	s.must(err)
-	s.say("leader: %s", leader.Kvs[0].Value)
+	s.record("leader: %s", leader.Kvs[0].Value)
 	s.must(one.Resign(ctx))
-	s.say("elected: %s, observed: %s", <-elected, <-heard)
-	s.say("proclaimed after resigning: %v", one.Proclaim(ctx, "late"))
+	s.record("elected: %s, observed: %s", <-elected, <-heard)
+	s.record("proclaimed after resigning: %v", one.Proclaim(ctx, "late"))
 	dying.Orphan()
-	s.say("elected: %s, observed: %s", <-elected, <-heard)
-	s.say("a dead leader proclaims: %v", two.Proclaim(ctx, "late"))
+	s.record("elected: %s, observed: %s", <-elected, <-heard)
+	s.record("a dead leader proclaims: %v", two.Proclaim(ctx, "late"))
 	s.must(three.Resign(ctx))
-	s.say("left: %q", strings.TrimSpace(s.keys("e")))
+	s.record("left: %q", strings.TrimSpace(s.keys("e")))
 }

@@ -1,11 +1,10 @@
-// Acceptance program: etcd's own Go client, unmodified, against whatever listens at the endpoints.
+// This program runs acceptance scenarios with etcd's unmodified Go client.
 //
 //	acceptance <host:port,…> <prefix> <scenario>…
 //
-// The scenarios run at the same time, each under a prefix of its own, and each prints its lines as `scenario: …`, in
-// an order and with values that are the same for every server that keeps etcd's promises: revisions are counted from
-// the scenario's first, ids are not printed. `scenario? …` asks the caller for something; it answers with a line on
-// standard input. Exit 1 with the reason if a scenario cannot go on.
+// The scenarios run concurrently, each under its own prefix, and print lines of the form `scenario: …`. The output is the
+// same for every compatible server, because revisions are relative and IDs are omitted. A line `scenario? …` requests an
+// action from the caller, which confirms it with a line on standard input. If a scenario fails, the program exits with 1.
 package main
 
 import (
@@ -27,7 +26,7 @@ type scenario struct {
 	endpoints []string
 	client    *clientv3.Client
 	prefix    string
-	said      []string
+	lines     []string
 }
 
 var scenarios = map[string]func(*scenario){
@@ -69,7 +68,7 @@ func main() {
 			run(s)
 			s.client.Close()
 			output.Lock()
-			fmt.Println(strings.Join(s.said, "\n"))
+			fmt.Println(strings.Join(s.lines, "\n"))
 			output.Unlock()
 		}()
 	}
@@ -84,13 +83,13 @@ func (s *scenario) connect(endpoints []string) *clientv3.Client {
 	return client
 }
 
-// say adds a line to the transcript.
-func (s *scenario) say(format string, values ...interface{}) {
-	s.said = append(s.said, s.name+": "+fmt.Sprintf(format, values...))
+// record adds a line to the transcript.
+func (s *scenario) record(format string, values ...interface{}) {
+	s.lines = append(s.lines, s.name+": "+fmt.Sprintf(format, values...))
 }
 
-// ask has the caller do something, and waits until it is done.
-func (s *scenario) ask(what string) {
+// request makes the caller perform an action, and waits until it is done.
+func (s *scenario) request(what string) {
 	output.Lock()
 	defer output.Unlock()
 	fmt.Println(s.name + "? " + what)
@@ -100,7 +99,7 @@ func (s *scenario) ask(what string) {
 
 func (s *scenario) must(err error) {
 	if err != nil {
-		fail(s.name, strings.Join(append(s.said, err.Error()), "\n"))
+		fail(s.name, strings.Join(append(s.lines, err.Error()), "\n"))
 	}
 }
 
@@ -137,7 +136,7 @@ func (s *scenario) grant(ttl int64) clientv3.LeaseID {
 	return answer.ID
 }
 
-// keys are the live keys of the scenario below `under`, sorted, with their values.
+// keys returns the scenario's keys with the prefix `under`, sorted and with their values.
 func (s *scenario) keys(under string) string {
 	pairs := []string{}
 	for _, kv := range s.get(under, clientv3.WithPrefix()).Kvs {

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/clientv3"
 )
 
-// watch: from a revision, by prefix, filtered, with what was there before, asked for progress, cancelled.
+// watch tests start revisions, prefixes, filters, previous values, progress requests and cancellation.
 func watch(s *scenario) {
 	p := s.prefix
 	base := s.put("a", "1").Header.Revision
@@ -27,18 +27,18 @@ func watch(s *scenario) {
 		defer cancel()
 		for answer := range s.client.Watch(ctx, p, append(opts, clientv3.WithPrefix())...) {
 			if answer.Created {
-				s.say("%s: created", what)
+				s.record("%s: created", what)
 			}
 			s.must(answer.Err())
 			for _, event := range answer.Events {
 				key := strings.TrimPrefix(string(event.Kv.Key), p)
-				s.say("%s: %s %s=%s +%d v%d create %v before %q", what, event.Type, key, event.Kv.Value, event.Kv.ModRevision-base, event.Kv.Version, event.IsCreate(), valueOf(event.PrevKv))
+				s.record("%s: %s %s=%s +%d v%d create %v before %q", what, event.Type, key, event.Kv.Value, event.Kv.ModRevision-base, event.Kv.Version, event.IsCreate(), valueOf(event.PrevKv))
 				if key == last {
 					return
 				}
 			}
 		}
-		s.say("%s: ended early", what)
+		s.record("%s: ended early", what)
 	}
 	read("all", "end", clientv3.WithRev(base))
 	read("with before", "end", clientv3.WithRev(base), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())
@@ -52,17 +52,17 @@ func watch(s *scenario) {
 	s.must(s.client.RequestProgress(ctx))
 	select {
 	case answer := <-idle:
-		s.say("asked for progress: %v, at the end or later: %v", answer.IsProgressNotify(), answer.Header.Revision >= base+6)
+		s.record("asked for progress: %v, at the end or later: %v", answer.IsProgressNotify(), answer.Header.Revision >= base+6)
 	case <-time.After(10 * time.Second):
-		s.say("asked for progress in vain")
+		s.record("asked for progress in vain")
 	}
 	cancel()
 	for range idle {
 	}
-	s.say("a cancelled watch ends")
+	s.record("a cancelled watch ends")
 }
 
-// resume: the member that a watch hangs on is killed in the middle of a stream of puts; nothing is missing, nothing comes twice.
+// resume kills the watch's member during a stream of puts. No event may be lost or duplicated.
 func resume(s *scenario) {
 	writer := s.connect(s.endpoints[1:])
 	defer writer.Close()
@@ -76,7 +76,7 @@ func resume(s *scenario) {
 	done := make(chan int)
 	go func() {
 		for i := 0; i < 400; i++ {
-			// A put whose answer was lost may be there all the same: the same value again is told from the next one.
+			// A put whose response was lost may still have been applied, so a value can repeat.
 			for {
 				putCtx, putCancel := within(5 * time.Second)
 				_, err := writer.Put(putCtx, s.prefix+"k", fmt.Sprintf("%04d", i))
@@ -86,7 +86,7 @@ func resume(s *scenario) {
 				}
 			}
 			if i == 100 {
-				s.ask("kill the first member")
+				s.request("kill the first member")
 			}
 		}
 		done <- 400
@@ -112,7 +112,7 @@ func resume(s *scenario) {
 			last, revision = value, event.Kv.ModRevision
 		}
 	}
-	s.say("%d values seen, all in order", seen)
-	s.ask("start the first member again")
+	s.record("%d values seen, all in order", seen)
+	s.request("start the first member again")
 	<-done
 }
