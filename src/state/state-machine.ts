@@ -318,7 +318,7 @@ export class StateMachine {
  * Applies a configuration entry by dropping the attributes and alarms of removed members. The initial configuration has no effect, to match
  * release 0.1.0 (D1). Returns a copy of the payload, which must outlive the log's buffer.
  */
-export function applyConfiguration({ members, alarms }: StateParts, payload: Uint8Array): Uint8Array {
+function applyConfiguration({ members, alarms }: StateParts, payload: Uint8Array): Uint8Array {
   const membership = decodeMembership(payload);
   if (membership?.change !== undefined) {
     const memberIds = new Set(membership.members.map(({ id }) => id));

@@ -112,9 +112,9 @@ export function* decodePayload(payload: Uint8Array): Steps<OriginatedCommand[] |
   const cursor = new Cursor(bytes);
   const pauses = new PauseCounter(readsPerStep);
   for (let at = 1; at < bytes.length; ) {
-    if (at + LENGTH_BYTES > bytes.length) return 'D1: a commands entry is whole';
+    if (at + LENGTH_BYTES > bytes.length) return 'D1: a commands entry is complete';
     const end = at + LENGTH_BYTES + bytes.readUInt32BE(at);
-    if (end > bytes.length) return 'D1: a commands entry is whole';
+    if (end > bytes.length) return 'D1: a commands entry is complete';
     cursor.at = at + LENGTH_BYTES;
     cursor.end = end;
     try {

@@ -33,7 +33,7 @@ export class Cursor extends BufferView {
   /** Consumes `count` bytes and returns their offset. Throws if the input is too short. */
   take(count: number): number {
     const { at } = this;
-    if (count > this.end - at) throw new MalformedCommand('cut short');
+    if (count > this.end - at) throw new MalformedCommand('unexpected end of input');
     this.at = at + count;
     return at;
   }
@@ -56,7 +56,7 @@ export class Cursor extends BufferView {
 
   /** Checks that everything was read. */
   finish(): void {
-    if (this.at !== this.end) throw new MalformedCommand('bytes behind the last field');
+    if (this.at !== this.end) throw new MalformedCommand('trailing bytes after the last field');
   }
 }
 
@@ -79,7 +79,7 @@ export class TupleReader {
 
   /** Checks that all values were read. */
   end(): void {
-    if (this.#remaining > 0) throw new MalformedCommand('a field too many');
+    if (this.#remaining > 0) throw new MalformedCommand('too many fields');
   }
 
   get done(): boolean {
@@ -165,7 +165,7 @@ export class TupleReader {
     else if (first === 0xd9) length = view.getUint8(cursor.take(1));
     else if (first === 0xda) length = view.getUint16(cursor.take(2));
     else if (first === 0xdb) length = view.getUint32(cursor.take(4));
-    else throw new MalformedCommand('a text is expected');
+    else throw new MalformedCommand('a string is expected');
     const start = cursor.take(length);
     return cursor.bytes.toString('utf8', start, start + length);
   }

@@ -30,42 +30,33 @@ import { CALLER_TAG, CALLER_TAG_EXTRAS, commandKind, KIND } from './kinds.ts';
 import { int, int64, pack, packPrefix, type Tuple, text, uint64 } from './msgpack.ts';
 import { type Cursor, MalformedCommand, TupleReader } from './tuple-reader.ts';
 
+/** The indexes of these lists are stored and sent to peers. Only append to them. */
+const compareTargets: readonly CompareTarget[] = ['version', 'create', 'mod', 'value', 'lease'];
+const compareResults = ['equal', 'greater', 'less', 'notEqual'] as const;
+const sortOrders = ['none', 'ascend', 'descend'] as const;
+const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
 const alarmActions = ['activate', 'deactivate'] as const;
 const alarmKinds: readonly AlarmKind[] = ['noSpace', 'corrupt'];
 
-export function memberFields(command: Publish | Alarm | ChangeMember): Tuple {
-  const member = uint64(command.member);
-  switch (command.type) {
-    case 'publish':
-      return [member, text(command.name), command.clientUrls.map(text)];
-    case 'alarm':
-      return [alarmActions.indexOf(command.action), member, alarmKinds.indexOf(command.kind)];
-    case 'changeMember':
-      return [memberActions.indexOf(command.action), member, command.peerUrls.map(text)];
-  }
-}
-
-export function readPublish(fields: TupleReader): Publish {
-  return { type: 'publish', member: fields.uint64(), name: fields.text(), clientUrls: readStrings(fields.inner()) };
-}
-
-export function readAlarm(fields: TupleReader): Alarm {
-  const [action, member] = [fields.choice(alarmActions), fields.uint64()];
-  return { type: 'alarm', action, member, kind: fields.choice(alarmKinds) };
-}
-
-export function readChangeMember(fields: TupleReader): ChangeMember {
-  const [action, member] = [fields.choice(memberActions), fields.uint64()];
-  return { type: 'changeMember', action, member, peerUrls: readStrings(fields.inner()) };
-}
-
-/** Reads a tuple of strings. Throws `MalformedCommand`. */
-export function readStrings(fields: TupleReader): string[] {
-  return fields.rest((each) => each.text());
-}
+/** Compares, success branch and failure branch. */
+const txnFieldCount = 3;
 
 /** A txn of at most this size is decoded in one step. */
 const shortTxnBytes = 2_048;
+
+export function packCommand({ origin, command, caller }: OriginatedCommand): Uint8Array {
+  const kind = KIND[commandKind(command)];
+  const tuple: Tuple[number][] = [uint64(origin.member), int(origin.boot), int(origin.seq)];
+  if (caller !== undefined)
+    tuple.push(kind > CALLER_TAG ? CALLER_TAG_EXTRAS : CALLER_TAG, text(caller.user), int(caller.since));
+  tuple.push(kind);
+  if (command.type === 'txn' && command.encoded !== undefined) {
+    const leases = newLeaseFields(command).map(pack);
+    return Buffer.concat([packPrefix(tuple, txnFieldCount + leases.length), command.encoded, ...leases]);
+  }
+  for (const field of commandFields(command)) tuple.push(field);
+  return pack(tuple);
+}
 
 /** Decodes the command that fills the cursor's range. Returns steps for a large txn. Throws `MalformedCommand`. */
 export function readCommand(cursor: Cursor, pauses: PauseCounter): OriginatedCommand | Steps<OriginatedCommand> {
@@ -102,6 +93,48 @@ function expectEnd(cursor: Cursor, fields: TupleReader, command: OriginatedComma
   fields.end();
   cursor.finish();
   return command;
+}
+
+function commandFields(command: Command): Tuple {
+  switch (command.type) {
+    case 'grant':
+      return [int64(command.id), int(command.ttlMs)];
+    case 'revoke':
+      return [int64(command.id)];
+    case 'put':
+    case 'deleteRange':
+      return opTuple(command).slice(1);
+    case 'txn':
+      return [...opTuple(command).slice(1), ...newLeaseFields(command)];
+    case 'expire':
+    case 'clear':
+      return [int(command.term), command.leases.flatMap(({ id, stamp }) => [int64(id), int(stamp)])];
+    case 'checkpoint':
+      return [
+        int(command.term),
+        command.leases.flatMap(({ id, stamp, remainingMs }) => [int64(id), int(stamp), int(remainingMs)]),
+      ];
+    case 'publish':
+    case 'alarm':
+    case 'changeMember':
+      return memberFields(command);
+    case 'authChange':
+      return authChangeFields(command);
+    case 'compact':
+      return [int(command.revision)];
+    case 'sweep':
+      return [int(command.revision), int(command.sub)];
+    case 'raise':
+      return [int(command.format)];
+    case 'bump':
+      return [int(command.revision), Number(command.onlyIfPending)];
+    case 'freeze':
+      return [int(command.forMs), text(command.by), text(command.why)];
+    case 'frozen':
+      return [int(command.beforeMs), int(command.leftMs)];
+    default:
+      return unreachable(command);
+  }
 }
 
 function readCommandFields(fields: TupleReader, kind: number): Command {
@@ -150,41 +183,46 @@ function readCommandFields(fields: TupleReader, kind: number): Command {
   }
 }
 
-/** `depth` is 1 for the outermost txn. The operations count towards the next pause. */
-function readTxn(fields: TupleReader, depth: number, pauses: PauseCounter): Txn {
-  const compares = readCompares(fields, depth);
-  const read = (op: TupleReader): TxnOp => {
-    const kind = op.count();
-    pauses.count();
-    return kind === KIND.txn ? readTxn(op, depth + 1, pauses) : readOp(op, kind);
-  };
-  return { type: 'txn', compares, success: fields.list(read), failure: fields.list(read) };
+function readStampedLease(fields: TupleReader): StampedLease {
+  return { id: fields.int64(), stamp: fields.count() };
 }
 
-function readCompares(fields: TupleReader, depth: number): Compare[] {
-  if (depth > txnDepthMax) throw new MalformedCommand('a txn too deep');
-  return fields.list(readCompare);
+/** One field for a txn that grants leases, else none. */
+function newLeaseFields({ leases }: Txn): Tuple[] {
+  return leases === undefined ? [] : [leases.flatMap(({ id, ttlMs }) => [int64(id), int(ttlMs)])];
 }
 
-function* readTxnInSteps(fields: TupleReader, depth: number, pauses: PauseCounter): Steps<Txn> {
-  const compares = readCompares(fields, depth);
-  const success = yield* readOpsInSteps(fields.inner(), depth, pauses);
-  const failureFields = fields.inner();
-  const failure = failureFields.done ? [] : yield* readOpsInSteps(failureFields, depth, pauses);
-  return { type: 'txn', compares, success, failure };
+function readNewLease(fields: TupleReader): NewLease {
+  return { id: fields.int64(), ttlMs: fields.int() };
 }
 
-function* readOpsInSteps(list: TupleReader, depth: number, pauses: PauseCounter): Steps<TxnOp[]> {
-  const ops: TxnOp[] = [];
-  while (!list.done) {
-    const fields = list.inner();
-    const kind = fields.count();
-    ops.push(kind === KIND.txn ? yield* readTxnInSteps(fields, depth + 1, pauses) : readOp(fields, kind));
-    fields.end();
-    if (pauses.due()) yield true;
+/** The kind of an operation, followed by its fields. */
+function opTuple(op: TxnOp): Tuple {
+  switch (op.type) {
+    case 'put':
+      return [KIND.put, op.key, op.value, int64(op.lease), packFlags(op.prevKv, op.ignoreValue, op.ignoreLease)];
+    case 'deleteRange':
+      return [KIND.deleteRange, op.key, op.rangeEnd, packFlags(op.prevKv)];
+    case 'range':
+      return [
+        KIND.range,
+        op.key,
+        op.rangeEnd,
+        int(op.limit),
+        int(op.revision),
+        sortOrders.indexOf(op.sortOrder),
+        sortTargets.indexOf(op.sortTarget),
+        packFlags(op.keysOnly, op.countOnly),
+        int(op.minModRevision),
+        int(op.maxModRevision),
+        int(op.minCreateRevision),
+        int(op.maxCreateRevision),
+      ];
+    case 'txn':
+      return [KIND.txn, op.compares.map(compareTuple), op.success.map(opTuple), op.failure.map(opTuple)];
+    default:
+      return unreachable(op);
   }
-  // Copy to drop the spare capacity that `push` allocates.
-  return ops.slice();
 }
 
 function readOp(fields: TupleReader, kind: number): Put | DeleteRange | Range {
@@ -232,117 +270,19 @@ function readRange(fields: TupleReader): Range {
   };
 }
 
-function readCompare(fields: TupleReader): Compare {
-  const target = fields.choice(compareTargets);
-  const result = fields.choice(compareResults);
-  return { target, result, key: fields.key(), rangeEnd: fields.bytes(), operand: fields.scalar() };
+/** `depth` is 1 for the outermost txn. The operations count towards the next pause. */
+function readTxn(fields: TupleReader, depth: number, pauses: PauseCounter): Txn {
+  const compares = readCompares(fields, depth);
+  const read = (op: TupleReader): TxnOp => {
+    const kind = op.count();
+    pauses.count();
+    return kind === KIND.txn ? readTxn(op, depth + 1, pauses) : readOp(op, kind);
+  };
+  return { type: 'txn', compares, success: fields.list(read), failure: fields.list(read) };
 }
 
-function readNewLease(fields: TupleReader): NewLease {
-  return { id: fields.int64(), ttlMs: fields.int() };
-}
-
-function readStampedLease(fields: TupleReader): StampedLease {
-  return { id: fields.int64(), stamp: fields.count() };
-}
-
-/** The indexes of these lists are stored and sent to peers. Only append to them. */
-export const compareTargets: readonly CompareTarget[] = ['version', 'create', 'mod', 'value', 'lease'];
-export const compareResults = ['equal', 'greater', 'less', 'notEqual'] as const;
-export const sortOrders = ['none', 'ascend', 'descend'] as const;
-export const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
-
-/** Compares, success branch and failure branch. */
-const txnFieldCount = 3;
-
-export function packCommand({ origin, command, caller }: OriginatedCommand): Uint8Array {
-  const kind = KIND[commandKind(command)];
-  const tuple: Tuple[number][] = [uint64(origin.member), int(origin.boot), int(origin.seq)];
-  if (caller !== undefined)
-    tuple.push(kind > CALLER_TAG ? CALLER_TAG_EXTRAS : CALLER_TAG, text(caller.user), int(caller.since));
-  tuple.push(kind);
-  if (command.type === 'txn' && command.encoded !== undefined) {
-    const leases = newLeaseFields(command).map(pack);
-    return Buffer.concat([packPrefix(tuple, txnFieldCount + leases.length), command.encoded, ...leases]);
-  }
-  for (const field of commandFields(command)) tuple.push(field);
-  return pack(tuple);
-}
-
-function commandFields(command: Command): Tuple {
-  switch (command.type) {
-    case 'grant':
-      return [int64(command.id), int(command.ttlMs)];
-    case 'revoke':
-      return [int64(command.id)];
-    case 'put':
-    case 'deleteRange':
-      return opTuple(command).slice(1);
-    case 'txn':
-      return [...opTuple(command).slice(1), ...newLeaseFields(command)];
-    case 'expire':
-    case 'clear':
-      return [int(command.term), command.leases.flatMap(({ id, stamp }) => [int64(id), int(stamp)])];
-    case 'checkpoint':
-      return [
-        int(command.term),
-        command.leases.flatMap(({ id, stamp, remainingMs }) => [int64(id), int(stamp), int(remainingMs)]),
-      ];
-    case 'publish':
-    case 'alarm':
-    case 'changeMember':
-      return memberFields(command);
-    case 'authChange':
-      return authChangeFields(command);
-    case 'compact':
-      return [int(command.revision)];
-    case 'sweep':
-      return [int(command.revision), int(command.sub)];
-    case 'raise':
-      return [int(command.format)];
-    case 'bump':
-      return [int(command.revision), Number(command.onlyIfPending)];
-    case 'freeze':
-      return [int(command.forMs), text(command.by), text(command.why)];
-    case 'frozen':
-      return [int(command.beforeMs), int(command.leftMs)];
-    default:
-      return unreachable(command);
-  }
-}
-
-/** One field for a txn that grants leases, else none. */
-function newLeaseFields({ leases }: Txn): Tuple[] {
-  return leases === undefined ? [] : [leases.flatMap(({ id, ttlMs }) => [int64(id), int(ttlMs)])];
-}
-
-/** The kind of an operation, followed by its fields. */
-function opTuple(op: TxnOp): Tuple {
-  switch (op.type) {
-    case 'put':
-      return [KIND.put, op.key, op.value, int64(op.lease), packFlags(op.prevKv, op.ignoreValue, op.ignoreLease)];
-    case 'deleteRange':
-      return [KIND.deleteRange, op.key, op.rangeEnd, packFlags(op.prevKv)];
-    case 'range':
-      return [
-        KIND.range,
-        op.key,
-        op.rangeEnd,
-        int(op.limit),
-        int(op.revision),
-        sortOrders.indexOf(op.sortOrder),
-        sortTargets.indexOf(op.sortTarget),
-        packFlags(op.keysOnly, op.countOnly),
-        int(op.minModRevision),
-        int(op.maxModRevision),
-        int(op.minCreateRevision),
-        int(op.maxCreateRevision),
-      ];
-    case 'txn':
-      return [KIND.txn, op.compares.map(compareTuple), op.success.map(opTuple), op.failure.map(opTuple)];
-    default:
-      return unreachable(op);
-  }
+function packFlags(bit0: boolean, bit1 = false, bit2 = false): number {
+  return Number(bit0) | (Number(bit1) << 1) | (Number(bit2) << 2);
 }
 
 function compareTuple({ target, result, key, rangeEnd, operand }: Compare): Tuple {
@@ -350,8 +290,15 @@ function compareTuple({ target, result, key, rangeEnd, operand }: Compare): Tupl
   return [compareTargets.indexOf(target), compareResults.indexOf(result), key, rangeEnd, value];
 }
 
-function packFlags(bit0: boolean, bit1 = false, bit2 = false): number {
-  return Number(bit0) | (Number(bit1) << 1) | (Number(bit2) << 2);
+function readCompare(fields: TupleReader): Compare {
+  const target = fields.choice(compareTargets);
+  const result = fields.choice(compareResults);
+  return { target, result, key: fields.key(), rangeEnd: fields.bytes(), operand: fields.scalar() };
+}
+
+function readCompares(fields: TupleReader, depth: number): Compare[] {
+  if (depth > txnDepthMax) throw new MalformedCommand('txn nesting is too deep');
+  return fields.list(readCompare);
 }
 
 /** Encodes the fields of a large txn in steps. `packCommand` later copies the bytes. */
@@ -380,4 +327,56 @@ function* txnParts({ compares, success, failure }: Txn): Generator<Uint8Array> {
       } else yield pack(opTuple(op));
     }
   }
+}
+
+function* readTxnInSteps(fields: TupleReader, depth: number, pauses: PauseCounter): Steps<Txn> {
+  const compares = readCompares(fields, depth);
+  const success = yield* readOpsInSteps(fields.inner(), depth, pauses);
+  const failureFields = fields.inner();
+  const failure = failureFields.done ? [] : yield* readOpsInSteps(failureFields, depth, pauses);
+  return { type: 'txn', compares, success, failure };
+}
+
+function* readOpsInSteps(list: TupleReader, depth: number, pauses: PauseCounter): Steps<TxnOp[]> {
+  const ops: TxnOp[] = [];
+  while (!list.done) {
+    const fields = list.inner();
+    const kind = fields.count();
+    ops.push(kind === KIND.txn ? yield* readTxnInSteps(fields, depth + 1, pauses) : readOp(fields, kind));
+    fields.end();
+    if (pauses.due()) yield true;
+  }
+  // Copy to drop the spare capacity that `push` allocates.
+  return ops.slice();
+}
+
+function memberFields(command: Publish | Alarm | ChangeMember): Tuple {
+  const member = uint64(command.member);
+  switch (command.type) {
+    case 'publish':
+      return [member, text(command.name), command.clientUrls.map(text)];
+    case 'alarm':
+      return [alarmActions.indexOf(command.action), member, alarmKinds.indexOf(command.kind)];
+    case 'changeMember':
+      return [memberActions.indexOf(command.action), member, command.peerUrls.map(text)];
+  }
+}
+
+function readPublish(fields: TupleReader): Publish {
+  return { type: 'publish', member: fields.uint64(), name: fields.text(), clientUrls: readStrings(fields.inner()) };
+}
+
+function readAlarm(fields: TupleReader): Alarm {
+  const [action, member] = [fields.choice(alarmActions), fields.uint64()];
+  return { type: 'alarm', action, member, kind: fields.choice(alarmKinds) };
+}
+
+function readChangeMember(fields: TupleReader): ChangeMember {
+  const [action, member] = [fields.choice(memberActions), fields.uint64()];
+  return { type: 'changeMember', action, member, peerUrls: readStrings(fields.inner()) };
+}
+
+/** Reads a tuple of strings. Throws `MalformedCommand`. */
+export function readStrings(fields: TupleReader): string[] {
+  return fields.rest((each) => each.text());
 }

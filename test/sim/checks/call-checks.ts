@@ -53,6 +53,6 @@ export class CallChecks {
     )
       return;
     if (!this.#rounds.covers(pending.arrival, id, raft))
-      fail('R12', `leader ${id} answered #${number}, no quorum round began since it was sent`);
+      fail('R12', `leader ${id} responded to #${number} without a quorum round that began after the request`);
   }
 }

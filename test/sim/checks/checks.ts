@@ -99,7 +99,7 @@ export class Checks implements Observer {
 
   found(finding: Diagnostic, { id, isMemoryCorrupt }: ObservedMember): void {
     if (finding.type === 'memoryCorrupt' && !isMemoryCorrupt)
-      fail('D6', `member ${id} takes its memory for changed, and it is not`);
+      fail('D6', `member ${id} falsely reports memory corruption`);
     this.state.found(finding);
   }
 

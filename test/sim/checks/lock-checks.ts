@@ -31,14 +31,19 @@ export class LockChecks {
       if (early.foundAt < late.foundAt && early.token > late.token)
         fail('F1', `${describeLock(late)} holds at ${late.foundAt}, after ${describeLock(early)} at ${early.foundAt}`);
     }
-    if (foundAt > this.#model.revision) fail('F3', `${client} was found first at ${foundAt}, which nobody has applied`);
+    if (foundAt > this.#model.revision)
+      fail('F3', `${client} acquired the lock at revision ${foundAt}, which is not applied yet`);
     if (foundAt < barrierAt)
-      fail('F3', `${client} was found first at ${foundAt}, ${barrierAt} was applied when it asked`);
+      fail('F3', `${client} acquired the lock at revision ${foundAt}, but ${barrierAt} was applied before its request`);
     const own = this.#keys(foundAt).get(byteString(key));
-    if (own?.create !== token) fail('F3', `${client} was found first at ${foundAt}, and its key was not there`);
+    if (own?.create !== token)
+      fail('F3', `${client} acquired the lock at revision ${foundAt}, at which its key did not exist`);
     const first = this.#ownerAt(record, foundAt);
     if (first !== own)
-      fail('F3', `${client} was found first at ${foundAt}, which ${first?.key} with ${first?.create} is`);
+      fail(
+        'F3',
+        `${client} acquired the lock at revision ${foundAt}, but the owner was ${first?.key} with token ${first?.create}`,
+      );
     acquisitions.push(record);
   }
 
@@ -47,18 +52,14 @@ export class LockChecks {
     if (!outcome.ok || outcome.result.type !== 'txn' || !outcome.result.succeeded) return;
     const before = this.#keys(outcome.revision - 1).get(byteString(record.key));
     if (before?.create !== record.token)
-      fail(
-        'F2',
-        `a write of ${describeLock(record)} takes effect at ${outcome.revision}, when its key was not there any more`,
-      );
+      fail('F2', `a write by ${describeLock(record)} took effect at ${outcome.revision}, after its key was deleted`);
   }
 
   /** F4: checks a write to the fenced resource. */
   fenced(record: LockRecord, accepted: boolean): void {
     if (accepted) return;
     const first = this.#ownerAt(record, this.#model.revision);
-    if (first?.create === record.token)
-      fail('F4', `${describeLock(record)} is turned away for a newer token, and its key is still first`);
+    if (first?.create === record.token) fail('F4', `${describeLock(record)} was fenced off while still the owner`);
   }
 
   #ownerAt({ prefix }: LockRecord, revision: number): ModelValue | undefined {

@@ -126,7 +126,10 @@ export class StateChecks {
     const { member, index, digest, majority } = finding;
     const expected = this.log[index - 1]?.digest;
     if (expected !== majority || expected === digest)
-      fail('D6', `member ${member} is said to differ at ${index}: ${digest} from ${majority}, it must be ${expected}`);
+      fail(
+        'D6',
+        `member ${member} is reported as diverged at ${index}: ${digest} against ${majority}; the correct digest is ${expected}`,
+      );
   }
 
   /** Checks that the members have reached the end of the log (S1, V2) and match the model completely. */
@@ -232,7 +235,10 @@ export class StateChecks {
       const lease = this.model.leases.get(id);
       if (lease?.stamp !== stamp || lease.remaining === 0) continue;
       if (remainingMs > lease.remaining && remainingMs <= lease.granted)
-        fail('L6', `what is left of lease ${id} grows from ${lease.remaining} to ${remainingMs} ms without a renewal`);
+        fail(
+          'L6',
+          `the checkpoint of lease ${id} grows from ${lease.remaining} to ${remainingMs} ms without a renewal`,
+        );
     }
   }
 

@@ -27,8 +27,8 @@ export function leaseView(model: Model, id: LeaseId): LeaseView {
 
 export function diffLease({ lessor }: StateMachine, { id, lease, keys }: LeaseView): string | undefined {
   const slot = lessor.slotOf(id);
-  if (lease === undefined) return slot < 0 ? undefined : 'lives, and must be gone';
-  if (slot < 0) return 'is gone, and must live';
+  if (lease === undefined) return slot < 0 ? undefined : 'exists, but should not';
+  if (slot < 0) return 'is missing';
   if (lessor.stampAt(slot) !== lease.stamp) return `stamp ${lessor.stampAt(slot)}, must be ${lease.stamp}`;
   if (lessor.grantedMsAt(slot) !== lease.granted)
     return `granted ${lessor.grantedMsAt(slot)}, must be ${lease.granted}`;
@@ -59,7 +59,7 @@ export function diffEvents(
     if (!isEqual(deleteInfo, want.deleteInfo))
       return `${wrongCause} ${i} of ${want.key}: ${show(deleteInfo)}, must be ${show(want.deleteInfo)}`;
     if (event.type === 'delete' && (event.kv.lease !== 0n || event.kv.createRevision !== 0))
-      return `${wrongCause} ${i} of ${want.key} stands where clients of etcd see it: ${show(event.kv)}`;
+      return `${wrongCause} ${i} of ${want.key} leaks into the standard etcd fields: ${show(event.kv)}`;
     const before = event.prevKv();
     if (
       before === undefined ? want.before !== undefined : want.before === undefined || !matchesValue(before, want.before)

@@ -50,7 +50,7 @@ export class WatchChecks {
     if (startRevision > 0 && startRevision < compactRevision)
       fail(
         'W9',
-        `${describeWatch(watch)}: goes on from ${startRevision} where ${compactRevision} is compacted, and is not told`,
+        `${describeWatch(watch)}: resumed from ${startRevision}, below the compacted revision ${compactRevision}, without an error`,
       );
     for (const event of events) this.#checkEvent(watch, session, event, revision, compacting);
     this.events += events.length;
@@ -61,14 +61,14 @@ export class WatchChecks {
     if (watch.seenRevision > Math.max(revision, session.seen))
       fail(
         'W6',
-        `${describeWatch(watch)}: said to have seen ${watch.seenRevision}, the member has applied ${revision}`,
+        `${describeWatch(watch)}: reported progress ${watch.seenRevision}, but the member has applied only ${revision}`,
       );
     session.seen = watch.seenRevision;
     const missed = this.#skip(watch, session, watch.seenRevision);
     if (missed !== undefined)
       fail(
         'W6',
-        `${describeWatch(watch)}: said to have seen ${watch.seenRevision}, without the ${missed.type} of ${missed.key} at ${session.next}`,
+        `${describeWatch(watch)}: reported progress ${watch.seenRevision} without the ${missed.type} of ${missed.key} at ${session.next}`,
       );
   }
 
@@ -80,7 +80,7 @@ export class WatchChecks {
     if (compactRevision > this.#model.compacted || compactRevision <= nextRevision)
       fail(
         'W9',
-        `${describeWatch(watch)}: told that ${nextRevision} is compacted at ${compactRevision}, ${this.#model.compacted} is`,
+        `${describeWatch(watch)}: revision ${nextRevision} was reported as compacted at ${compactRevision}; the compacted revision is ${this.#model.compacted}`,
       );
   }
 
@@ -98,7 +98,7 @@ export class WatchChecks {
     const session = this.#session(watch);
     const missed = session === undefined ? undefined : this.#skip(watch, session, revision);
     if (missed !== undefined)
-      fail(id, `${describeWatch(watch)}: the ${missed.type} of ${missed.key} at ${session?.next} has not come`);
+      fail(id, `${describeWatch(watch)}: the ${missed.type} of ${missed.key} at ${session?.next} was not delivered`);
   }
 
   /** Returns undefined until the watch has been created on some member. */
@@ -120,7 +120,7 @@ export class WatchChecks {
     const label = `${describeWatch(watch)}: the ${type} of ${key} at ${revision}`;
     const expected = this.#model.events.get(revision)?.find((each) => each.key === key && each.type === type);
     if (expected === undefined || revision > applied) fail('W10', `${label} is delivered and was not applied`);
-    if (!matches(watch, expected)) fail('W7', `${label} is none of its concern`);
+    if (!matches(watch, expected)) fail('W7', `${label} does not match the watch`);
     if (revision < (session.start as number)) fail('W10', `${label} comes before its start ${session.start}`);
     if (
       revision < session.next ||
@@ -131,18 +131,18 @@ export class WatchChecks {
         `${label} comes after ${session.next - 1} was delivered`,
       );
     if (revision > session.next && session.delivered > 0)
-      fail('W4', `${label} comes before revision ${session.next} is whole`);
+      fail('W4', `${label} arrives before revision ${session.next} is complete`);
     const missed = this.#skip(watch, session, revision - 1);
     if (missed !== undefined) {
       const later = containsEvent(watch.events, missed.key, session.next);
       fail(
         later ? 'W1' : 'W3',
-        `${label} comes, the ${missed.type} of ${missed.key} at ${session.next} does not before it`,
+        `${label} arrives without the earlier ${missed.type} of ${missed.key} at ${session.next}`,
       );
     }
     const matching = this.#matchingEvents(watch, revision);
     if (matching[session.delivered] !== expected)
-      fail('W3', `${label} comes, the event of ${matching[session.delivered]?.key} before it is left out`);
+      fail('W3', `${label} arrives without the earlier event for ${matching[session.delivered]?.key}`);
     if (expected.now !== undefined && !matchesValue(kv, expected.now))
       fail('W8', `${label} is ${show(kv)}, must be ${show(expected.now)}`);
     const before = watch.prevKv ? expected.before : undefined;
@@ -150,7 +150,7 @@ export class WatchChecks {
     // The previous value may be missing if the member had applied the compaction, which is not visible here.
     const unknown = prevKv === undefined && revision <= Math.max(this.#model.compacted, compacting);
     const right = prevKv === undefined ? before === undefined : before !== undefined && matchesValue(prevKv, before);
-    if (!unknown && !right) fail('W8', `${label}: before it ${show(prevKv)}, must be ${show(before)}`);
+    if (!unknown && !right) fail('W8', `${label}: prev_kv is ${show(prevKv)}, must be ${show(before)}`);
     session.delivered++;
     if (session.delivered < matching.length) return;
     session.next = revision + 1;
@@ -190,7 +190,7 @@ function checkBatchSize(watch: WatchRecord, events: readonly EventView[]): void 
     if (kv.modRevision === last) break;
     bytes += kv.key.length + kv.value.length + (prevKv === undefined ? 0 : prevKv.key.length + prevKv.value.length);
   }
-  if (bytes > batchBytesMax) fail('W12', `${describeWatch(watch)}: ${bytes} bytes in one reading`);
+  if (bytes > batchBytesMax) fail('W12', `${describeWatch(watch)}: ${bytes} bytes in one batch`);
 }
 
 function matches({ key, rangeEnd, noPut, noDelete }: WatchRecord, event: ModelEvent): boolean {

@@ -130,7 +130,7 @@ describe('compaction retains', () => {
       const watch = (startRevision: number) => hub.watch({ ...spec, startRevision }, () => {});
       expect(watch(4)).toEqual({ type: 'compacted', compacted: 5 });
       const watcher = watch(5);
-      if ('type' in watcher) throw new Error('a watch from the compacted revision is refused');
+      if ('type' in watcher) throw new Error('a watch from the compacted revision was rejected');
       const pulled = hub.pull(watcher, 1_000_000);
       expect(pulled.type === 'events' ? pulled.events.length : pulled).toBe(4);
       sweepAll();

@@ -119,7 +119,7 @@ export class Model {
     const result = this.users.denial(caller, command, (id) => this.keysOf(id)) ?? this.#execute(command, term);
     this.#commit();
     this.#removeEmptied();
-    return { ...(typeof result === 'string' ? { refusal: result } : { result }), revision: this.revision };
+    return { ...(typeof result === 'string' ? { reason: result } : { result }), revision: this.revision };
   }
 
   /** Applies a membership change, which drops the attributes and alarms of removed members. */
@@ -400,7 +400,7 @@ export class Model {
 
   range(range: Range): unknown {
     const reason = this.checkRevision(range);
-    return reason === undefined ? this.rangeUnchecked(range) : { type: 'rejected', refusal: reason };
+    return reason === undefined ? this.rangeUnchecked(range) : { type: 'rejected', reason };
   }
 
   /** Evaluates a range without checking its revision, so it can also read compacted ones. */

@@ -39,37 +39,37 @@ export const badCompactionHistories: readonly HistoryCase[] = [
     scenario.respond(scenario.send(readAt(2), 60), 61, withRevision(result, 5));
     scenario.end();
   }),
-  bad('the compacted revision itself is refused', 'K6', (scenario) => {
+  bad('a read at the compacted revision is rejected', 'K6', (scenario) => {
     scenario.execute(compact(4), 50);
     scenario.respond(scenario.send(readAt(4), 60), 61, compactedError);
     scenario.end();
   }),
-  bad('a revision is refused before anybody compacts it', 'K6', (scenario) => {
+  bad('a read is rejected before its revision is compacted', 'K6', (scenario) => {
     scenario.respond(scenario.send(readAt(2), 50), 51, compactedError);
     scenario.execute(compact(4), 60);
     scenario.end();
   }),
-  bad('the present is refused as compacted', 'K6', (scenario) => {
+  bad('the current revision is rejected as compacted', 'K6', (scenario) => {
     scenario.execute(compact(5), 50);
     scenario.respond(scenario.send(readAt(0), 60), 61, compactedError);
     scenario.end();
   }),
-  bad('a watch goes on below the compacted revision and is told nothing', 'W9', (scenario) => {
+  bad('a watch resumes below the compacted revision without an error', 'W9', (scenario) => {
     const watch = scenario.watch('a', '', { startRevision: 2 });
     scenario.execute(compact(4), 50);
     watch.connections.push({ member: 1, atMs: 60, startRevision: 2, firstEvent: 0, compactRevision: 4 });
     scenario.deliver(watch, scenario.events(false, 4, 5));
   }),
-  bad('what is swept is passed over', 'W3', (scenario) => {
+  bad('swept events are silently skipped', 'W3', (scenario) => {
     const watch = scenario.watch('a', '', { startRevision: 2 });
     scenario.execute(compact(4), 50);
     scenario.deliver(watch, scenario.events(false, 4, 5));
   }),
-  bad('a start is said to be compacted that is not', 'W9', (scenario) => {
+  bad('a valid start revision is reported as compacted', 'W9', (scenario) => {
     scenario.execute(compact(3), 50);
     scenario.watching.ended({ ...scenario.watch('a', '', { startRevision: 3 }), compactRevision: 3 });
   }),
-  bad('the value before an event behind the compacted revision is left out', 'W8', (scenario) => {
+  bad('prev_kv is missing above the compacted revision', 'W8', (scenario) => {
     const watch = scenario.watch('a', '', { startRevision: 4, prevKv: true });
     scenario.execute(compact(4), 50);
     scenario.deliver(watch, scenario.events(false, 4, 5));
@@ -77,14 +77,14 @@ export const badCompactionHistories: readonly HistoryCase[] = [
 ];
 
 export const legalCompactionHistories: readonly HistoryCase[] = [
-  legal('a read is under way while its revision is compacted', (scenario) => {
+  legal('a read is in flight while its revision is compacted', (scenario) => {
     const read = scenario.send(readAt(2), 50);
     const result = scenario.readResult('a', 2);
     scenario.execute(compact(4), 51);
     scenario.respond(read, 60, withRevision(result, 5));
     scenario.end();
   }),
-  legal('a read is refused by a compaction that is not answered yet', (scenario) => {
+  legal('a read is rejected by a compaction that is still in flight', (scenario) => {
     const open = scenario.write(compact(4), 50);
     scenario.log(51, open);
     scenario.respond(scenario.send(readAt(2), 52), 53, compactedError);
@@ -92,32 +92,32 @@ export const legalCompactionHistories: readonly HistoryCase[] = [
     scenario.end();
     scenario.search();
   }),
-  legal('a serializable read at a member that has not heard of a compaction', (scenario) => {
+  legal('a serializable read from a member that has not applied a compaction', (scenario) => {
     const result = scenario.readResult('a', 2);
     scenario.execute(compact(4), 50);
     scenario.respond(scenario.send(readAt(2, true), 60), 61, withRevision(result, 5));
     scenario.end();
   }),
-  legal('the compacted revision and what is behind it are read', (scenario) => {
+  legal('the compacted revision and later ones are read', (scenario) => {
     scenario.execute(compact(4), 50);
     scenario.respond(scenario.send(readAt(4), 60), 61, withRevision(scenario.readResult('a', 4), 5));
     scenario.read('a', 62, 63);
     scenario.end();
   }),
-  legal('a compaction of what is compacted, and of the future, is refused', (scenario) => {
+  legal('compacting a compacted or future revision is rejected', (scenario) => {
     scenario.execute(compact(4), 50);
     scenario.execute(compact(4), 60);
     scenario.execute(compact(99), 70);
     scenario.end();
     scenario.search();
   }),
-  legal('a watch that starts at the compacted revision, whose value before is gone', (scenario) => {
+  legal('a watch from the compacted revision gets no prev_kv for it', (scenario) => {
     const watch = scenario.watch('a', '', { startRevision: 4, prevKv: true });
     scenario.execute(compact(4), 50);
     scenario.deliver(watch, scenario.events(true, 4, 5));
     scenario.watching.complete(watch, 5);
   }),
-  legal('a watcher is overtaken and told so', (scenario) => {
+  legal('a slow watcher is cancelled by a compaction', (scenario) => {
     const watch = scenario.watch('a', '', { startRevision: 2 });
     scenario.deliver(watch, scenario.events(false, 2));
     scenario.execute(compact(4), 50);

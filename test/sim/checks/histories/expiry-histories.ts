@@ -150,32 +150,32 @@ function row(name: string, expected: string, run: (primary: PrimaryScenario) => 
 
 export const badExpiryHistories: readonly HistoryCase[] = [
   row('a checkpoint is counted from before its entry began', 'L3', (primary) => checkpointedInSteps(primary, 61_059)),
-  row('a follower is on duty', 'L3', (primary) => primary.turned(2n, 'follower', 1, 1)),
-  row('on duty before an entry of the own term is applied', 'L3', (primary) => {
+  row('a follower is primary', 'L3', (primary) => primary.turned(2n, 'follower', 1, 1)),
+  row('a leader is primary before applying an entry of its term', 'L3', (primary) => {
     primary.scenario.term = 2;
     primary.turned(2n, 'leader', 2, 1);
   }),
-  row('a new leader expires a lease as if it had known it', 'L3', (primary) => {
+  row('a new leader expires a lease by the deadline of its predecessor', 'L3', (primary) => {
     primary.grant(7n, 10_000);
     primary.runTo(9_000);
     primary.promote(2n, 2);
     primary.runTo(11_500);
     primary.expire(7n);
   }),
-  row('a stall is caught up at once', 'L12', (primary) => {
+  row('a lease expires immediately after a stall', 'L12', (primary) => {
     primary.grant(7n, 10_000);
     primary.runTo(3_000);
     primary.stallTo(11_500);
     primary.expire(7n);
   }),
-  row('a lease that nobody renews never ends', 'L4', (primary) => {
+  row('an unrenewed lease never expires', 'L4', (primary) => {
     primary.grant(7n, 2_000);
     primary.runTo(5_000);
     primary.grant(8n, 60_000);
     primary.runTo(6_000);
     primary.grant(9n, 60_000);
   }),
-  row('a lease has a fresh life under every leader', 'L7', (primary) => {
+  row('every new leader restarts the TTL', 'L7', (primary) => {
     primary.grant(7n, 60_000);
     let nowMs = 1_000;
     for (let term = 2; term < 9; term++) {
@@ -188,21 +188,21 @@ export const badExpiryHistories: readonly HistoryCase[] = [
       primary.promote(BigInt((term % 3) + 1), term);
     }
   }),
-  row('two decisions about one lease are on their way at once', 'L7', (primary) => {
+  row('two decisions about one lease are in flight at once', 'L7', (primary) => {
     primary.grant(7n, 60_000);
     primary.runTo(30_000);
     primary.checkpoint(7n, 30_000);
     primary.stallTo(29_000);
     primary.checkpoint(7n, 29_000);
   }),
-  row('what was due last is expired first', 'L14', (primary) => {
+  row('leases expire out of deadline order', 'L14', (primary) => {
     primary.grant(7n, 3_000);
     primary.runTo(2_000);
     primary.grant(8n, 3_000);
     primary.runTo(5_100);
     primary.expire(8n, 7n);
   }),
-  row('the same after a renewal that only the leader before has heard', 'L14', (primary) =>
+  row('leases expire out of order after a renewal that reached only the previous leader', 'L14', (primary) =>
     expireOutOfOrder(primary, 1),
   ),
 ];
@@ -212,7 +212,7 @@ export const legalExpiryHistories: readonly HistoryCase[] = [
     checkpointedInSteps(primary, 61_060),
   ),
   row('a renewal that waits for a promotion changes the order', 'legal', (primary) => expireOutOfOrder(primary, 2)),
-  row('each leader gives what was recorded, and the lease ends a little late', 'legal', (primary) => {
+  row('a new leader resumes from the checkpoint, and the lease expires slightly late', 'legal', (primary) => {
     primary.grant(7n, 60_000);
     primary.runTo(31_000);
     primary.checkpoint(7n, 30_000);
@@ -220,7 +220,7 @@ export const legalExpiryHistories: readonly HistoryCase[] = [
     primary.runTo(62_200);
     primary.expire(7n);
   }),
-  row('time that a stall cut off is not caught up, and the lease ends that much later', 'legal', (primary) => {
+  row('a stall delays an expiry', 'legal', (primary) => {
     primary.grant(7n, 10_000);
     primary.runTo(3_000);
     primary.stallTo(20_000);
@@ -228,7 +228,7 @@ export const legalExpiryHistories: readonly HistoryCase[] = [
     primary.runTo(28_000);
     primary.expire(7n);
   }),
-  row('leases that were due together go out in the order in which they were due', 'legal', (primary) => {
+  row('leases that are due together expire in deadline order', 'legal', (primary) => {
     primary.grant(7n, 3_000);
     primary.runTo(2_000);
     primary.grant(8n, 3_000);

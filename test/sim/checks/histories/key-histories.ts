@@ -30,7 +30,7 @@ export const badKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a read goes back behind an earlier one while the write is still open',
+    name: 'a read is older than an earlier read while the write is in flight',
     expected: 'K1',
     run: () => {
       const scenario = new Scenario();
@@ -71,7 +71,7 @@ export const badKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'revision repeats: two writes are told the same one',
+    name: 'two writes return the same revision',
     expected: 'K2',
     run: () => {
       const scenario = new Scenario();
@@ -84,7 +84,7 @@ export const badKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'revision repeats: the machine stands where it stood',
+    name: 'a write does not advance the revision',
     expected: 'K2',
     run: () => {
       const scenario = new Scenario();
@@ -95,7 +95,7 @@ export const badKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a transaction is told the other branch',
+    name: 'a txn reports the wrong branch',
     expected: 'K1',
     run: () => {
       const scenario = new Scenario();
@@ -107,7 +107,7 @@ export const badKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a read shows what is not committed yet',
+    name: 'a read returns uncommitted data',
     expected: 'K4',
     run: () => {
       const scenario = new Scenario();
@@ -132,7 +132,7 @@ export const badKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'what was said never to happen takes effect',
+    name: 'a write takes effect after a definite failure',
     expected: 'K3',
     run: () => {
       const scenario = new Scenario();
@@ -155,7 +155,7 @@ export const badKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'one command stands in two entries',
+    name: 'one command appears in two entries',
     expected: 'K3',
     run: () => {
       const scenario = new Scenario();
@@ -166,7 +166,7 @@ export const badKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'serializable read of a state that never was',
+    name: 'a serializable read returns a state that never existed',
     expected: 'K5',
     run: () => {
       const scenario = twoValues();
@@ -176,7 +176,7 @@ export const badKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a future revision is answered',
+    name: 'a read at a future revision succeeds',
     expected: 'K6',
     run: () => {
       const scenario = twoValues();
@@ -186,7 +186,7 @@ export const badKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'two members stand differently at one index',
+    name: 'two members have different digests at one index',
     expected: 'D1',
     run: () => {
       const scenario = new Scenario();
@@ -197,12 +197,12 @@ export const badKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a snapshot takes a member back',
+    name: 'a snapshot lowers the applied index',
     expected: 'R11',
     run: () => twoValues().state.restored({ id: 1n, machine: new Scenario().machine }),
   },
   {
-    name: 'a restart finds another state than was applied',
+    name: 'the state differs after a restart',
     expected: 'D3',
     run: () => {
       const scenario = twoValues();

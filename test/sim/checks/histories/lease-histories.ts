@@ -36,7 +36,7 @@ function withOutcome(applied: readonly AppliedCommand[], result: AppliedCommand[
 
 export const badLeaseHistories: readonly HistoryCase[] = [
   {
-    name: 'early end by 1 ms after a keep-alive',
+    name: 'a lease expires 1 ms early after a keep-alive',
     expected: 'L1',
     run: () => {
       const scenario = withLease();
@@ -45,7 +45,7 @@ export const badLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'early end by 1 ms of a lease that was never renewed',
+    name: 'an unrenewed lease expires 1 ms early',
     expected: 'L1',
     run: () => {
       const scenario = withLease();
@@ -53,7 +53,7 @@ export const badLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a keep-alive is acknowledged, and its lease has expired meanwhile before its time',
+    name: 'a keep-alive is acknowledged although its lease expired meanwhile',
     expected: 'L1',
     run: () => {
       const scenario = withLease();
@@ -81,12 +81,12 @@ export const badLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'false dead: a living lease is said to be gone',
+    name: 'a live lease is reported as not found',
     expected: 'L2-mirror',
     run: () => withLease().keepAlive(id, 30, 32, 'gone'),
   },
   {
-    name: 'an old expire ends a life that was granted anew',
+    name: 'a stale expire removes a regranted lease',
     expected: 'L8',
     run: () => {
       const scenario = withLease();
@@ -104,7 +104,7 @@ export const badLeaseHistories: readonly HistoryCase[] = [
     run: () => revokedWith((events) => events.slice(1)),
   },
   {
-    name: 'a revoke deletes in another order than that of bytes',
+    name: 'a revoke deletes keys out of byte order',
     expected: 'L5',
     run: () => revokedWith((events) => events.toReversed()),
   },
@@ -157,7 +157,7 @@ export const badLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a renewal is acknowledged over a checkpoint that is in force',
+    name: 'a renewal is acknowledged without clearing the checkpoint',
     expected: 'L6',
     run: () => {
       const scenario = withLease();
@@ -182,7 +182,7 @@ export const badLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'an expire of a member that does not lead takes effect',
+    name: 'an expire from a non-leader takes effect',
     expected: 'L13',
     run: () => {
       const scenario = withLease();
@@ -202,7 +202,7 @@ export const badLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a key that moved to another lease still hangs on the old one',
+    name: 'a moved key is still attached to its old lease',
     expected: 'L9',
     run: () => {
       const scenario = withLease();
@@ -214,7 +214,7 @@ export const badLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a living id is granted again',
+    name: 'a live id is granted again',
     expected: 'L10',
     run: () => {
       const scenario = withLease();
@@ -232,12 +232,12 @@ export const badLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a TTL question is told more than was ever given',
+    name: 'TimeToLive returns more than was granted',
     expected: 'L11',
     run: () => withLease().timeToLive(id, 30, 31, 10_000, 11_100),
   },
   {
-    name: 'a TTL question is told less than was promised',
+    name: 'TimeToLive returns less than a renewal guaranteed',
     expected: 'L11',
     run: () => {
       const scenario = withLease();
@@ -246,7 +246,7 @@ export const badLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a TTL question about a dead lease is told that it lives',
+    name: 'TimeToLive reports a revoked lease as alive',
     expected: 'L11',
     run: () => {
       const scenario = withLease();

@@ -33,7 +33,7 @@ export const legalKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'an unknown write happens long after its call, behind a read that does not see it',
+    name: 'an unknown write takes effect late, after a read that does not see it',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();
@@ -46,7 +46,7 @@ export const legalKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'concurrent reads see an open write in any order',
+    name: 'concurrent reads see an in-flight write in any order',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();
@@ -63,7 +63,7 @@ export const legalKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a read sees a write before the one who wrote hears of it',
+    name: 'a read sees a write before it is acknowledged',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();
@@ -101,7 +101,7 @@ export const legalKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'writes without effect keep the revision, several of one entry raise it by one each',
+    name: 'no-op writes keep the revision, and other writes in one entry each increment it',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();
@@ -116,7 +116,7 @@ export const legalKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a read of an older revision, and one of a future revision that is refused',
+    name: 'a read of a past revision succeeds, and one of a future revision is rejected',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();
@@ -130,7 +130,7 @@ export const legalKeyHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a member applies again what a crash cut off, and a snapshot takes one forward',
+    name: 'a member replays the log after a crash, and another installs a snapshot',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();

@@ -34,7 +34,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'an acknowledgement is delivered after the end, which a revoke brought',
+    name: 'an acknowledgement is delivered after a revoke',
     expected: 'legal',
     run: () => {
       const scenario = withLease();
@@ -46,7 +46,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'an acknowledgement is delivered after an end that came when it promised',
+    name: 'an acknowledgement is delivered after the renewed TTL has expired',
     expected: 'legal',
     run: () => {
       const scenario = withLease();
@@ -58,7 +58,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'an id is granted again, with another TTL, and each life has its own end',
+    name: 'an id is regranted with a shorter TTL',
     expected: 'legal',
     run: () => {
       const scenario = withLease();
@@ -71,7 +71,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a keep-alive meets the end and the new grant of its id',
+    name: 'a keep-alive overlaps a revoke and a regrant',
     expected: 'legal',
     run: () => {
       const scenario = withLease();
@@ -86,7 +86,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: '"gone" is said while a grant is on its way, and while a lease ends',
+    name: 'a keep-alive gets "not found" while a grant or revoke is in flight',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();
@@ -101,7 +101,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'an old expire meets a life that was granted anew, and is dropped',
+    name: 'a stale expire of a regranted lease is ignored',
     expected: 'legal',
     run: () => {
       const scenario = withLease();
@@ -114,7 +114,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'an expire of an older term stands in the log, and is dropped',
+    name: 'an expire from an older term is ignored',
     expected: 'legal',
     run: () => {
       const scenario = withLease();
@@ -125,7 +125,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'checkpoints fall, a clear takes them back, and a larger one may follow',
+    name: 'checkpoints decrease, and a larger one follows a clear',
     expected: 'legal',
     run: () => {
       const scenario = withLease();
@@ -139,7 +139,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a lease without keys ends without a revision, and a second revoke changes nothing',
+    name: 'revoking a lease without keys creates no revision, and a second revoke changes nothing',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();
@@ -164,7 +164,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a grant that stayed unknown was granted, and its lease expires in its time',
+    name: 'a grant with an unknown outcome takes effect and expires on time',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();
@@ -178,7 +178,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'one entry grants an id, revokes it and grants it again, and the second life expires',
+    name: 'one entry grants, revokes and regrants an id, which then expires',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();
@@ -195,7 +195,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'two renewals are answered out of order, and the later promise holds',
+    name: 'two renewals are acknowledged out of order, and the later one counts',
     expected: 'legal',
     run: () => {
       const scenario = withLease();

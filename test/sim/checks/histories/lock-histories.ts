@@ -58,7 +58,7 @@ class Queue {
   #do(command: Parameters<Scenario['execute']>[0]): Outcome {
     this.#atMs += 10;
     const { result } = this.scenario.execute(command, this.#atMs);
-    if (result?.type !== 'outcome') throw new Error('the story gives no answer');
+    if (result?.type !== 'outcome') throw new Error('expected an outcome');
     return result.outcome;
   }
 }
@@ -72,41 +72,41 @@ function legal(name: string, run: (queue: Queue) => void): HistoryCase {
 }
 
 export const badLockHistories: readonly HistoryCase[] = [
-  bad('two hold at once', 'F3', (queue) => {
+  bad('two clients hold the lock at once', 'F3', (queue) => {
     queue.acquired(1, 2);
     queue.acquired(2, 3);
   }),
-  bad('the lease of one who waits dies, and it is told that it holds', 'F3', (queue) => {
+  bad('a waiter acquires the lock after its lease was revoked', 'F3', (queue) => {
     queue.revoke(2n);
     queue.leave(1);
     queue.acquired(2, 3);
   }),
-  bad('a holder is told so by a member that lags', 'F3', (queue) => {
+  bad('a lagging member grants the lock from stale state', 'F3', (queue) => {
     const old = queue.revision;
     queue.revoke(1n);
     queue.acquired(1, 2, { foundAt: old, barrierAt: queue.revision });
   }),
-  bad('a holder is found at a revision that is not there yet', 'F3', (queue) => {
+  bad('the lock is acquired at a future revision', 'F3', (queue) => {
     queue.acquired(1, 2, { foundAt: queue.revision + 1 });
   }),
-  bad('a key made anew is taken for the old one', 'F3', (queue) => {
+  bad('a recreated key is mistaken for the old one', 'F3', (queue) => {
     queue.leave(1);
     queue.enter(1);
     queue.leave(2);
     queue.leave(3);
     queue.acquired(1, 2);
   }),
-  bad('whoever came last overtakes', 'F3', (queue) => {
+  bad('the last waiter jumps the queue', 'F3', (queue) => {
     queue.leave(1);
     queue.acquired(3, 4);
   }),
-  bad('a token goes back', 'F1', (queue) => {
+  bad('a token decreases', 'F1', (queue) => {
     queue.leave(1);
     queue.acquired(2, 3);
     queue.leave(3);
     queue.acquired(1, 2);
   }),
-  bad('a write goes through with a token whose key is gone', 'F2', (queue) => {
+  bad('a write succeeds with the token of a deleted key', 'F2', (queue) => {
     queue.revoke(1n);
     const fakeOutcome: Outcome = {
       ok: true,
@@ -115,7 +115,7 @@ export const badLockHistories: readonly HistoryCase[] = [
     };
     queue.write(1, 2, fakeOutcome);
   }),
-  bad('a write goes through with the token of an earlier key of that name', 'F2', (queue) => {
+  bad('a write succeeds with the old token of a recreated key', 'F2', (queue) => {
     queue.leave(1);
     queue.enter(1);
     const fakeOutcome: Outcome = {
@@ -125,44 +125,44 @@ export const badLockHistories: readonly HistoryCase[] = [
     };
     queue.write(1, 2, fakeOutcome);
   }),
-  bad('the resource turns away who holds', 'F4', (queue) => {
+  bad('the resource rejects the owner', 'F4', (queue) => {
     queue.acquired(1, 2);
     queue.fenced(1, 2, false);
   }),
 ];
 
 export const legalLockHistories: readonly HistoryCase[] = [
-  legal('one after the other, in the order they came', (queue) => {
+  legal('clients acquire the lock in arrival order', (queue) => {
     queue.acquired(1, 2);
     queue.leave(1);
     queue.acquired(2, 3);
     queue.revoke(2n);
     queue.acquired(3, 4);
   }),
-  legal('a holder asks twice and is told twice', (queue) => {
+  legal('the owner acquires the lock twice', (queue) => {
     queue.acquired(1, 2);
     queue.acquired(1, 2);
   }),
-  legal('a holder hears late that it held, its key gone since', (queue) => {
+  legal('an acquisition is reported after its key was deleted', (queue) => {
     const then = queue.revision;
     queue.revoke(1n);
     queue.acquired(2, 3);
     queue.acquired(1, 2, { foundAt: then, barrierAt: then });
   }),
-  legal('one in the middle of the queue gives up', (queue) => {
+  legal('a waiter leaves the middle of the queue', (queue) => {
     queue.leave(2);
     queue.leave(1);
     queue.acquired(3, 4);
   }),
-  legal('a write with a token whose key is gone is turned down', (queue) => {
+  legal('a write with the token of a deleted key fails', (queue) => {
     queue.revoke(1n);
     queue.write(1, 2);
   }),
-  legal('a write, and in the very next revision its key goes', (queue) => {
+  legal('a write succeeds just before its key is deleted', (queue) => {
     queue.write(1, 2);
     queue.revoke(1n);
   }),
-  legal('the resource turns away who held before', (queue) => {
+  legal('the resource rejects a former owner', (queue) => {
     queue.acquired(1, 2);
     queue.leave(1);
     queue.acquired(2, 3);

@@ -50,30 +50,30 @@ export const badRaftHistories: readonly HistoryCase[] = [
     cluster.three.vote = 0n;
     cluster.raft.booted(cluster.three);
   }),
-  bad('a change of members before an entry of the own term is committed', 'R15', (cluster) => {
+  bad('a membership change before the leader commits in its term', 'R15', (cluster) => {
     cluster.elect(cluster.one, 2);
     cluster.one.reconfigure([1n, 2n]);
     cluster.turn(cluster.one);
   }),
-  bad('a change of members before the last one is committed', 'R15', (cluster) => {
+  bad('a membership change before the previous one is committed', 'R15', (cluster) => {
     establishLeader(cluster).reconfigure([1n, 2n, 3n], [4n]);
     cluster.turn(cluster.one);
     cluster.one.reconfigure([1n, 2n], [4n]);
     cluster.turn(cluster.one);
   }),
-  bad('two voters go at once', 'R15', (cluster) => {
+  bad('two voters are removed at once', 'R15', (cluster) => {
     establishLeader(cluster).reconfigure([1n]);
     cluster.turn(cluster.one);
   }),
-  bad('a voter that was no learner', 'R16', (cluster) => {
+  bad('a voter is added without being a learner', 'R16', (cluster) => {
     establishLeader(cluster).reconfigure([1n, 2n, 3n, 4n]);
     cluster.turn(cluster.one);
   }),
-  bad('a voter begins again with an empty directory', 'R16', (cluster) => {
+  bad('a voter restarts with an empty directory', 'R16', (cluster) => {
     cluster.three.wipe();
     cluster.raft.booted(cluster.three);
   }),
-  bad('a learner becomes a voter for what it held in a directory that is gone', 'R16', (cluster) => {
+  bad('a learner is promoted after losing its directory', 'R16', (cluster) => {
     establishLeader(cluster).reconfigure([1n, 2n, 3n], [4n]);
     cluster.turn(cluster.one);
     cluster.raft.written([entry(3, 2)], cluster.one);
@@ -87,7 +87,7 @@ export const badRaftHistories: readonly HistoryCase[] = [
     four.enterTerm(3, 2n);
     cluster.messages.sent({ type: 'voteReply', from: 4n, to: 2n, term: 3, granted: true }, four);
   }),
-  bad('a leader cuts its log', 'R2', (cluster) => {
+  bad('a leader truncates its log', 'R2', (cluster) => {
     cluster.elect(cluster.one, 2);
     cluster.append(cluster.one, 2, 'x');
     cluster.turn(cluster.one);
@@ -98,7 +98,7 @@ export const badRaftHistories: readonly HistoryCase[] = [
     cluster.raft.written([entry(2, 2, 'x')], cluster.one);
     cluster.raft.written([entry(2, 2, 'y')], cluster.two);
   }),
-  bad('one entry behind two histories', 'R3', (cluster) => {
+  bad('one entry has two different predecessors', 'R3', (cluster) => {
     cluster.one.log.push(1);
     cluster.two.log.push(2);
     cluster.raft.written([entry(3, 3, 'x')], cluster.one);
@@ -122,12 +122,12 @@ export const badRaftHistories: readonly HistoryCase[] = [
     cluster.two.disk.pop();
     cluster.messages.sent(accept(cluster.two, cluster.one, 2), cluster.two);
   }),
-  bad('a tail that a snapshot took from the disk counts as synced', 'R6', (cluster) => {
+  bad('entries that are not on disk count as synced', 'R6', (cluster) => {
     cluster.two.log = [0, 1, 1, 1];
     cluster.two.persistedIndex = 3;
     cluster.turn(cluster.two);
   }),
-  bad('a vouch for a tail of another history', 'R9', (cluster) => {
+  bad('a follower acknowledges conflicting entries', 'R9', (cluster) => {
     cluster.two.log = [0, 1, 1, 1];
     cluster.two.disk = [...cluster.two.log];
     cluster.elect(cluster.one, 2);
@@ -149,14 +149,14 @@ export const badRaftHistories: readonly HistoryCase[] = [
     cluster.elect(cluster.one, 4);
     cluster.commitTo(cluster.one, 2);
   }),
-  bad('a late answer lowers a match', 'R9', (cluster) => {
+  bad('a late response lowers a match index', 'R9', (cluster) => {
     cluster.elect(cluster.one, 2);
     cluster.one.followers = [{ member: 2n, match: 2, next: 3 }];
     cluster.turn(cluster.one);
     cluster.one.followers = [{ member: 2n, match: 1, next: 3 }];
     cluster.turn(cluster.one);
   }),
-  bad('a repeated append cuts a log that it matches', 'R9', (cluster) => {
+  bad('a duplicate append truncates a matching log', 'R9', (cluster) => {
     cluster.two.log = [0, 1, 1, 1];
     cluster.two.disk = [...cluster.two.log];
     cluster.turn(cluster.two);
@@ -165,12 +165,12 @@ export const badRaftHistories: readonly HistoryCase[] = [
     cluster.two.log.pop();
     cluster.turn(cluster.two);
   }),
-  bad('an isolated member campaigns without leave', 'R10', (cluster) => {
+  bad('an isolated member campaigns without a pre-vote quorum', 'R10', (cluster) => {
     cluster.three.enterTerm(9, 3n);
     cluster.three.role = 'candidate';
     cluster.messages.sent({ type: 'vote', from: 3n, to: 1n, term: 9, ...campaign }, cluster.three);
   }),
-  bad('who hears a leader gives leave', 'R10', (cluster) => {
+  bad('a member with an active leader grants a pre-vote', 'R10', (cluster) => {
     cluster.elect(cluster.one, 2);
     cluster.follow(cluster.two, cluster.one);
     cluster.messages.stepping(
@@ -182,7 +182,7 @@ export const badRaftHistories: readonly HistoryCase[] = [
     cluster.messages.stepping({ type: 'preVote', from: 3n, to: 2n, term: 3, ...campaign }, cluster.two, cluster.nowMs);
     cluster.messages.sent(preVoteYes(cluster.two, cluster.three, 3), cluster.two);
   }),
-  bad('who hears the leader again after the connection broke gives leave', 'R10', (cluster) => {
+  bad('a member grants a pre-vote after its leader has reconnected', 'R10', (cluster) => {
     cluster.elect(cluster.one, 2);
     cluster.follow(cluster.two, cluster.one);
     cluster.messages.linkLost(1n, 2n);
@@ -194,7 +194,7 @@ export const badRaftHistories: readonly HistoryCase[] = [
     cluster.messages.stepping({ type: 'preVote', from: 3n, to: 2n, term: 3, ...campaign }, cluster.two, cluster.nowMs);
     cluster.messages.sent(preVoteYes(cluster.two, cluster.three, 3), cluster.two);
   }),
-  bad('a read is answered by an echo from before it was asked', 'R12', (cluster) => {
+  bad('a read is confirmed by a round that began before it', 'R12', (cluster) => {
     cluster.elect(cluster.one, 2);
     cluster.messages.sent({ type: 'heartbeat', from: 1n, to: 2n, term: 2, commit: 1, round: 5 }, cluster.one);
     cluster.messages.stepping(
@@ -209,7 +209,7 @@ export const badRaftHistories: readonly HistoryCase[] = [
       cluster.one,
     );
   }),
-  bad('something is taken in while leadership is handed over', 'R14', (cluster) => {
+  bad('an entry is appended during a leadership transfer', 'R14', (cluster) => {
     cluster.elect(cluster.one, 2);
     cluster.one.transferTarget = 2n;
     cluster.messages.sent({ type: 'timeoutNow', from: 1n, to: 2n, term: 2 }, cluster.one);
@@ -220,12 +220,12 @@ export const badRaftHistories: readonly HistoryCase[] = [
 ];
 
 export const legalRaftHistories: readonly HistoryCase[] = [
-  legal('a vote said twice, and another in the next term', (cluster) => {
+  legal('a vote is repeated, and another is cast in the next term', (cluster) => {
     castVote(cluster, cluster.one, 2);
     castVote(cluster, cluster.one, 2);
     castVote(cluster, cluster.two, 3);
   }),
-  legal('a vouch for less than its own tail, which is of another history', (cluster) => {
+  legal('a follower acknowledges only the prefix before its conflicting entries', (cluster) => {
     cluster.two.log = [0, 1, 1, 1];
     cluster.two.disk = [...cluster.two.log];
     cluster.elect(cluster.one, 2);
@@ -262,7 +262,7 @@ export const legalRaftHistories: readonly HistoryCase[] = [
     cluster.one.disk.pop();
     cluster.commitTo(cluster.one, 2);
   }),
-  legal('a campaign with the leave of a quorum, and one that the leader asked for', (cluster) => {
+  legal('a campaign after a pre-vote quorum, and one after timeoutNow', (cluster) => {
     cluster.messages.stepping(preVoteYes(cluster.two, cluster.one, 2), cluster.one, cluster.nowMs);
     cluster.one.enterTerm(2, 1n);
     cluster.messages.sent({ type: 'vote', from: 1n, to: 2n, term: 2, ...campaign }, cluster.one);
@@ -272,7 +272,7 @@ export const legalRaftHistories: readonly HistoryCase[] = [
     cluster.two.enterTerm(3, 2n);
     cluster.messages.sent({ type: 'vote', from: 2n, to: 3n, term: 3, ...campaign, transfer: true }, cluster.two);
   }),
-  legal('leave is given once the leader is not heard any more', (cluster) => {
+  legal('a pre-vote is granted after the leader has timed out', (cluster) => {
     cluster.elect(cluster.one, 2);
     cluster.follow(cluster.two, cluster.one);
     cluster.messages.stepping(
@@ -285,46 +285,36 @@ export const legalRaftHistories: readonly HistoryCase[] = [
     cluster.messages.stepping({ type: 'preVote', from: 3n, to: 2n, term: 3, ...campaign }, cluster.two, cluster.nowMs);
     cluster.messages.sent(preVoteYes(cluster.two, cluster.three, 3), cluster.two);
   }),
-  legal(
-    'within one turn the connection to the leader breaks, leave is given, and what the leader said before comes',
-    (cluster) => {
-      cluster.elect(cluster.one, 2);
-      cluster.follow(cluster.two, cluster.one);
-      const heartbeat: Message = { type: 'heartbeat', from: 1n, to: 2n, term: 2, commit: 1, round: 0 };
-      cluster.messages.stepping(heartbeat, cluster.two, cluster.nowMs);
-      cluster.turn(cluster.two);
-      cluster.messages.linkLost(1n, 2n);
-      cluster.messages.stepping(
-        { type: 'preVote', from: 3n, to: 2n, term: 3, ...campaign },
-        cluster.two,
-        cluster.nowMs,
-      );
-      cluster.messages.stepping(heartbeat, cluster.two, cluster.nowMs);
-      cluster.messages.sent(preVoteYes(cluster.two, cluster.three, 3), cluster.two);
-    },
-  ),
-  legal(
-    'a read is answered by a round that began after it, and a hand-over that failed takes entries again',
-    (cluster) => {
-      cluster.elect(cluster.one, 2);
-      cluster.messages.stepping(
-        { type: 'roundRequest', from: 3n, to: 1n, term: 2, boot: 4, context: 77 },
-        cluster.one,
-        cluster.nowMs,
-      );
-      cluster.messages.sent({ type: 'heartbeat', from: 1n, to: 2n, term: 2, commit: 1, round: 1 }, cluster.one);
-      const echo = { type: 'heartbeatReply', from: 2n, to: 1n, term: 2, round: 1, needsSnapshot: false } as const;
-      cluster.messages.stepping(echo, cluster.one, cluster.nowMs);
-      cluster.messages.sent(
-        { type: 'roundReply', from: 1n, to: 3n, term: 2, boot: 4, context: 77, index: 2 },
-        cluster.one,
-      );
-      cluster.one.transferTarget = 2n;
-      cluster.messages.sent({ type: 'timeoutNow', from: 1n, to: 2n, term: 2 }, cluster.one);
-      cluster.turn(cluster.one);
-      cluster.one.transferTarget = 0n;
-      cluster.append(cluster.one, 2, 'x');
-      cluster.turn(cluster.one);
-    },
-  ),
+  legal('a disconnect, a granted pre-vote and a late heartbeat occur in one turn', (cluster) => {
+    cluster.elect(cluster.one, 2);
+    cluster.follow(cluster.two, cluster.one);
+    const heartbeat: Message = { type: 'heartbeat', from: 1n, to: 2n, term: 2, commit: 1, round: 0 };
+    cluster.messages.stepping(heartbeat, cluster.two, cluster.nowMs);
+    cluster.turn(cluster.two);
+    cluster.messages.linkLost(1n, 2n);
+    cluster.messages.stepping({ type: 'preVote', from: 3n, to: 2n, term: 3, ...campaign }, cluster.two, cluster.nowMs);
+    cluster.messages.stepping(heartbeat, cluster.two, cluster.nowMs);
+    cluster.messages.sent(preVoteYes(cluster.two, cluster.three, 3), cluster.two);
+  }),
+  legal('a later round confirms a read, and appends resume after a failed transfer', (cluster) => {
+    cluster.elect(cluster.one, 2);
+    cluster.messages.stepping(
+      { type: 'roundRequest', from: 3n, to: 1n, term: 2, boot: 4, context: 77 },
+      cluster.one,
+      cluster.nowMs,
+    );
+    cluster.messages.sent({ type: 'heartbeat', from: 1n, to: 2n, term: 2, commit: 1, round: 1 }, cluster.one);
+    const echo = { type: 'heartbeatReply', from: 2n, to: 1n, term: 2, round: 1, needsSnapshot: false } as const;
+    cluster.messages.stepping(echo, cluster.one, cluster.nowMs);
+    cluster.messages.sent(
+      { type: 'roundReply', from: 1n, to: 3n, term: 2, boot: 4, context: 77, index: 2 },
+      cluster.one,
+    );
+    cluster.one.transferTarget = 2n;
+    cluster.messages.sent({ type: 'timeoutNow', from: 1n, to: 2n, term: 2 }, cluster.one);
+    cluster.turn(cluster.one);
+    cluster.one.transferTarget = 0n;
+    cluster.append(cluster.one, 2, 'x');
+    cluster.turn(cluster.one);
+  }),
 ];

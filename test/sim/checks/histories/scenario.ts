@@ -100,7 +100,7 @@ export class Scenario {
   /** Returns the result of reading a key at `revision`. */
   readResult(key: string, revision = 0): Extract<CallResult, { type: 'range' }> {
     const result = this.machine.range(range(key, '', { revision }));
-    if (result.type === 'rejected') throw new Error(`the story reads revision ${revision}`);
+    if (result.type === 'rejected') throw new Error(`the scenario cannot read revision ${revision}`);
     return { type: 'range', revision: revision === 0 ? this.machine.revision : revision, result };
   }
 

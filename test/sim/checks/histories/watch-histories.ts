@@ -17,7 +17,7 @@ function bad(name: string, expected: string, run: (scenario: Scenario) => void):
 }
 
 export const badWatchHistories: readonly HistoryCase[] = [
-  bad('an event comes twice', 'W2', (scenario) => {
+  bad('an event is duplicated', 'W2', (scenario) => {
     const watch = scenario.watch('a', 'c');
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 2, 2));
@@ -27,28 +27,28 @@ export const badWatchHistories: readonly HistoryCase[] = [
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 2, 4));
   }),
-  bad('the last event never comes', 'W3', (scenario) => {
+  bad('the last event is never delivered', 'W3', (scenario) => {
     const watch = scenario.watch('a', 'c');
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 2, 3, 4));
     scenario.watching.complete(watch, 6);
   }),
-  bad('events come in another order', 'W1', (scenario) => {
+  bad('events are reordered', 'W1', (scenario) => {
     const watch = scenario.watch('a', 'c');
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 3, 2));
   }),
-  bad('a revision comes in parts', 'W4', (scenario) => {
+  bad('a revision is split', 'W4', (scenario) => {
     const watch = scenario.watch('a', 'c');
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 2, 3, 4).slice(0, 3));
   }),
-  bad('a bookmark is ahead of what was delivered', 'W6', (scenario) => {
+  bad('progress is ahead of the delivered events', 'W6', (scenario) => {
     const watch = scenario.watch('a', 'c');
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 2), 3);
   }),
-  bad('a bookmark is ahead of what the member has applied', 'W6', (scenario) => {
+  bad('progress is ahead of the applied revision', 'W6', (scenario) => {
     const watch = scenario.watch('q', '');
     writeChanges(scenario);
     scenario.deliver(watch, [], 7);
@@ -63,52 +63,52 @@ export const badWatchHistories: readonly HistoryCase[] = [
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 2, 3, 4, 6));
   }),
-  bad('the value before is that of another revision', 'W8', (scenario) => {
+  bad('prev_kv is from the wrong revision', 'W8', (scenario) => {
     const watch = scenario.watch('a', '', { prevKv: true });
     writeChanges(scenario);
     const [event, other] = scenario.events(true, 3, 2);
     if (event !== undefined)
       scenario.deliver(watch, [...scenario.events(true, 2), { ...event, prevKv: other?.prevKv }]);
   }),
-  bad('the value itself is another one', 'W8', (scenario) => {
+  bad('an event has the wrong value', 'W8', (scenario) => {
     const watch = scenario.watch('a', '');
     writeChanges(scenario);
     const [event] = scenario.events(false, 2);
     if (event !== undefined) scenario.deliver(watch, [{ ...event, kv: { ...event.kv, value: bytes('9') } }]);
   }),
-  bad('a start is said to be compacted, and nothing ever was', 'W9', (scenario) => {
+  bad('a watch is reported as compacted without any compaction', 'W9', (scenario) => {
     writeChanges(scenario);
     scenario.watching.ended({ ...scenario.watch('a', 'c', { startRevision: 2 }), compactRevision: 4 });
   }),
-  bad('an event comes from before the start', 'W10', (scenario) => {
+  bad('an event precedes the start revision', 'W10', (scenario) => {
     writeChanges(scenario);
     scenario.deliver(scenario.watch('a', 'c', { startRevision: 3 }), scenario.events(false, 2, 3));
   }),
-  bad('an event comes that was not applied', 'W10', (scenario) => {
+  bad('an unapplied event is delivered', 'W10', (scenario) => {
     const watch = scenario.watch('a', 'c');
     writeChanges(scenario);
     const [event] = scenario.events(false, 2);
     if (event !== undefined) scenario.deliver(watch, [{ ...event, kv: { ...event.kv, modRevision: 9 } }]);
   }),
-  bad('one reading brings more than it may', 'W12', (scenario) => {
+  bad('a batch exceeds the size limit', 'W12', (scenario) => {
     const watch = scenario.watch('a', '');
     for (let i = 0; i < 3; i++) scenario.execute(put('a', 'v'.repeat(4_000)), i * 10);
     scenario.deliver(watch, scenario.events(false, 2, 3, 4));
   }),
-  bad('a resumed watch begins with what it has seen', 'W2', (scenario) => {
+  bad('a resumed watch repeats an event', 'W2', (scenario) => {
     const watch = scenario.watch('a', 'c');
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 2, 3));
     watch.connections.push({ member: 1, atMs: 50, startRevision: 4, firstEvent: 2, compactRevision: -1 });
     scenario.deliver(watch, scenario.events(false, 3, 4));
   }),
-  bad('a watch whose member is up to date is not told of the last change', 'W11', (scenario) => {
+  bad('an up-to-date member does not deliver the last change', 'W11', (scenario) => {
     const watch = scenario.watch('a', 'c');
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 2, 3));
     scenario.watching.due(watch, 6);
   }),
-  bad('a resumed watch begins one too late', 'W3', (scenario) => {
+  bad('a resumed watch skips a revision', 'W3', (scenario) => {
     const watch = scenario.watch('a', 'c');
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 2));
@@ -119,7 +119,7 @@ export const badWatchHistories: readonly HistoryCase[] = [
 
 export const legalWatchHistories: readonly HistoryCase[] = [
   {
-    name: 'a watch goes on through three members, one of them behind, without a gap',
+    name: 'a watch moves across three members, one of them lagging, without a gap',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();
@@ -137,7 +137,7 @@ export const legalWatchHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'a watch that starts in the future, with filters, over revisions that do not concern it',
+    name: 'a filtered watch with a future start skips unrelated revisions',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();
@@ -150,7 +150,7 @@ export const legalWatchHistories: readonly HistoryCase[] = [
     },
   },
   {
-    name: 'one large revision may be more than a reading',
+    name: 'a single revision may exceed the batch limit',
     expected: 'legal',
     run: () => {
       const scenario = new Scenario();

@@ -125,7 +125,7 @@ export class ExpiryChecks {
       if (!isPrimaryCommand(command) || !outcome.ok) continue;
       if (command.leases.length > leasesPerCommandMax)
         fail('L14', `${command.type} of ${command.leases.length} leases`);
-      if (tenure === undefined) fail('L3', `a ${command.type} of term ${entry.term}, in which nobody was on duty`);
+      if (tenure === undefined) fail('L3', `a ${command.type} in term ${entry.term}, which had no primary`);
       if (proposal?.term !== entry.term) continue;
       const expired = command.type === 'expire' ? ended : [];
       for (const incarnation of expired) this.#checkNotEarly(incarnation, tenure, proposal);
@@ -153,7 +153,7 @@ export class ExpiryChecks {
     const { id, grantedMs } = incarnation;
     const untilMs = this.#tenures.deadlineAtPromotion(tenure.term, incarnation);
     if (untilMs !== undefined && time.dueMs < untilMs - epsilonMs)
-      fail('L3', `lease ${id} is expired ${untilMs - time.dueMs} ms before its time, as it stood at the promotion`);
+      fail('L3', `lease ${id} expired ${untilMs - time.dueMs} ms before the deadline it had at promotion`);
     if (time.dueMs < tenure.began.nowMs + this.#options.graceMs - epsilonMs)
       fail('L3', `lease ${id} is expired before clients had time to find the leader of term ${tenure.term}`);
     const { granted, renewed } = this.#timeline(incarnation);
@@ -243,7 +243,7 @@ export class ExpiryChecks {
     if (untilMs > 0 && dueMs > untilMs)
       fail(
         'L4',
-        `lease ${incarnation.id} of ${incarnation.grantedMs} ms, granted at ${incarnation.grantedAtMs}, lives in term ${tenure.term}, ${dueMs - untilMs} ms after it was due`,
+        `lease ${incarnation.id} of ${incarnation.grantedMs} ms, granted at ${incarnation.grantedAtMs}, is still live in term ${tenure.term}, ${dueMs - untilMs} ms after its deadline`,
       );
   }
 
@@ -273,7 +273,7 @@ export class ExpiryChecks {
     if (passed > bound)
       fail(
         'L7',
-        `lease ${incarnation.id} of ${grantedMs} ms lives ${passed} ms of its leaders' time without a renewal, at most ${bound}`,
+        `lease ${incarnation.id} of ${grantedMs} ms survived ${passed} ms of lessor time without a renewal; the bound is ${bound}`,
       );
   }
 

@@ -106,7 +106,7 @@ export class LeaseChecks {
     incarnation.guaranteedUntilMs = Math.max(incarnation.guaranteedUntilMs, guaranteedUntilMs);
     // L6: the TTL that a new leader would take from an uncleared checkpoint must cover the renewal.
     if (this.#options.clocksInSpec && incarnation.endedMs === undefined && incarnation.remainingMs > 0)
-      this.#checkCheckpoint(incarnation, incarnation.remainingMs, 'is in force after a keep-alive', toMs);
+      this.#checkCheckpoint(incarnation, incarnation.remainingMs, 'is still checkpointed after a keep-alive', toMs);
     return incarnation;
   }
 
@@ -125,12 +125,12 @@ export class LeaseChecks {
   #candidates(id: LeaseId, grantedMs: number, fromMs: number, toMs: number, invariant: string): Incarnation[] {
     const incarnations = this.#incarnations.overlapping(id, fromMs, toMs);
     if (incarnations.length === 0)
-      fail(invariant, `lease ${id}: asked at ${fromMs}, answered alive by ${toMs}, and it was dead all the while`);
+      fail(invariant, `lease ${id} was reported alive, but was dead throughout the request from ${fromMs} to ${toMs}`);
     const matching = incarnations.filter((incarnation) => incarnation.grantedMs === grantedMs);
     if (matching.length === 0)
       fail(
         'L11',
-        `lease ${id} is said to be of ${grantedMs} ms, it was granted ${incarnations.map((incarnation) => incarnation.grantedMs).join(' or ')}`,
+        `lease ${id} was reported with a TTL of ${grantedMs} ms, but was granted ${incarnations.map((incarnation) => incarnation.grantedMs).join(' or ')}`,
       );
     return matching;
   }
@@ -142,7 +142,7 @@ export class LeaseChecks {
     if (alive !== undefined)
       fail(
         'L2-mirror',
-        `lease ${id}: asked at ${fromMs}, answered gone by ${toMs}, and it lived since ${alive.grantedAtMs}`,
+        `lease ${id} was not found by a request from ${fromMs} to ${toMs}, but has been live since ${alive.grantedAtMs}`,
       );
   }
 
@@ -157,14 +157,14 @@ export class LeaseChecks {
   ): void {
     const incarnations = this.#candidates(id, grantedMs, fromMs, toMs, 'L11');
     if (remainingMs > grantedMs + this.#options.electionTimeoutMs + 2)
-      fail('L11', `lease ${id} of ${grantedMs} ms is said to have ${remainingMs} ms left`);
+      fail('L11', `lease ${id} of ${grantedMs} ms was reported to have ${remainingMs} ms remaining`);
     if (query === undefined || !this.#options.clocksInSpec || incarnations.length > 1 || incarnations[0] !== query.life)
       return;
     // The response must reflect every renewal acknowledged before the request was sent.
     if (remainingMs < query.guaranteedUntilMs - toMs - 1 - epsilonMs)
       fail(
         'L11',
-        `lease ${id}: ${remainingMs} ms left, said by ${toMs}, and it was promised until ${query.guaranteedUntilMs}`,
+        `lease ${id} was reported to have ${remainingMs} ms remaining at ${toMs}, but is guaranteed until ${query.guaranteedUntilMs}`,
       );
   }
 }

@@ -36,11 +36,11 @@ export class LeaseEndChecks {
       if (end === undefined) continue;
       recorded.push(`${end.id} ${causes[end.cause]}`);
       if (end.keyCount > 0 !== end.revision > last || end.revision > revision)
-        fail('L16', `${member} notes revision ${end.revision} for the end of lease ${end.id} by entry ${index}`);
+        fail('L16', `${member} recorded revision ${end.revision} for the removal of lease ${end.id} by entry ${index}`);
       last = Math.max(last, end.revision);
     }
     if (normalize(recorded) !== normalize(expected))
-      fail('L16', `${member} notes for entry ${index}: ${recorded.join()}; it ended: ${expected.join()}`);
+      fail('L16', `${member} recorded for entry ${index}: ${recorded.join()}; expected: ${expected.join()}`);
   }
 }
 

@@ -93,11 +93,11 @@ export class Tenures {
     const isLeader = raft.role === 'leader';
     if (primaryTerm !== undefined) {
       if (!isLeader || raft.term !== primaryTerm)
-        fail('L3', `member ${id} is on duty for term ${primaryTerm}, and is a ${raft.role} of term ${raft.term}`);
+        fail('L3', `member ${id} is primary for term ${primaryTerm}, but is a ${raft.role} in term ${raft.term}`);
       if (appliedTerm !== primaryTerm)
         fail(
           'L3',
-          `member ${id} is on duty for term ${primaryTerm} and has applied no entry of it, only of ${appliedTerm}`,
+          `member ${id} is primary for term ${primaryTerm}, but its last applied entry is from term ${appliedTerm}`,
         );
       if (!this.#byTerm.has(primaryTerm)) this.#begin(id, primaryTerm, nowMs);
     }

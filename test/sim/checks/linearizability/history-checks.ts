@@ -79,7 +79,7 @@ function secondOpinion(context: RunContext, calls: readonly CallRecord[], incarn
       .find(({ grantedAtMs }) => grantedAtMs >= sentMs && grantedAtMs <= (endedMs ?? sentMs));
   try {
     checkLinearizable(linearOps(calls, collectExpiries(context, calls, findIncarnation), asCalled), 100_000);
-    return 'a search finds an order of calls all the same';
+    return 'the linearizability search finds no violation';
   } catch (error) {
     return error instanceof Violation ? `a search: ${error.message}` : 'the search failed';
   }

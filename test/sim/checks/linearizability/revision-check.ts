@@ -105,7 +105,7 @@ function failUnmatchedCommand({ position, applied, atMs }: LoggedCommand, candid
   const label = `the ${applied.command.type} at ${position + 1}, ${show(applied.command)},`;
   const early = candidates.find((record) => record.sentMs > atMs);
   if (candidates.some((record) => record.outcome === 'notDone' && record.sentMs <= atMs))
-    fail('K3', `${label} took effect, and its client was told that it never would`);
+    fail('K3', `${label} took effect after its client got a definite failure`);
   const completed = candidates.find((record) => hasDefiniteOutcome(record) && record.sentMs <= atMs);
   if (completed !== undefined) failWrongResponse(completed, label, applied, atMs);
   fail(
@@ -125,10 +125,7 @@ function failLostCommand(record: WriteCall, log: readonly CommittedEntry[], idOf
         failWrongResponse(record, `#${record.number}, ${show(call.command)},`, applied, atMs);
     }
   }
-  return fail(
-    'S1',
-    `#${record.number}, ${show(call.command)}, was answered ${show(record.result)}, and is not in the log`,
-  );
+  return fail('S1', `#${record.number}, ${show(call.command)}, returned ${show(record.result)}, but is not in the log`);
 }
 
 /** Reports a response that is inconsistent with its command in the log. */
@@ -136,10 +133,13 @@ function failWrongResponse(record: WriteCall, label: string, { outcome }: Applie
   const reported = outcomeOf(record);
   if (!isEqual(reported, outcome)) {
     const revisionOnly = isEqual({ ...(reported as object), revision: 0 }, { ...outcome, revision: 0 });
-    fail(revisionOnly ? 'K2' : 'K1', `${label} came to ${show(outcome)}, its client was told ${show(reported)}`);
+    fail(
+      revisionOnly ? 'K2' : 'K1',
+      `${label} had the outcome ${show(outcome)}, but its client received ${show(reported)}`,
+    );
   }
   if ((record.endedMs as number) < atMs)
-    fail('K4', `${label} was answered at ${record.endedMs}, and applied at ${atMs} only`);
+    fail('K4', `${label} was acknowledged at ${record.endedMs}, but not applied until ${atMs}`);
   return fail('K3', `${label} was applied at ${atMs}, the call was sent at ${record.sentMs}; or it took effect twice`);
 }
 
@@ -151,21 +151,24 @@ function checkRead(record: ReadCall, model: Model, revisions: Revisions): void {
   const { range, serializable } = call;
   const { revision } = result;
   const first = revisions.firstOf(revision);
-  if (first === undefined) fail('K4', `read #${number} is of revision ${revision}, which never was`);
+  if (first === undefined) fail('K4', `read #${number} returned revision ${revision}, which never existed`);
   if (first.atMs > (record.endedMs as number))
-    fail('K4', `read #${number} shows revision ${revision} at ${record.endedMs}, it was applied at ${first.atMs} only`);
+    fail(
+      'K4',
+      `read #${number} returned revision ${revision} at ${record.endedMs}, but that was not applied until ${first.atMs}`,
+    );
   const future = range.revision > revision;
   const { sentMs, endedMs } = record;
   if (result.type === 'rangeRefused') {
     const compacted = revisions.isCompacted(range.revision, endedMs as number);
     if (result.refusal === 'compacted' ? !compacted : !future)
-      fail('K6', `read #${number} of revision ${range.revision} at ${revision} is refused: ${result.refusal}`);
+      fail('K6', `read #${number} of revision ${range.revision} at ${revision} was rejected: ${result.refusal}`);
     return;
   }
-  if (future) fail('K6', `read #${number} of revision ${range.revision} is answered at ${revision}`);
+  if (future) fail('K6', `read #${number} of future revision ${range.revision} succeeded at ${revision}`);
   // A serializable read may go to a member that has not applied the compaction yet.
   if (!serializable && revisions.isCompacted(range.revision, sentMs, true))
-    fail('K6', `read #${number} of revision ${range.revision} is answered, it was compacted when it was sent`);
+    fail('K6', `read #${number} of revision ${range.revision} succeeded, but that was already compacted`);
   const expected = model.rangeUnchecked(range.revision > 0 ? range : { ...range, revision });
   const actual = toModelResult(result.result);
   if (!isEqual(actual, expected))
@@ -202,12 +205,15 @@ function checkOrder(
     if (isWrite(record)) {
       const position = matched.get(record.number)?.position;
       if (position !== undefined && position < floor.position)
-        fail('K1', `#${record.number}, sent ${after}, stands at ${position + 1}`);
+        fail('K1', `#${record.number}, sent ${after}, is at index ${position + 1}`);
     } else if (isRead(record) && !record.call.serializable && hasDefiniteOutcome(record)) {
       const revision = revisionOf(record.result);
       const last = revisions.lastOf(revision);
       if (last < floor.position)
-        fail('K1', `read #${record.number}, sent ${after}, shows revision ${revision}, over at ${last + 1}`);
+        fail(
+          'K1',
+          `read #${record.number}, sent ${after}, returned revision ${revision}, which was last current at index ${last + 1}`,
+        );
     }
   }
 }

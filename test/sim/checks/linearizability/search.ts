@@ -108,7 +108,7 @@ function search(ops: readonly LinearOp[], stepsMax: number): void {
     if (++steps > stepsMax)
       fail(
         'K1-undecided',
-        `the search over ${ops.length} calls was given up after ${stepsMax} steps; stuck at ${describe(furthest)}`,
+        `the search over ${ops.length} calls was aborted after ${stepsMax} steps; stuck at ${describe(furthest)}`,
       );
     const after = step(frame.state, call.op.number, call.op.action);
     if (after === undefined) continue;
@@ -211,7 +211,7 @@ function describe(op: LinearOp | undefined): string {
   const { action, number, fromMs, toMs } = op;
   const what =
     action.type === 'expire'
-      ? `the end of lease ${action.id}`
-      : `#${number} ${show(action.call)}, answered ${show(action.response)}`;
+      ? `the expiry of lease ${action.id}`
+      : `#${number} ${show(action.call)}, which returned ${show(action.response)}`;
   return `${what}, from ${fromMs} to ${toMs}`;
 }

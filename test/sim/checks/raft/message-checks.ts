@@ -83,9 +83,9 @@ export class MessageChecks {
     const own = message.type === 'preVote' ? message.term - 1 : message.term;
     const grantsPreVote = message.type === 'preVoteReply' && message.granted;
     if (!grantsPreVote && hardState.term !== own)
-      fail('R6', `${message.type} of term ${own}, on disk is ${hardState.term}`);
+      fail('R6', `sent ${message.type} in term ${own}, but the term on disk is ${hardState.term}`);
     if (message.type === 'vote' && hardState.vote !== message.from)
-      fail('R6', 'asks for votes, its own is not on disk');
+      fail('R6', 'requests votes before its own vote is on disk');
     if (message.type === 'voteReply' && message.granted && hardState.vote !== message.to)
       fail('R6', `votes for ${message.to}, on disk is a vote for ${hardState.vote}`);
     if (message.type === 'voteReply' && message.granted) this.#raftChecks.checkMayParticipate(message.from);
@@ -93,7 +93,7 @@ export class MessageChecks {
     this.#raftChecks.checkMayParticipate(message.from);
     const localTerm = raft?.termAt(message.match);
     if (message.match > base.index && (localTerm === undefined || durable.term(message.match) !== localTerm))
-      fail('R6', `vouches for ${message.match}, which is not on its disk`);
+      fail('R6', `acknowledges index ${message.match}, which is not on its disk`);
     this.#raftChecks.acknowledged(message.from, message.term, message.match, localTerm);
   }
 
@@ -112,16 +112,19 @@ export class MessageChecks {
     if (message.type === 'vote') {
       if (message.transfer) {
         if (!history.transferTerms.has(message.term - 1))
-          fail('R10', `member ${id} campaigns as if a leader had told it to`);
+          fail('R10', `member ${id} campaigns for a transfer without having received timeoutNow`);
         return;
       }
       const { voters } = raft.configuration;
       const preVotes = 1 + (history.preVotes.get(message.term)?.size ?? 0);
       if (preVotes <= voters.length / 2)
-        fail('R10', `member ${id} campaigns in term ${message.term} with the leave of ${preVotes} of ${voters.length}`);
+        fail('R10', `member ${id} campaigns in term ${message.term} with ${preVotes} of ${voters.length} pre-votes`);
     } else if ((message.type === 'preVoteReply' || message.type === 'voteReply') && message.granted) {
       if (raft.leader !== NO_MEMBER && history.mayGrant.get(`${message.to}/${message.term}`) === false)
-        fail('R10', `member ${id} hears a leader and gives ${message.to} a ${message.type} for term ${message.term}`);
+        fail(
+          'R10',
+          `member ${id} has an active leader, but grants ${message.to} a ${message.type} for term ${message.term}`,
+        );
     }
   }
 
@@ -176,7 +179,7 @@ export class MessageChecks {
     const { lastIndex, conflicts } = history.turn;
     history.turn = undefined;
     if (!conflicts && raft.lastIndex < lastIndex)
-      fail('R9', `appends that conflict with nothing cut the log of ${id} from ${lastIndex} to ${raft.lastIndex}`);
+      fail('R9', `appends without conflicts truncated the log of ${id} from ${lastIndex} to ${raft.lastIndex}`);
   }
 
   #onLeaderMessage(history: MemberHistory, { term, from }: Message, raft: Raft, nowMs: number): void {

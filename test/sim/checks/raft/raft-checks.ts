@@ -104,7 +104,7 @@ export class RaftChecks {
     if (term < hardState.term) fail('R6', `member ${id} starts in term ${term}, its disk says ${hardState.term}`);
     const { vote, configuration, configurationIndex } = raft.status();
     if (this.#lastStates.has(id) && lastIndex === 0 && term === 0 && isVoter(this.#configuration, id))
-      fail('R16', `member ${id} votes, and begins again with an empty directory`);
+      fail('R16', `voter ${id} restarts with an empty directory`);
     if (term === hardState.term && vote !== hardState.vote)
       fail('R1', `member ${id} starts in term ${term} with a vote for ${vote}, its disk says ${hardState.vote}`);
     const configured = { configuration, configurationIndex };
@@ -140,7 +140,7 @@ export class RaftChecks {
     if (leaderTerm !== undefined && localTerm !== undefined && leaderTerm !== localTerm)
       fail(
         'R9',
-        `member ${from} vouches for ${index} of ${localTerm}, the leader of ${term} holds one of ${leaderTerm} there`,
+        `member ${from} acknowledges index ${index} with term ${localTerm}, but the leader of term ${term} has term ${leaderTerm} there`,
       );
     let acked = this.#acked.get(term);
     if (acked === undefined) {
@@ -159,8 +159,7 @@ export class RaftChecks {
 
   /** R16: called when a member votes or acknowledges entries. */
   checkMayParticipate(id: MemberId): void {
-    if (this.#promotedWithoutLog.has(id))
-      fail('R16', `member ${id} is a voter for what it held in a directory that is gone`);
+    if (this.#promotedWithoutLog.has(id)) fail('R16', `member ${id} was promoted after losing its log`);
   }
 
   /** R5, R7: an applied entry must be the one committed at its index. */
@@ -204,7 +203,7 @@ export class RaftChecks {
       last.match.clear();
       last.transferIndex = undefined;
     } else if (lastIndex < last.lastIndex)
-      fail('R2', `leader ${id} cut its log from ${last.lastIndex} to ${lastIndex}`);
+      fail('R2', `leader ${id} truncated its log from ${last.lastIndex} to ${lastIndex}`);
     const { followers, configuration, configurationIndex } = raft.status();
     const before = isNewLeader ? configuration : last.configuration;
     if (!isNewLeader && configurationIndex > last.configurationIndex) this.#checkReconfiguration(raft, last, all);
@@ -223,7 +222,7 @@ export class RaftChecks {
     else if (last.transferIndex !== undefined && lastIndex > last.transferIndex)
       fail(
         'R14',
-        `leader ${id} took in ${lastIndex} after it told ${raft.leadTransferee} to campaign at ${last.transferIndex}`,
+        `leader ${id} appended ${lastIndex} after sending timeoutNow to ${raft.leadTransferee} at index ${last.transferIndex}`,
       );
   }
 
@@ -239,7 +238,7 @@ export class RaftChecks {
     const { voters, learners } = last.configuration;
     const promoted = configuration.voters.find((voter) => !voters.includes(voter));
     if (promoted === undefined) return;
-    if (!learners.includes(promoted)) fail('R16', `leader ${id} makes a voter of ${promoted}, which was no learner`);
+    if (!learners.includes(promoted)) fail('R16', `leader ${id} promotes ${promoted}, which was not a learner`);
     if (findDurableLog(promoted, all).lastIndex < (last.match.get(promoted) ?? 0))
       this.#promotedWithoutLog.add(promoted);
   }
@@ -276,7 +275,7 @@ export class RaftChecks {
     if (persistedIndex > durable.base.index && localTerm !== synced)
       fail(
         'R6',
-        `member ${raft.id} takes ${persistedIndex} of ${localTerm} for synced, on its disk is one of ${synced}`,
+        `member ${raft.id} considers index ${persistedIndex} of term ${localTerm} synced, but its disk has term ${synced}`,
       );
   }
 
@@ -313,7 +312,7 @@ export class RaftChecks {
     else if (raft.termAt(commit) !== committed.entry.term)
       fail(
         'R5',
-        `member ${raft.id} committed an entry of ${raft.termAt(commit)} at ${commit}, chosen is ${committed.entry.term}`,
+        `member ${raft.id} committed an entry of term ${raft.termAt(commit)} at ${commit}, but the committed term is ${committed.entry.term}`,
       );
   }
 

@@ -111,9 +111,9 @@ export class RoundChecks {
       arrivals.splice(at, 1);
       if (arrivals.length === 0) queries.delete(key);
       if (type === 'unavailable') continue;
-      if (raft.role !== 'leader') fail(`member ${id} answers ${to} about a lease and does not lead`);
-      if (at < 0) fail(`leader ${id} answers ${to} about a lease, no quorum round began since it was asked`);
-      if (!raft.ownTermCommitted) fail(`leader ${id} answers ${to} before an entry of its term is committed`);
+      if (raft.role !== 'leader') fail(`member ${id} replies to a lease query from ${to} without being the leader`);
+      if (at < 0) fail(`leader ${id} replies to a lease query from ${to} without a later quorum round`);
+      if (!raft.ownTermCommitted) fail(`leader ${id} replies to ${to} before committing an entry of its term`);
     }
   }
 
@@ -121,11 +121,12 @@ export class RoundChecks {
     const rounds = this.#at(id, raft.term);
     // Duplicates get one reply, so check against the first, which has the weakest requirement.
     const arrival = rounds.queries.get(`round ${to}/${boot}/${context}`)?.[0];
-    if (arrival === undefined) fail(`leader ${id} answers a question that ${to} never asked`);
-    if (index < arrival.committed) fail(`leader ${id} answers ${index}, ${arrival.committed} was committed when asked`);
+    if (arrival === undefined) fail(`leader ${id} replies to a request that ${to} never sent`);
+    if (index < arrival.committed)
+      fail(`leader ${id} returns read index ${index}, but ${arrival.committed} was committed before the request`);
     if (raft.termAt(index) !== undefined && raft.termAt(index) !== term)
-      fail(`leader ${id} answers ${index}, which is not of its term ${term}`);
-    if (!this.covers(arrival, id, raft)) fail(`leader ${id} answers ${to}, no quorum round began since it was asked`);
+      fail(`leader ${id} returns read index ${index}, which is not from its term ${term}`);
+    if (!this.covers(arrival, id, raft)) fail(`leader ${id} replies to ${to} without a later quorum round`);
   }
 
   #recordQuery(id: MemberId, key: string, raft: Raft): void {
