@@ -22,19 +22,24 @@ interface Target {
 }
 
 const targets: readonly Target[] = [
-  { name: 'hpack', sync: true, sources: 'h2/hpack- h2/huffman h2/header-field h2/header-table h2/request-head' },
+  { name: 'hpack', sync: true, sources: 'transport/http2/hpack/ transport/http2/request-headers' },
   {
     name: 'peer',
     sync: false,
-    sources: `peer/frame peer/parts peer/channel peer/byte-reader peer/codec peer/format2- peer/snapshot-codec peer/hello
-      peer/handshake peer/refusal raft/validate state/codec-read store/membership`,
+    sources: `transport/peer/wire/ transport/peer/channel transport/peer/handshake/hello transport/peer/handshake/validate
+      transport/peer/handshake/rejection raft/validate state/commands/tuple storage/format/membership`,
   },
   {
     name: 'gateway',
     sync: false,
-    sources: 'gateway/json- gateway/base64 gateway/body gateway/http. gateway/http- gateway/http1-',
+    sources: 'api/gateway/json api/gateway/handler api/gateway/http- api/gateway/http1-',
   },
-  { name: 'http2', sync: false, sources: 'h2/ grpc/grpc- grpc/compression gateway/http2-' },
+  {
+    name: 'http2',
+    sync: false,
+    sources: `transport/http2/ transport/grpc/call transport/grpc/connection transport/grpc/framing transport/grpc/server
+      transport/grpc/compression api/gateway/http2-`,
+  },
 ];
 
 const home = join(root, '.cache', 'fuzz');

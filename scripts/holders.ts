@@ -14,24 +14,21 @@ import { currentCommit } from './sim/progress.ts';
 
 const help = `Usage: npm run holders [-- flags]
 
-Clients of leasehold/client compete for one lock, on virtual time, while their processes are paused, suspended, cut off, closed and killed,
-their wall clocks jump, and members die. Checked at every step: a running process believes to hold only what the cluster gave to nobody
-else; the first look after a pause says lost where it is; a store that checks tokens takes nothing stale; at the end the lock is
-free for who wants it, and closed clients leave nothing behind. A semaphore never exceeds its limit, and no reader holds beside a
-writer. docs/internals/testing.md has more.
+Clients compete for a lock in virtual time while their processes are paused, suspended, partitioned, closed and killed, their
+clocks jump, and members crash. Checks that a running process never considers itself the holder of a lock that has moved on,
+even right after a pause; that fencing tokens reject stale writes; that the lock can be acquired at the end; and that closed
+clients leave nothing behind. A semaphore must stay within its limit, and readers must exclude writers. See docs/internals/testing.md.
 
-  --rounds=N        so many rounds from a random seed, or from --seed   (default 200)
-  --seed=0x…        this one; with --rounds: N from here
-  --kind=KIND       only bare (leases and a key), lock, election,
-                    semaphore or read-write                             (default: drawn)
-  --real            real processes and time: a member, holders that compete for locks through a TCP proxy, and are stopped (SIGSTOP)
-                    and cut off; a round is one fault                   (needs npm run build)
-  --naive           holders without signal and tokens, to count what the others are spared; exit code 1 if nothing is seen
-  --jobs=N          processes at once                                   (default 1; this machine has ${availableParallelism()} cores)
-  -w json           one JSON object at the end
+  --rounds=N    number of rounds (default 200)
+  --seed=0x…    run this seed; with --rounds, the first seed (default: random)
+  --kind=KIND   one of ${kinds.join(', ')} (default: random)
+  --real        use real processes and time, with one pause or partition per round (needs npm run build)
+  --naive       ignore abort signals and fencing tokens, to count the violations they prevent; exits with 1 if there are none
+  --jobs=N      parallel processes (default 1; this machine has ${availableParallelism()} cores)
+  -w json       print one JSON object at the end
   --help
 
-Exit code 1 if a promise was broken.
+Exits with 1 if a guarantee is violated.
 `;
 
 const specs: readonly FlagSpec[] = [
@@ -44,16 +41,16 @@ const specs: readonly FlagSpec[] = [
 
 const parsed = parseArgv(process.argv.slice(2), specs);
 if (parsed.type !== 'parsed')
-  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is no flag' : 'needs a value'}`);
+  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is not a flag' : 'needs a value'}`);
 const { flags, args } = parsed;
 if (flags.has('help')) {
   process.stdout.write(help);
   process.exit(0);
 }
-if (args.length > 0) usageError(`"${args[0]}" is no flag`);
+if (args.length > 0) usageError(`"${args[0]}" is not a flag`);
 const json = flags.get('write-out') === 'json';
 const kind = flags.get('kind') ?? 'any';
-if (!['any', ...kinds].includes(kind)) usageError(`--kind=${kind} is none of ${kinds.join(', ')}`);
+if (!['any', ...kinds].includes(kind)) usageError(`--kind=${kind} is not one of ${kinds.join(', ')}`);
 process.exitCode = flags.has('real') ? await runWithProcesses() : await runSimulated();
 
 async function runSimulated(): Promise<number> {
@@ -115,10 +112,10 @@ async function runWithProcesses(): Promise<number> {
   const { holds, handovers, told, asleep, closestMs, accepted, turnedAway, violations } = report;
   printLine(`faults: ${formatCounts(report.faults)}`);
   printLine(
-    `${holds} holds, ${handovers} followed by another: ${told} after their signal had aborted, ${asleep} while asleep`,
+    `${holds} holds, ${handovers} followed by another: ${told} after their signal had aborted, ${asleep} while paused`,
   );
-  if (told > 0) printLine(`the closest such abort was ${closestMs.toFixed(0)} ms before another was let in`);
-  printLine(`${accepted} writes accepted, ${turnedAway} turned away by their token`);
+  if (told > 0) printLine(`the closest such abort was ${closestMs.toFixed(0)} ms before the next acquisition`);
+  printLine(`${accepted} writes accepted, ${turnedAway} rejected by their fencing token`);
   printLine(
     `${report.rounds} rounds in ${seconds.toFixed(0)} s, ${violations.length} violations${naive ? ' of naive holders' : ''}; ` +
       `commit ${commit}; the same faults: npm run holders -- --real --rounds=${count} --seed=${seedText}${naive ? ' --naive' : ''}`,
@@ -137,14 +134,12 @@ function printTotals(totals: Totals, seconds: number, about: string): void {
   printLine(
     `${totals.holds} holds (${formatCounts(totals.kinds)}), ${totals.changes} changes of owner, ${totals.writes} writes`,
   );
-  printLine(`${totals.sharedHolds} holds began beside other readers or semaphore holders`);
-  printLine(`${totals.looks} first looks after a pause or a jump, ${totals.looksLost} said lost`);
-  printLine(`${totals.timedOut} holds had been ended by a timer when another was let in`);
-  printLine(`${totals.turnedAway} late writes turned away by their token`);
+  printLine(`${totals.sharedHolds} holds overlapped with other readers or semaphore holders`);
+  printLine(`${totals.looks} checks right after a pause or clock jump, ${totals.looksLost} reported a loss`);
+  printLine(`${totals.timedOut} holds had been ended by a timer before the next acquisition`);
+  printLine(`${totals.turnedAway} late writes rejected by their fencing token`);
   if (flags.has('naive'))
-    printLine(
-      `${totals.overlaps} times another was let in while a naive holder believed; ${totals.stale} stale writes`,
-    );
+    printLine(`${totals.overlaps} times a naive holder overlapped with the next; ${totals.stale} stale writes`);
   const perRound = totals.cpuMs / Math.max(1, totals.rounds);
   printLine(
     `${totals.rounds} rounds ${flags.has('naive') ? 'run' : 'clean'}: ${(totals.simulatedMs / 1_000).toFixed(0)} s simulated in ` +

@@ -12,14 +12,13 @@ import { hasTestsOf, type Suite } from './test-tags.ts';
 export type Lane = 'deterministic' | 'shared' | 'isolated';
 
 const deterministic =
-  /^test\/(base|lock|model|node|primary|raft|sim|state|store|testing|watch)\/|^test\/mutants\/names\./;
-const shared =
-  /^test\/(budget|cli|client|compat|conformance|disk|etcd-file|gateway|grpc|h2|ops|peer|restore|server|services|tls|wire)\//;
+  /^test\/(base|lessor|model|node|raft|sim|state|storage\/format|testing)\/|^test\/mutants\/names\./;
+const shared = /^test\/(api|budget|cli|client|compat|conformance|ops|server|storage|transport(?!\/socket))\//;
 /** Signs that a test mocks modules, or modifies or measures its process. */
 const isolationPatterns = [
   /vi\.(mock|doMock|spyOn|stub|useFakeTimers)/,
   /process\.(env\[|chdir|umask|on\(|once\(|memoryUsage|getActiveResources)/,
-  /(suspended|crashing-calls|collect-garbage)\.ts/,
+  /(suspend|crashing-calls|collect-garbage)\.ts/,
 ];
 
 export function laneOf(path: string, text: string): Lane {

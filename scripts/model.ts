@@ -12,19 +12,18 @@ import { parseCount } from './sim/numbers.ts';
 
 const help = `Usage: npm run model [-- flags] [-- name=value …]
 
-Searches every interleaving of the lease rules within small bounds (test/model/lease.cpp, compiled with g++ or clang++). First the
-rules as they are: they must hold. Then without one guard at a time: the property that breaks must be the one that is listed. One
-core, up to 4 GB of memory, some minutes.
+Explores every interleaving of the lease rules within small bounds (test/model/lease.cpp, compiled with g++ or clang++). The
+rules must hold, and removing any one guard must violate the expected property. Takes a few minutes, one core and up to 4 GB.
 
-  --bounds         only the rules as they are
-  --guards         only the removed guards
-  --short          only what npm test runs as well
-  --seconds=N      give up a search after so long             (default 900)
-  --trace          print the steps to each violation
+  --bounds       check only the unmodified rules
+  --guards       check only the removed guards
+  --short        run only the searches that the test suite runs too
+  --seconds=N    time limit per search (default 900)
+  --trace        print the steps that lead to each violation
   --help
-  name=value …     one search with these words instead; \`npm run model -- what=\` lists all of them
+  name=value …   run one search with these parameters; \`npm run model -- what=\` lists them
 
-Exit code 1 if a search does not end as listed.
+Exits with 1 if a search has an unexpected result.
 `;
 
 const specs: readonly FlagSpec[] = [
@@ -34,7 +33,7 @@ const specs: readonly FlagSpec[] = [
 
 const parsed = parseArgv(process.argv.slice(2), specs);
 if (parsed.type !== 'parsed')
-  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is no flag' : 'needs a value'}`);
+  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is not a flag' : 'needs a value'}`);
 const { flags, args } = parsed;
 if (flags.has('help')) {
   process.stdout.write(help);
@@ -75,7 +74,7 @@ async function runAll(program: string): Promise<number> {
     process.stdout.write(`| \`${words}\` | ${result} | ${states} | ${depth} | ${verdict.seconds} |\n`);
     if (flags.has('trace') && verdict.outcome !== 'holds') process.stdout.write(verdict.output);
   }
-  process.stdout.write(`\n${selected.length - failures} of ${selected.length} searches end as listed\n`);
+  process.stdout.write(`\n${selected.length - failures} of ${selected.length} searches had the expected result\n`);
   return failures === 0 ? 0 : 1;
 }
 

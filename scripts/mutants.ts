@@ -10,20 +10,20 @@ import { seedsMax } from '../test/mutants/searches.ts';
 
 const help = `Usage: npm run mutants [-- flags]
 
-Plants each mutant (a small bug, a patch to the real source) in a copy of the tree outside it, and runs seeds until an invariant is
-violated by name. Exit code 1 if one is not caught, if an equivalent one is, or if a patch does not fit any more.
+Applies each mutant (a small bug, as a patch) to a temporary copy of the tree, and runs seeds until a named invariant is violated.
+Exits with 1 if a mutant survives, an equivalent mutant is caught, or a patch no longer applies.
 
-  --only=LIST      ids, comma-separated (M22,O5)
-  --fastest        only the ones that npm test plants
-  --seeds=N        at most so many seeds a hunt              (default 2000)
-  --minutes=N      at most so long a mutant                  (default 20)
-  --from=SEED      first seed                                (default 1)
-  --hunt=PREFIX    only in hunts whose name begins so (sim, sim:leases, raft, primary, scenario)
-  --clean          no mutant: the same hunts and seeds on the clean tree must pass (--seeds of each; default 50)
-  --verbose        the first line of each failure
-  --list           what there is, planted nowhere
-  -w json          one JSON object a mutant
-  -w markdown      a row of a table a mutant
+  --only=LIST      comma-separated mutant ids, such as M22,O5
+  --fastest        only the mutants that the test suite runs
+  --seeds=N        maximum number of seeds per search (default 2000)
+  --minutes=N      time limit per mutant (default 20)
+  --from=SEED      first seed (default 1)
+  --hunt=PREFIX    only searches whose name has this prefix (sim, sim:leases, raft, primary, scenario)
+  --clean          run the searches on the unmodified tree, where they must pass (--seeds defaults to 50)
+  --verbose        print the first line of each failure
+  --list           list the mutants and exit
+  -w json          print one JSON object per mutant
+  -w markdown      print one table row per mutant
   --help
 `;
 
@@ -35,14 +35,14 @@ const specs: readonly FlagSpec[] = [
 
 const parsed = parseArgv(process.argv.slice(2), specs);
 if (parsed.type !== 'parsed')
-  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is no flag' : 'needs a value'}`);
+  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is not a flag' : 'needs a value'}`);
 const { flags } = parsed;
 if (flags.has('help')) {
   process.stdout.write(help);
   process.exit(0);
 }
 const format = flags.get('write-out') ?? 'text';
-if (!['text', 'json', 'markdown'].includes(format)) usageError(`-w ${format} is none of text, json, markdown`);
+if (!['text', 'json', 'markdown'].includes(format)) usageError(`-w ${format} is not one of text, json, markdown`);
 const limits = {
   firstSeed: positiveFlag('from', 1),
   seeds: positiveFlag('seeds', flags.has('clean') ? 50 : 2_000),
@@ -58,7 +58,7 @@ process.exitCode = flags.has('clean') ? await runClean() : await runMutants();
 async function runMutants(): Promise<number> {
   const runner = new MutantRunner();
   let failures = 0;
-  printLine(formatRow('mutant', 'verdict', 'by', 'seeds', 'seconds', 'hunt', 'what'));
+  printLine(formatRow('mutant', 'verdict', 'by', 'seeds', 'seconds', 'search', 'description'));
   try {
     for (const mutant of selected) {
       const verdict = await runner.hunt(mutant, limits);
@@ -70,7 +70,7 @@ async function runMutants(): Promise<number> {
   } finally {
     runner.close();
   }
-  printLine(`${selected.length - failures} of ${selected.length} mutants as they should be`);
+  printLine(`${selected.length - failures} of ${selected.length} mutants had the expected result`);
   return failures === 0 ? 0 : 1;
 }
 
@@ -111,7 +111,7 @@ function printVerdict(mutant: Mutant, verdict: MutantResult): void {
     ),
   );
   if (!good || flags.has('verbose'))
-    printLine(`      ${crashes > 0 ? `${crashes} nameless crashes; ` : ''}${line.slice(0, 200)}`);
+    printLine(`      ${crashes > 0 ? `${crashes} crashes without an invariant id; ` : ''}${line.slice(0, 200)}`);
 }
 
 function formatMarkdown(mutant: Mutant, { id, outcome, invariant, hunt, seeds, seconds, what }: MutantResult): string {

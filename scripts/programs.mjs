@@ -19,10 +19,10 @@ const require = createRequire(import.meta.url);
 const lazyPackages = ['@grpc/grpc-js', 'protobufjs', 'protobufjs/light.js', 'yaml'];
 
 /** Replaces `import.meta.url` in CommonJS. */
-const ownUrl = "const programUrl = require('node:url').pathToFileURL(__filename).href;";
+const urlShim = "const programUrl = require('node:url').pathToFileURL(__filename).href;";
 
 /** Node defines these by getters, which V8 calls at each use. */
-const ownGlobals = 'const { Buffer, performance, process } = globalThis;';
+const cachedGlobals = 'const { Buffer, performance, process } = globalThis;';
 
 const common = {
   absWorkingDir: root,
@@ -34,7 +34,7 @@ const common = {
   logLevel: 'warning',
 };
 
-const ofPrograms = {
+const programOptions = {
   ...common,
   outdir: 'dist/programs',
   outExtension: { '.js': '.cjs' },
@@ -42,22 +42,21 @@ const ofPrograms = {
   sourcesContent: false,
   define: { 'import.meta.url': 'programUrl' },
   // The banner precedes esbuild's own `use strict` and disables it, so it must repeat the directive.
-  banner: { js: `'use strict'; ${ownUrl} ${ownGlobals}` },
+  banner: { js: `'use strict'; ${urlShim} ${cachedGlobals}` },
   packages: 'external',
   // Programs run as scripts, which can require modules but not import them.
   supported: { 'dynamic-import': false },
-  plugins: [protoTexts(), lazily(lazyPackages), modulesApart()],
+  plugins: [protoTexts(), loadLazily(lazyPackages), externalDynamicImports()],
 };
 
-// Remove stale code caches, including unfinished ones.
-for (const file of readdirSync(join(dist, 'programs')))
-  if (/\.code(\.\d+)?$/.test(file)) rmSync(join(dist, 'programs', file));
-const ofPackage = readdirSync(join(root, 'src', 'programs')).map((file) => [
+// Remove the bundles, source maps and code caches of earlier builds.
+for (const file of readdirSync(join(dist, 'programs'))) if (file.includes('.cjs')) rmSync(join(dist, 'programs', file));
+const packagePrograms = readdirSync(join(root, 'src', 'programs')).map((file) => [
   file.replace(/\.ts$/, ''),
   `src/programs/${file}`,
 ]);
 /** Source files by program name. */
-const programs = { ...Object.fromEntries(ofPackage), cluster: 'cluster/launcher/program.ts' };
+const programs = { ...Object.fromEntries(packagePrograms), cluster: 'cluster/launcher/program.ts' };
 const names = Object.keys(programs);
 const { leasehold, ...tools } = programs;
 await Promise.all([
@@ -76,26 +75,30 @@ await Promise.all([
     entryPoints: [...names, 'compiled'].map((name) => `src/bin/${name}.ts`),
     outdir: 'dist/bin',
   }),
-  build({ ...ofPrograms, entryPoints: { leasehold } }),
+  build({ ...programOptions, entryPoints: { leasehold } }),
   buildTools(),
-  build({ ...ofPrograms, entryPoints: { 'load-worker': 'src/storage/backend/load-worker.ts' }, sourcemap: false }),
-  build({ ...ofPrograms, entryPoints: { 'lock-supervisor': 'src/cli/lock/supervisor-process.ts' }, sourcemap: false }),
+  build({ ...programOptions, entryPoints: { 'load-worker': 'src/storage/backend/load-worker.ts' }, sourcemap: false }),
+  build({
+    ...programOptions,
+    entryPoints: { 'lock-supervisor': 'src/cli/lock/supervisor-process.ts' },
+    sourcemap: false,
+  }),
   buildLibrary(common, [protoTexts()]),
 ]);
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
-const { compiled } = require('../dist/bin/compiled.js');
+const { compileWithCache } = require('../dist/bin/compiled.js');
 for (const name of names) {
   const file = join(dist, 'programs', `${name}.cjs`);
   // Not named .map: the published package has no .map files, as those of its modules would name missing sources.
   renameSync(`${file}.map`, `${file}.sources`);
   // Create the code cache now, because an installed package may not be writable.
-  compiled(file);
+  compileWithCache(file);
 }
 
 /** The command-line tools embed their dependencies: loading gRPC file by file adds about 60 % to the CPU time of `leasectl put`. */
 async function buildTools() {
   const { metafile } = await build({
-    ...ofPrograms,
+    ...programOptions,
     entryPoints: tools,
     packages: 'bundle',
     external: ['yaml'],
@@ -124,7 +127,7 @@ function protoTexts() {
 }
 
 /** Replaces a package by an object with its exports, which runs the package on first use. */
-function lazily(packages) {
+function loadLazily(packages) {
   return {
     name: 'lazy packages',
     setup({ onResolve, onLoad }) {
@@ -145,9 +148,9 @@ function lazily(packages) {
 }
 
 /** Keeps dynamically imported modules out of the bundle: most runs never need them, and skipping them in the file costs time. */
-function modulesApart() {
+function externalDynamicImports() {
   return {
-    name: 'modules apart',
+    name: 'external dynamic imports',
     setup({ onResolve }) {
       onResolve({ filter: /^\.{1,2}\/.*\.ts$/ }, ({ kind, path, resolveDir }) => {
         if (kind !== 'dynamic-import') return undefined;

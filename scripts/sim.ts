@@ -16,18 +16,18 @@ import { runSeeds } from './sim/seeds.ts';
 
 const help = `Usage: npm run sim [-- flags]
 
-Runs the real node over simulated disks, clocks and network. One seed is one run: at least a minute of faults under load, then
-healing and rest; every check is on.
+Runs real nodes on simulated disks, clocks and network, with all checks enabled. Each seed is one run: at least a minute of
+faults under load, followed by recovery.
 
-  --seeds=N         so many seeds from a random one            (default 20)
-  --seed=0x…        this one; with --seeds: N from here
+  --seeds=N         number of seeds                            (default 20)
+  --seed=0x…        run this seed; with --seeds, the first seed (default: random)
   --profile=NAME    ${Object.keys(profiles).join(', ')}
                     (default usual)
-  --schedule=FILE   run a written schedule, as a failure leaves behind
-  --jobs=N          processes at once                          (default 1; this machine has ${availableParallelism()} cores)
-  --coverage        how often each fault struck, and each two met
-  --trace=FILE      with one seed or a schedule: write what happened, line by line
-  --shrink-seconds=N  how long a failure is shrunk             (default 60; 0: not)
+  --schedule=FILE   replay a schedule file, such as one saved by a failure
+  --jobs=N          parallel processes                         (default 1; this machine has ${availableParallelism()} cores)
+  --coverage        print how often each fault and each pair of faults occurred
+  --trace=FILE      write an event trace of a single seed or schedule
+  --shrink-seconds=N  time limit for shrinking a failure       (default 60; 0 disables it)
   -w json           one JSON object at the end
   --help
 
@@ -47,14 +47,14 @@ const specs: readonly FlagSpec[] = [
 const parsed = parseArgv(process.argv.slice(2), specs);
 if (parsed.type !== 'parsed') {
   const nearest = parsed.type === 'unknownFlag' && parsed.nearest !== undefined ? ` (--${parsed.nearest}?)` : '';
-  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? `is no flag${nearest}` : 'needs a value'}`);
+  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? `is not a flag${nearest}` : 'needs a value'}`);
 }
 const { flags, args } = parsed;
 if (flags.has('help')) {
   process.stdout.write(help);
   process.exit(0);
 }
-if (args.length > 0) usageError(`"${args[0]}" is no flag`);
+if (args.length > 0) usageError(`"${args[0]}" is not a flag`);
 const json = flags.get('write-out') === 'json';
 const profile = flags.get('profile') ?? 'usual';
 if (profiles[profile] === undefined)

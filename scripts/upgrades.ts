@@ -6,7 +6,7 @@ import { runFiles, summaryLine } from './vitest-run.ts';
 
 if (process.argv.length > 2) {
   process.stdout.write(
-    'npm run upgrades\n  every listed release: up and back one by one, its data in ours, the library on it; installs from git\n',
+    'npm run upgrades\n  tests upgrades, downgrades, stored data and the client with every listed release, and installation\n',
   );
 } else {
   process.env['UPGRADES'] = 'all';

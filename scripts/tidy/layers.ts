@@ -92,16 +92,18 @@ export function checkLayers(sources: readonly Source[]): readonly Problem[] {
       problems.push({ file: source.path, line: 1, reason: `folder is not in the table of scripts/tidy/layers.ts` });
       continue;
     }
-    for (const one of importsOf(source)) {
+    for (const imported of importsOf(source)) {
       const reason =
-        one.target === undefined ? outsideReason(source.path, layer, one) : insideReason(folder, layer, one);
-      if (reason !== undefined) problems.push({ file: source.path, line: one.line, reason });
+        imported.target === undefined
+          ? checkExternalImport(source.path, layer, imported)
+          : checkInternalImport(folder, layer, imported);
+      if (reason !== undefined) problems.push({ file: source.path, line: imported.line, reason });
     }
   }
   return problems;
 }
 
-/** Folders of `src/` that `cluster/` may import from. Members are processes to it, reached through their ports. */
+/** Folders of `src/` that `cluster/` may import from. It runs members as processes, and never imports the server. */
 const clusterUses: readonly string[] = ['base', 'storage', 'ops', 'platform', 'transport/tls', 'api/wire'];
 
 /** `cluster/` may import `src/`, and tests and scripts may import `cluster/`. */
@@ -135,27 +137,27 @@ export function checkExamples(sources: readonly Source[]): readonly Problem[] {
     );
 }
 
-/** The reason against a package or Node module. None is allowed inside the purity line, except crc32 and msgpackr in one file each. */
-function outsideReason(path: string, layer: Layer, one: Import): string | undefined {
+/** Checks the import of a package or Node module. The pure core may import none, except crc32 and msgpackr in one file each. */
+function checkExternalImport(path: string, layer: Layer, imported: Import): string | undefined {
   if (!layer.pure) {
-    const bare = !one.specifier.startsWith('node:') && isBuiltin(one.specifier);
-    return bare ? `Node modules are imported as node:${one.specifier}` : undefined;
+    const bare = !imported.specifier.startsWith('node:') && isBuiltin(imported.specifier);
+    return bare ? `Node modules are imported as node:${imported.specifier}` : undefined;
   }
-  if (one.specifier === 'node:zlib' && path === 'src/base/binary/crc.ts') return undefined;
-  if (one.specifier === 'msgpackr/pack' && path === 'src/state/commands/msgpack.ts') return undefined;
-  const what = one.specifier.startsWith('node:') ? 'a Node module' : 'a package';
-  return `imports ${what} (${one.specifier}) inside the purity line`;
+  if (imported.specifier === 'node:zlib' && path === 'src/base/binary/crc.ts') return undefined;
+  if (imported.specifier === 'msgpackr/pack' && path === 'src/state/commands/msgpack.ts') return undefined;
+  const what = imported.specifier.startsWith('node:') ? 'a Node module' : 'a package';
+  return `imports ${what} (${imported.specifier}) in the pure core`;
 }
 
-function insideReason(folder: string, layer: Layer, one: Import): string | undefined {
-  const target = one.target ?? '';
+function checkInternalImport(folder: string, layer: Layer, imported: Import): string | undefined {
+  const target = imported.target ?? '';
   if (!target.startsWith('src/')) return `imports ${target}, which is outside src/`;
   const to = layerFolder(target);
-  if (!target.endsWith('.ts')) return `imports ${one.specifier} without its .ts extension`;
+  if (!target.endsWith('.ts')) return `imports ${imported.specifier} without its .ts extension`;
   if (to === undefined) return `imports ${target}, which is in no layer`;
   if (to === folder || layer.uses.includes(to)) return undefined;
   if (layer.types.includes(to))
-    return one.typeOnly ? undefined : `${folder} may import only types from ${to} (${target})`;
+    return imported.typeOnly ? undefined : `${folder} may import only types from ${to} (${target})`;
   return `${folder} must not import from ${to} (${target})`;
 }
 
@@ -167,15 +169,15 @@ export function checkCycles(sources: readonly Source[]): readonly Problem[] {
   const trail: string[] = [];
   const visit = (path: string): void => {
     trail.push(path);
-    for (const one of graph.get(path) ?? []) {
-      const target = one.target;
+    for (const imported of graph.get(path) ?? []) {
+      const target = imported.target;
       if (target === undefined || !graph.has(target) || done.has(target)) continue;
       const at = trail.indexOf(target);
       if (at >= 0)
         problems.push({
           file: path,
-          line: one.line,
-          reason: `import circle: ${[...trail.slice(at), target].join(' → ')}`,
+          line: imported.line,
+          reason: `import cycle: ${[...trail.slice(at), target].join(' → ')}`,
         });
       else visit(target);
     }

@@ -54,44 +54,12 @@ import type { PeerPort } from './network/peer-port.ts';
 import { ShutdownDeadline } from './shutdown-deadline.ts';
 import { TurnLoop } from './turn-loop.ts';
 
-const transferTimeoutMs = 2_000;
-
-/** Transfers leadership before shutdown. Returns true if this member is no longer the leader, or is the only voter. */
-export async function transferLeadership({ raft }: Node, member: LocalMember, log: Logger): Promise<boolean> {
-  if (raft.role !== 'leader' || raft.configuration.voters.length === 1) return true;
-  const context = { timeoutMs: transferTimeoutMs, signal: AbortSignal.timeout(transferTimeoutMs) };
-  const transferred = await member.moveLeader(NO_MEMBER, context);
-  log.info(transferred ? 'transferred leadership' : 'leadership transfer failed');
-  return transferred;
-}
-
-/** Lessor ticks in a Raft tick (a heartbeat interval): expiry is checked five times as often as heartbeats are sent. */
-const ticksPerRaftTick = 5;
-
-export function buildNodeOptions(
-  config: MemberConfig,
-  { identity, membership }: BootResources,
-  metrics: Metrics,
-): NodeOptions {
-  return {
-    member: identity.memberId,
-    boot: identity.boot,
-    isNew: identity.boot === 1 && membership.change === undefined,
-    tickMs: config.heartbeatMs / ticksPerRaftTick,
-    ticksPerRaftTick,
-    electionTicks: Math.round(config.electionMs / config.heartbeatMs),
-    learnersMax: config.learnersMax,
-    seed: randomBytes(8).readBigUInt64LE(),
-    quotaBytes: effectiveQuota(config.quotaBytes),
-    coldSteps,
-    observeLag: (lagMs) => metrics.leaseExpired(lagMs),
-    observeMargin: (remainingMs, grantedMs) => metrics.keepAliveMargin(remainingMs, grantedMs),
-  };
-}
-
 const leaderPollMs = 100;
 const totalsIntervalMs = 5_000;
 const drainMsMax = 1_000;
+const transferTimeoutMs = 2_000;
+/** Lessor ticks in a Raft tick (a heartbeat interval): expiry is checked five times as often as heartbeats are sent. */
+const ticksPerRaftTick = 5;
 
 export interface RunningMemberDeps {
   readonly config: MemberConfig;
@@ -303,7 +271,7 @@ export class RunningMember {
     this.#member.isPublished = true;
     if (this.#deps.booted.foundDamage) void this.#deps.peerPort.peers.reportDiskDamage();
     void this.#logins.syncTokenActivity();
-    // Scripts wait for this message of etcd.
+    // The same message as in etcd, because scripts wait for it.
     this.#deps.log.info('ready to serve client requests');
     this.#deps.ready();
   }
@@ -357,7 +325,38 @@ export class RunningMember {
   }
 }
 
-export function createApplyObserver(
+/** Transfers leadership before shutdown. Returns true if this member is no longer the leader, or is the only voter. */
+async function transferLeadership({ raft }: Node, member: LocalMember, log: Logger): Promise<boolean> {
+  if (raft.role !== 'leader' || raft.configuration.voters.length === 1) return true;
+  const context = { timeoutMs: transferTimeoutMs, signal: AbortSignal.timeout(transferTimeoutMs) };
+  const transferred = await member.moveLeader(NO_MEMBER, context);
+  log.info(transferred ? 'transferred leadership' : 'leadership transfer failed');
+  return transferred;
+}
+
+function buildNodeOptions(
+  config: MemberConfig,
+  { identity, membership }: BootResources,
+  metrics: Metrics,
+): NodeOptions {
+  return {
+    member: identity.memberId,
+    boot: identity.boot,
+    isNew: identity.boot === 1 && membership.change === undefined,
+    tickMs: config.heartbeatMs / ticksPerRaftTick,
+    ticksPerRaftTick,
+    electionTicks: Math.round(config.electionMs / config.heartbeatMs),
+    learnersMax: config.learnersMax,
+    seed: randomBytes(8).readBigUInt64LE(),
+    quotaBytes: effectiveQuota(config.quotaBytes),
+    coldSteps,
+    observeLag: (lagMs) => metrics.leaseExpired(lagMs),
+    observeMargin: (remainingMs, grantedMs) => metrics.keepAliveMargin(remainingMs, grantedMs),
+  };
+}
+
+/** Reports applied entries to the metrics, the membership tracker and the log. */
+function createApplyObserver(
   metrics: Metrics,
   membershipTracker: Pick<MembershipTracker, 'applied'>,
   log: Logger,

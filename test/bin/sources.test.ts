@@ -1,18 +1,17 @@
 /** Source mapping of stack traces. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
 import { runInThisContext } from 'node:vm';
 import { expect, onTestFinished, test } from 'vitest';
 import { installSourceMap } from '../../src/bin/sources.ts';
+import { tempDir } from '../support/temp.ts';
 
 test('a stack trace is source-mapped unless a stream reads it first', () => {
-  const root = mkdtempSync(join(tmpdir(), 'leasehold-sources-'));
+  const root = tempDir('leasehold-sources-');
   const { prepareStackTrace } = Error;
   onTestFinished(() => {
     Error.prepareStackTrace = prepareStackTrace;
-    rmSync(root, { recursive: true });
   });
   const file = join(root, 'dist', 'programs', 'program.cjs');
   mkdirSync(join(file, '..'), { recursive: true });

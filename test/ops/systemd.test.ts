@@ -2,12 +2,12 @@
  * Notifications to systemd, and the warnings if they fail.
  * @module-tag slow
  */
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { until } from '../../cluster/launcher/poll.ts';
 import { createNotifier, type DatagramSocket } from '../../src/ops/systemd.ts';
+import { tempDir } from '../support/temp.ts';
 
 const missing = (): DatagramSocket => {
   throw new Error('no such package');
@@ -41,7 +41,7 @@ test('sends a datagram to a path or an abstract socket, and logs a failure once'
 });
 
 test('falls back to systemd-notify, and warns if that is missing too', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'leasehold-notify-'));
+  const home = tempDir('leasehold-notify-');
   const warnings: string[] = [];
   const log = { warn: (line: string) => void warnings.push(line) };
   writeFileSync(
@@ -55,5 +55,4 @@ test('falls back to systemd-notify, and warns if that is missing too', async () 
   expect(readFileSync(join(home, 'told'), 'utf8')).toBe('/socket READY=1\n');
   createNotifier({ ...env, PATH: '/nowhere' }, log, missing)('READY=1');
   await until(() => warnings.some((line) => line.includes('Type=exec')));
-  rmSync(home, { recursive: true });
 });

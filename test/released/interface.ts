@@ -61,8 +61,8 @@ function describeFlags(checkout: string) {
 
 async function describeLeasectl(checkout: string) {
   const load = (name: string) => import(pathToFileURL(join(checkout, `dist/cli/${name}.js`)).href);
-  const [{ allCommands: commands }, { everywhere: globalFlags }] = await Promise.all([
-    load('commands'),
+  const [{ allCommands: commands }, { allGlobalFlags: globalFlags }] = await Promise.all([
+    load('command-table'),
     load('global-flags'),
   ]);
   const describe = (command: string, flags) => [

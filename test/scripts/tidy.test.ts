@@ -1,20 +1,15 @@
 /** Each rule of `scripts/tidy` rejects a minimal violation and accepts similar valid code. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { afterEach, describe, expect, it, test } from 'vitest';
+import { describe, expect, it, test } from 'vitest';
 import { tidy } from '../../scripts/tidy.ts';
+import { tempDir } from '../support/temp.ts';
 
-const header = '/** What it owns. */\n';
-const dirs: string[] = [];
-afterEach(() => {
-  for (const dir of dirs.splice(0)) rmSync(dir, { recursive: true, force: true });
-});
+const header = '/** A header. */\n';
 
 /** Writes a tree, including an empty invariants page, and returns its violations as `file:line reason`. */
 function violations(files: Readonly<Record<string, string>>): readonly string[] {
-  const root = mkdtempSync(join(tmpdir(), 'tidy-'));
-  dirs.push(root);
+  const root = tempDir('tidy-');
   for (const [path, text] of Object.entries({ 'docs/internals/invariants.md': '# none\n', ...files })) {
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), text);
@@ -93,24 +88,39 @@ describe('layers', () => {
   const value = `${header}export const x = 1;\nexport type X = number;\n`;
   it('rejects imports from a higher or unrelated layer', () => {
     const found = violations({
-      'src/lessor/apply.ts': value,
+      'src/state/x.ts': value,
       'src/node/node.ts': value,
-      'src/raft/a.ts': `${header}import { x } from '../state/lease.ts';\nexport const a = x;\n`,
-      'src/store/b.ts': `${header}import { x } from '../node/node.ts';\nexport const b = x;\n`,
+      'src/raft/a.ts': `${header}import { x } from '../state/x.ts';\nexport const a = x;\n`,
+      'src/base/b.ts': `${header}import { x } from '../node/node.ts';\nexport const b = x;\n`,
     });
     expect(found).toEqual([
-      'src/raft/a.ts:2 raft must not import from state (src/lessor/apply.ts)',
-      'src/store/b.ts:2 store must not import from node (src/node/node.ts)',
+      'src/raft/a.ts:2 raft must not import from state (src/state/x.ts)',
+      'src/base/b.ts:2 base must not import from node (src/node/node.ts)',
+    ]);
+  });
+
+  it('applies the rules of the longest matching folder', () => {
+    const usesClock = `${header}export const now = () => Date.now();\n`;
+    const found = violations({
+      'src/storage/wal/a.ts': usesClock,
+      'src/storage/format/b.ts': `${header}import { now } from '../wal/a.ts';\nexport const b = now;\n`,
+      'src/storage/format/nested/c.ts': usesClock,
+      'src/transport/d.ts': value,
+    });
+    expect(found).toEqual([
+      'src/storage/format/b.ts:2 storage/format must not import from storage (src/storage/wal/a.ts)',
+      'src/storage/format/nested/c.ts:2 Date (no clock): not allowed in the pure core',
+      'src/transport/d.ts:1 folder is not in the table of scripts/tidy/layers.ts',
     ]);
   });
 
   it('allows watch to import only types from state', () => {
     const found = violations({
-      'src/lessor/apply.ts': value,
-      'src/watch/a.ts': `${header}import type { X } from '../state/lease.ts';\nexport type A = X;\n`,
-      'src/watch/b.ts': `${header}import { x } from '../state/lease.ts';\nexport const b = x;\n`,
+      'src/state/x.ts': value,
+      'src/state/watch/a.ts': `${header}import type { X } from '../x.ts';\nexport type A = X;\n`,
+      'src/state/watch/b.ts': `${header}import { x } from '../x.ts';\nexport const b = x;\n`,
     });
-    expect(found).toEqual(['src/watch/b.ts:2 watch may import only types from state (src/lessor/apply.ts)']);
+    expect(found).toEqual(['src/state/watch/b.ts:2 state/watch may import only types from state (src/state/x.ts)']);
   });
 
   it('allows the test cluster to import the server, but not the client to import the test cluster', () => {
@@ -126,12 +136,12 @@ describe('layers', () => {
 
   it('allows cluster/ to import lower layers, but not the server or tests', () => {
     const found = violations({
-      'src/disk/a.ts': value,
+      'src/storage/a.ts': value,
       'src/server/b.ts': value,
       'test/c.ts': value,
-      'cluster/launcher/layout.ts': `${header}import { x } from '../src/disk/a.ts';\nexport const c = x;\n`,
+      'cluster/launcher/layout.ts': `${header}import { x } from '../../src/storage/a.ts';\nexport const c = x;\n`,
       'cluster/chaos/run.ts': `${header}import { x } from '../../src/server/b.ts';\nexport const c = x;\n`,
-      'cluster/launcher/start.ts': `${header}import { x } from '../test/c.ts';\nexport const c = x;\n`,
+      'cluster/launcher/start.ts': `${header}import { x } from '../../test/c.ts';\nexport const c = x;\n`,
     });
     expect(found).toEqual([
       'cluster/chaos/run.ts:2 cluster must not import from src/server/b.ts',
@@ -173,7 +183,7 @@ describe('layers', () => {
       'src/base/c.ts': `${header}import { a } from './a.ts';\nexport type C = typeof a;\n`,
     });
     expect(found).toEqual([
-      'src/base/c.ts:2 import circle: src/base/a.ts → src/base/b.ts → src/base/c.ts → src/base/a.ts',
+      'src/base/c.ts:2 import cycle: src/base/a.ts → src/base/b.ts → src/base/c.ts → src/base/a.ts',
     ]);
   });
 });
@@ -241,8 +251,7 @@ describe('invariants', () => {
   });
 
   it('requires the invariants page', () => {
-    const root = mkdtempSync(join(tmpdir(), 'tidy-'));
-    dirs.push(root);
+    const root = tempDir('tidy-');
     expect(tidy(root)).toEqual([{ file: 'docs/internals/invariants.md', line: 1, reason: 'is missing' }]);
   });
 });

@@ -47,6 +47,36 @@ export async function tryToListen(flag: string, url: ListenUrl, all?: Addresses)
   await withServers((listener) => listenAt(flag, url, listener, all));
 }
 
+/** Checks the peer port, before discovery announces this member. */
+export async function checkPeerPorts(config: MemberConfig): Promise<void> {
+  for (const url of config.listenPeerUrls) await tryToListen('listen-peer-urls', url, config);
+}
+
+/**
+ * Throws `StartupError` for the first unavailable port. The real listeners open late, when a failure would leave a new data directory
+ * behind.
+ */
+export async function checkClientPorts(config: MemberConfig): Promise<void> {
+  for (const url of config.listenClientUrls) await tryToListen('listen-client-urls', url, config);
+  for (const url of config.listenClientHttpUrls) await tryToListen('listen-client-http-urls', url, config);
+  for (const url of config.listenMetricsUrls) await tryToListen('listen-metrics-urls', url, config);
+}
+
+/** An address to listen on, and the first URL that names it. It may accept both schemes, to allow a gradual migration to TLS. */
+export interface ListenAddress {
+  readonly url: ListenUrl;
+  readonly schemes: { readonly plain: boolean; readonly secure: boolean };
+}
+
+export function groupByAddress(urls: readonly ListenUrl[]): readonly ListenAddress[] {
+  return urls
+    .filter((url, index) => urls.findIndex((other) => sameAddress(url, other)) === index)
+    .map((url) => {
+      const secure = urls.filter((other) => sameAddress(url, other)).map((other) => other.secure);
+      return { url, schemes: { plain: secure.includes(false), secure: secure.includes(true) } };
+    });
+}
+
 /** An IPv6 address that is listed with the same port would collide with a dual-stack listener, so it limits `0.0.0.0` to IPv4. */
 function hasIpv6Url(port: number, all: Addresses | undefined): boolean {
   if (all === undefined || port === 0) return false;
@@ -134,34 +164,4 @@ function listenError(flag: string, url: string, error: unknown): StartupError {
     return new StartupError(`--${flag}: ${url} is not an address of this machine; choose a local address`);
   const reason = error instanceof Error ? error.message : String(error);
   return new StartupError(`--${flag}: cannot listen on ${url}: ${reason}`);
-}
-
-/** Checks the peer port, before discovery announces this member. */
-export async function checkPeerPorts(config: MemberConfig): Promise<void> {
-  for (const url of config.listenPeerUrls) await tryToListen('listen-peer-urls', url, config);
-}
-
-/**
- * Throws `StartupError` for the first unavailable port. The real listeners open late, when a failure would leave a new data directory
- * behind.
- */
-export async function checkClientPorts(config: MemberConfig): Promise<void> {
-  for (const url of config.listenClientUrls) await tryToListen('listen-client-urls', url, config);
-  for (const url of config.listenClientHttpUrls) await tryToListen('listen-client-http-urls', url, config);
-  for (const url of config.listenMetricsUrls) await tryToListen('listen-metrics-urls', url, config);
-}
-
-/** An address to listen on, and the first URL that names it. It may accept both schemes, to allow a gradual migration to TLS. */
-export interface ListenAddress {
-  readonly url: ListenUrl;
-  readonly schemes: { readonly plain: boolean; readonly secure: boolean };
-}
-
-export function groupByAddress(urls: readonly ListenUrl[]): readonly ListenAddress[] {
-  return urls
-    .filter((url, index) => urls.findIndex((other) => sameAddress(url, other)) === index)
-    .map((url) => {
-      const secure = urls.filter((other) => sameAddress(url, other)).map((other) => other.secure);
-      return { url, schemes: { plain: secure.includes(false), secure: secure.includes(true) } };
-    });
 }

@@ -3,27 +3,18 @@
  * simulated hosts.
  * @module-tag slow
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { readConfig } from '../../../src/ops/config/config.ts';
 import { CertificateFolder } from '../../../src/transport/tls/certificate-folder.ts';
+import { tempDir } from '../../support/temp.ts';
 import { hostsMissing, onEmptyHosts, readCodeBlocks } from './empty-hosts.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const kit = join(root, 'cluster/three-nodes');
 const names = ['n1', 'n2', 'n3'];
-
-function withTempFolder<T>(step: (folder: string) => T): T {
-  const folder = mkdtempSync(join(tmpdir(), 'leasehold-hosts-'));
-  try {
-    return step(folder);
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
-}
 
 /** As systemd reads an `EnvironmentFile`. */
 function readEnvironmentFile(path: string): Record<string, string> {
@@ -32,12 +23,11 @@ function readEnvironmentFile(path: string): Record<string, string> {
 }
 
 test('the environment files define one three-member cluster without warnings', () => {
-  const tls = withTempFolder((folder) => {
-    const certificates = new CertificateFolder(folder);
-    certificates.addMember('n1', ['10.0.0.1'], '/etc/leasehold/tls');
-    certificates.write();
-    return readEnvironmentFile(join(folder, 'n1/tls.env'));
-  });
+  const folder = tempDir('leasehold-hosts-');
+  const certificates = new CertificateFolder(folder);
+  certificates.addMember('n1', ['10.0.0.1'], '/etc/leasehold/tls');
+  certificates.write();
+  const tls = readEnvironmentFile(join(folder, 'n1/tls.env'));
   const configs = names.map((name) => {
     const read = readConfig([], { ...readEnvironmentFile(join(kit, `${name}.env`)), ...tls });
     if (read.type !== 'run') throw new Error(JSON.stringify(read));

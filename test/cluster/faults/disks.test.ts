@@ -3,6 +3,7 @@
  * member without data loss. Uses a small file system if the test may mount one. S1, S4, S5, V4.
  * @module-tag slow
  */
+
 import { execFileSync } from 'node:child_process';
 import {
   appendFileSync,
@@ -20,6 +21,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type ClusterSettings, ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { until } from '../../../cluster/launcher/poll.ts';
 import { tempDir } from '../../support/temp.ts';
 import {
   type GrpcConnection,
@@ -57,16 +59,6 @@ function connectTo(member: MemberProcess): TestClient {
   const connection = openConnection(member.endpoint);
   connections.push(connection);
   return new TestClient(connection.client);
-}
-
-async function waitUntil(
-  condition: () => boolean | Promise<boolean>,
-  description: string,
-  limitMs = 30_000,
-): Promise<void> {
-  const endMs = performance.now() + limitMs;
-  for (; !(await condition()); await pause(10))
-    if (performance.now() > endMs) throw new Error(`timed out waiting until ${description}`);
 }
 
 /** Puts 256 KiB values under distinct keys, and counts those that are acknowledged. */
@@ -152,7 +144,7 @@ test('S5: on a small disk, puts are rejected before it is full, other requests c
 
   // 2. After enlarging the disk and disarming the alarm, the member serves without a restart. Fill the disk.
   resize(mount, 256);
-  await waitUntil(async () => {
+  await until(async () => {
     await caller.disarm();
     return (
       (await caller.put('room').then(
@@ -176,7 +168,7 @@ test('S5: on a small disk, puts are rejected before it is full, other requests c
   await caller.revoke(revoked);
   expect(await caller.count('lease/revoked')).toBe(0);
   for (let i = 0; i < 80; i++) expect(await caller.delete(`${i}`.padEnd(mebibyte, 'x'))).toBe(0);
-  await waitUntil(async () => (await caller.count('lease/short')) === 0, 'the short lease ends', 60_000);
+  await until(async () => (await caller.count('lease/short')) === 0, 'the short lease ends', 60_000);
   expect((await caller.leases()).sort()).toEqual([kept]);
 
   // 4. The member restarts on the full disk with all its data.
@@ -191,7 +183,7 @@ test('S5: on a small disk, puts are rejected before it is full, other requests c
   // 5. Free some space and disarm the alarm.
   rmSync(join(mount, 'ballast'));
   const more = new DiskFiller(restarted, 'more/');
-  await waitUntil(
+  await until(
     async () => {
       await restarted.disarm();
       return (await more.put()) === undefined;
@@ -202,7 +194,7 @@ test('S5: on a small disk, puts are rejected before it is full, other requests c
 
   // 6. Another program uses up the reserve. ENOSPC stops the member, but acknowledged writes survive.
   let deleted = 0;
-  await waitUntil(async () => {
+  await until(async () => {
     // Refill each time, because the member frees WAL segments when the disk is full.
     fillUp(join(mount, 'ballast'));
     const key = `fill/${deleted + 1}`;
@@ -234,7 +226,7 @@ test('S5: puts are rejected as soon as a WAL segment cannot be created, whatever
   expect(fill.count).toBeLessThan(100);
   expect(await caller.delete('fill/0')).toBe(1);
   rmSync(`${full}.log`);
-  await waitUntil(
+  await until(
     async () => {
       await caller.disarm();
       return (await fill.put()) === undefined;
@@ -263,7 +255,7 @@ test('S4: ENOSPC in the backend exits with code 1 and loses no acknowledged writ
   for (let i = 0; i < 20; i++) await put(`key/${i}`);
   writeFileSync(`${full}.image`, '');
   for (let i = 20; member.running && i < 10_000; i++) if (!(await put(`key/${i}`))) break;
-  await waitUntil(() => !member.running, 'it ends');
+  await until(() => !member.running, 'it ends');
   expect(member.exits).toEqual(['1']);
   expect(member.logTail()).toMatch(/\nleasehold: .*No space left on device/);
   rmSync(`${full}.image`);
@@ -289,7 +281,7 @@ test('V4: a leader repairs its damaged backend and sends a snapshot to a followe
   expect(damageBackend(storagePaths(leader).backend)).toBeGreaterThan(0);
 
   lagging.start();
-  await waitUntil(
+  await until(
     () => leader.logTail(1_000).includes('repaired the data directory'),
     'the leader has repaired it',
     60_000,

@@ -2,15 +2,15 @@
  * A real member and its host: the thread pool, the open file limit, `localhost` and systemd.
  * @module-tag slow
  */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { freePorts } from '../../../cluster/launcher/layout.ts';
 import { metric } from '../../../cluster/launcher/member-process.ts';
+import { tempDir } from '../../support/temp.ts';
 import {
   type GrpcConnection,
   http2PrefaceAndPing,
@@ -75,7 +75,7 @@ test('the member notifies systemd when it is ready and when it stops', async ({ 
   } catch {
     return skip('the optional package node-unix-socket is not there');
   }
-  const home = mkdtempSync(join(tmpdir(), 'leasehold-notify-'));
+  const home = tempDir('leasehold-notify-');
   const notifications: string[] = [];
   socket.on('data', (bytes) => void notifications.push(bytes.toString()));
   socket.bind(join(home, 'notify'));
@@ -87,7 +87,6 @@ test('the member notifies systemd when it is ready and when it stops', async ({ 
     await insist(async () => expect(notifications).toEqual(['READY=1', 'STOPPING=1']));
   } finally {
     socket.close();
-    rmSync(home, { recursive: true });
   }
 });
 

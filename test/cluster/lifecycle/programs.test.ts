@@ -3,14 +3,13 @@
  * @module-tag slow
  */
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { checkPortsFree, freePorts, layout } from '../../../cluster/launcher/layout.ts';
+import { tempDir } from '../../support/temp.ts';
 import { type GrpcConnection, insist, openConnection, TestClient } from '../support/helpers.ts';
 
 const open: ProcessCluster[] = [];
@@ -55,7 +54,7 @@ test('a second SIGTERM does not interrupt the leadership transfer', async () => 
 });
 
 test('npm start exits when npm is terminated', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'leasehold-npm-'));
+  const home = tempDir('leasehold-npm-');
   let basePort = 0;
   do {
     [basePort = 0] = await freePorts(1);
@@ -84,5 +83,4 @@ test('npm start exits when npm is terminated', async () => {
     if (!npm.stdout.closed) process.kill(-(npm.pid as number), 'SIGTERM');
     await closed;
   }
-  rmSync(home, { recursive: true, force: true });
 }, 60_000);

@@ -1,11 +1,12 @@
 /** Listening on `localhost` and on Unix sockets. */
 import { spawnSync } from 'node:child_process';
-import { lstatSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { lstatSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type ListenOptions, type Server } from 'node:net';
-import { networkInterfaces, tmpdir } from 'node:os';
+import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { listenAt, tryToListen } from '../../../src/server/network/listen.ts';
+import { tempDir } from '../../support/temp.ts';
 
 const servers: Server[] = [];
 afterEach(async () => {
@@ -50,21 +51,17 @@ test('a missing ::1 is skipped, but a port in use on either address is an error'
 test('a stale socket file is replaced, but a live socket or a regular file is not', {
   tags: ['posix'],
 }, async () => {
-  const home = mkdtempSync(join(tmpdir(), 'listen-'));
-  try {
-    const path = join(home, 'client:1');
-    const url = { host: '', port: 0, path, secure: false, text: `unix://${path}` };
-    // As after SIGKILL.
-    const script = `require('node:net').createServer().listen(${JSON.stringify(path)}, () => process.kill(process.pid, 'SIGKILL'))`;
-    spawnSync(process.execPath, ['-e', script]);
-    expect(lstatSync(path).isSocket()).toBe(true);
-    expect(await listenAt('listen-client-urls', url, listener)).toEqual([`unix://${path}`]);
-    await expect(tryToListen('listen-client-urls', url)).rejects.toThrow('is in use by another process');
-    const file = join(home, 'file');
-    writeFileSync(file, 'mine');
-    await expect(tryToListen('listen-client-urls', { ...url, path: file })).rejects.toThrow('is in use');
-    expect(readFileSync(file, 'utf8')).toBe('mine');
-  } finally {
-    rmSync(home, { recursive: true, force: true });
-  }
+  const home = tempDir('listen-');
+  const path = join(home, 'client:1');
+  const url = { host: '', port: 0, path, secure: false, text: `unix://${path}` };
+  // As after SIGKILL.
+  const script = `require('node:net').createServer().listen(${JSON.stringify(path)}, () => process.kill(process.pid, 'SIGKILL'))`;
+  spawnSync(process.execPath, ['-e', script]);
+  expect(lstatSync(path).isSocket()).toBe(true);
+  expect(await listenAt('listen-client-urls', url, listener)).toEqual([`unix://${path}`]);
+  await expect(tryToListen('listen-client-urls', url)).rejects.toThrow('is in use by another process');
+  const file = join(home, 'file');
+  writeFileSync(file, 'mine');
+  await expect(tryToListen('listen-client-urls', { ...url, path: file })).rejects.toThrow('is in use');
+  expect(readFileSync(file, 'utf8')).toBe('mine');
 });

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs a script beside the three machines of cluster/launcher/namespaces.sh, of which each has its own /etc, /opt, /root and /var/lib below HOSTS. In
-# mount and process namespaces of its own, so that all of it ends with this process.
+# Runs a script next to the three hosts of cluster/launcher/namespaces.sh. Each host has its own /etc, /opt, /root and /var/lib under
+# $HOSTS. The caller creates mount and PID namespaces, so everything is cleaned up when this process exits.
 set -eu
 here=$(dirname "$(realpath "$0")")
 mkdir "$HOSTS"
