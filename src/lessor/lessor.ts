@@ -12,7 +12,7 @@
  * - Grant: `applyGrant`, `Lessor.grant`.
  * - Revoke: `applyRevoke` deletes the keys, then calls `Lessor.revoke`.
  * - Attach, Detach: `Lessor.attach`.
- * - Renew: `Primary.renew`. Unlike in etcd, a quorum confirms the leader before each acknowledgement.
+ * - Renew: `Primary.submit` queues the request, and `Primary.#renew` acknowledges it once a quorum has confirmed the leader.
  * - Checkpoint: `CheckpointScheduler` proposes it, and `Lessor.checkpoint` stores it.
  * - Promote, Demote: `Primary.promote`, `Primary.demote`.
  * - The expiry loop: in every turn `Primary.decide` calls `Expiry.findExpiredLeases`, and `applyExpire` later revokes them.

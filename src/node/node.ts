@@ -51,7 +51,6 @@ import type { NodeInitialState, NodeOptions } from './options.ts';
 import type { Ports } from './ports.ts';
 import { Proposer } from './proposer.ts';
 import { ClientRequests } from './requests/client-requests.ts';
-import type { ReadBarriers } from './requests/read-barriers.ts';
 import { SnapshotInstaller } from './snapshot-installer.ts';
 import { getNodeStatus, type NodeStatus } from './status.ts';
 
@@ -86,7 +85,7 @@ export class Node {
     const { member, boot } = options;
     this.raft = new Raft({ ...options, id: member, heartbeatTicks: 1, random: () => prng.unit() }, restored.raft);
     this.#pacer = new ReplicationPacer(this.raft, ports, options.spareBurst);
-    this.#applier = new Applier((entry) => applyEntry(entry, this.#machine, this.#leaderTasks, applyContext), options);
+    this.#applier = new Applier((entry) => this.#applyEntry(entry), options);
     this.#machine = this.#applier.attach(restored.machine);
     this.watchHub = new WatchHub(this.#machine.history);
     if (options.steps !== undefined) this.watchHub.scansPerStep = options.steps.size;
@@ -108,14 +107,7 @@ export class Node {
       options.memoryCheck,
     );
     if (restored.raft.needsSnapshot) this.corruptionChecker.suspend('noLeader');
-    this.#leaderTasks = new LeaderTasks(
-      options,
-      this.raft,
-      this.#machine,
-      this.electionTimeoutMs,
-      this.#clock,
-      this.leaseHistory,
-    );
+    this.#leaderTasks = this.#createLeaderTasks();
     this.health = new Health(options, this.raft, ports, this.#clock);
     this.#router = new MessageRouter({
       health: this.health,
@@ -128,15 +120,6 @@ export class Node {
       machine: () => this.#machine,
       syncLeadership: (nowMs) => this.#syncLeadership(nowMs),
     });
-    const applyContext: ApplyContext = {
-      options,
-      clock: this.#clock,
-      router: this.#router,
-      corruptionChecker: this.corruptionChecker,
-      proposer: this.#proposer,
-      clients: this.#clients,
-      watchHub: this.watchHub,
-    };
   }
 
   /** The applied state, for reads between turns. An installed snapshot replaces it: do not keep a reference. */
@@ -185,13 +168,7 @@ export class Node {
     if (busy) this.#proposer.submitForRenewals(this.#clients.leaseQueries, this.#leaderTasks, nowMs);
     else this.#submit(nowMs);
     const ready = this.#pacer.takeReady(nowMs, !busy);
-    if (ready !== undefined) {
-      if (ready.write !== undefined) this.health.disk.writeStarted(nowMs);
-      processReady(ready, this.#leaderTasks, this.#clients.reads, this.#ports, nowMs);
-      if (ready.committed.length > 0) this.#applier.add(ready.committed);
-      for (const member of ready.snapshotsWanted)
-        this.#backendWriter.sendSnapshot(member, this.corruptionChecker.maySendSnapshot(nowMs));
-    }
+    if (ready !== undefined) this.#processReady(ready, nowMs);
     this.#applier.run(this.#ports);
     this.#respondToLeaseQueries(nowMs);
     if (this.#applier.busy) this.#wake();
@@ -206,6 +183,52 @@ export class Node {
     this.#proposer.membershipChanges.turn(this.#machine, this.#clients.proposals);
     // This must precede the next WAL write, because under steady load one is always outstanding afterwards.
     this.#installer.proceed(this.#backendWriter.writing);
+  }
+
+  /** Sends Raft's messages and snapshots, starts its WAL write, confirms reads and queues the committed entries. */
+  #processReady(ready: Ready, nowMs: number): void {
+    for (const message of ready.messages) {
+      if (message.type === 'timeoutNow') this.#leaderTasks.sendTtls(message.to, this.#ports);
+      this.#ports.peers.send(message.to, message);
+    }
+    if (ready.write !== undefined) {
+      this.health.disk.writeStarted(nowMs);
+      this.#ports.wal.write(ready.write);
+    }
+    if (ready.roundsLost) this.#clients.reads.onRoundsLost(nowMs);
+    if (ready.readState !== undefined) {
+      const { upTo, index } = ready.readState;
+      this.#clients.reads.confirmRound(upTo, index);
+      if (this.#leaderTasks.leaderTerm !== undefined) this.#leaderTasks.primary.confirmRound(upTo, index);
+    }
+    if (ready.committed.length > 0) this.#applier.add(ready.committed);
+    for (const member of ready.snapshotsWanted)
+      this.#backendWriter.sendSnapshot(member, this.corruptionChecker.maySendSnapshot(nowMs));
+  }
+
+  /** Applies one entry, possibly over several turns, then responds to its clients and wakes the watchers. */
+  *#applyEntry(entry: Entry): Steps<void> {
+    const machine = this.#machine;
+    const leaderTasks = this.#leaderTasks;
+    const { proposals, quota } = this.#clients;
+    const termBefore = machine.appliedTerm;
+    const startMs = this.#clock.nowMs;
+    const decoded = this.#router.decoder.takeCached(entry);
+    const applied = yield* machine.applyInSteps(entry, leaderTasks.applyObserver, decoded);
+    const { nowMs } = this.#clock;
+    this.options.observe?.(entry, applied);
+    this.corruptionChecker.onEntryApplied(machine);
+    if (entry.term > termBefore) proposals.onTermApplied(entry.term, nowMs);
+    for (const { origin, command, outcome } of applied) {
+      leaderTasks.onCommandApplied(command, outcome.ok && nowMs > startMs);
+      this.#proposer.onCommandApplied(origin);
+      proposals.resolve(origin, outcome);
+      if (outcome.ok) quota.onCommandApplied(command, machine, nowMs);
+    }
+    if (entry.kind === 'configuration')
+      this.#proposer.membershipChanges.onEntryApplied(entry, machine.revision, proposals);
+    leaderTasks.onEntryApplied(entry, termBefore);
+    yield* this.watchHub.advanceInSteps();
   }
 
   /** Ends a turn that left no entry partly applied: completes reads, flushes the backend and schedules the next turn. */
@@ -361,69 +384,12 @@ export class Node {
   #replaceMachine(machine: StateMachine, nowMs: number): void {
     this.#machine = this.#applier.attach(machine);
     this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
-    this.#leaderTasks = new LeaderTasks(
-      this.options,
-      this.raft,
-      machine,
-      this.electionTimeoutMs,
-      this.#clock,
-      this.leaseHistory,
-    );
+    this.#leaderTasks = this.#createLeaderTasks();
     this.watchHub.replaceHistory(machine.history, this.corruptionChecker.suspendReason !== undefined);
   }
-}
 
-export function processReady(
-  ready: Ready,
-  leaderTasks: LeaderTasks,
-  reads: ReadBarriers,
-  ports: Ports,
-  nowMs: number,
-): void {
-  for (const message of ready.messages) {
-    if (message.type === 'timeoutNow') leaderTasks.sendTtls(message.to, ports);
-    ports.peers.send(message.to, message);
+  #createLeaderTasks(): LeaderTasks {
+    const { options, raft, electionTimeoutMs, leaseHistory } = this;
+    return new LeaderTasks(options, raft, this.#machine, electionTimeoutMs, this.#clock, leaseHistory);
   }
-  if (ready.write !== undefined) ports.wal.write(ready.write);
-  if (ready.roundsLost) reads.onRoundsLost(nowMs);
-  if (ready.readState === undefined) return;
-  reads.confirmRound(ready.readState.upTo, ready.readState.index);
-  if (leaderTasks.leaderTerm !== undefined)
-    leaderTasks.primary.confirmRound(ready.readState.upTo, ready.readState.index);
-}
-
-export interface ApplyContext {
-  readonly options: NodeOptions;
-  readonly clock: LessorClock;
-  readonly router: MessageRouter;
-  readonly corruptionChecker: CorruptionChecker;
-  readonly proposer: Proposer;
-  readonly clients: ClientRequests;
-  readonly watchHub: WatchHub;
-}
-
-export function* applyEntry(
-  entry: Entry,
-  machine: StateMachine,
-  leaderTasks: LeaderTasks,
-  context: ApplyContext,
-): Steps<void> {
-  const { options, clock, router, corruptionChecker, proposer, clients, watchHub } = context;
-  const { appliedTerm: termBefore } = machine;
-  const { nowMs: startMs } = clock;
-  const applied = yield* machine.applyInSteps(entry, leaderTasks.applyObserver, router.decoder.takeCached(entry));
-  const { nowMs } = clock;
-  options.observe?.(entry, applied);
-  corruptionChecker.onEntryApplied(machine);
-  if (entry.term > termBefore) clients.proposals.onTermApplied(entry.term, nowMs);
-  for (const { origin, command, outcome } of applied) {
-    leaderTasks.onCommandApplied(command, outcome.ok && nowMs > startMs);
-    proposer.onCommandApplied(origin);
-    clients.proposals.resolve(origin, outcome);
-    if (outcome.ok) clients.quota.onCommandApplied(command, machine, nowMs);
-  }
-  if (entry.kind === 'configuration')
-    proposer.membershipChanges.onEntryApplied(entry, machine.revision, clients.proposals);
-  leaderTasks.onEntryApplied(entry, termBefore);
-  yield* watchHub.advanceInSteps();
 }

@@ -45,15 +45,20 @@ export class Core {
   readonly appendBytesMax: number;
   readonly random: () => number;
 
+  /** Invariant: never decreases, and term >= log.lastTerm (R3). */
   term: Term;
+  /** The vote in `term`, or `NO_MEMBER`. Invariant: set at most once per term (R1). */
   vote: MemberId;
   role: Role = 'follower';
+  /** The known leader of `term`. Invariant: equals `id` exactly if the role is leader (R1). */
   leader: MemberId = NO_MEMBER;
+  /** Invariant: never decreases, and commit <= log.lastIndex (R7). Entries up to it are never truncated (R5). */
   commit: Index;
   /** The last index given to the node to apply. Invariant: applying <= min(commit, log.persisted) (R7, S1). */
   applying: Index;
   readonly log: RaftLog;
   readonly configurations: Configurations;
+  /** Set while the applied state is lost or corrupt. Invariant: such a member neither leads nor applies entries (R10). */
   needsSnapshot: boolean;
   installing: PendingInstall | undefined = undefined;
 
@@ -62,6 +67,7 @@ export class Core {
   /** The remaining ticks during which pre-votes repeat quickly. Set to an election timeout when the connection to the leader breaks. */
   fastCampaignTicks = 0;
   campaign: Campaign | undefined = undefined;
+  /** Invariant: defined exactly if the role is leader. */
   leadership: Leadership | undefined = undefined;
   readonly tickets: ReadTickets;
 

@@ -23,9 +23,12 @@ interface InFlight {
 }
 
 export class Progress {
+  /** The index up to which the follower's durable log matches the leader's. Invariant: never decreases within a term (R9). */
   #match: Index = 0;
+  /** The index of the next entry to send. Invariant: match < next <= the leader's lastIndex + 1 (R9). */
   #next: Index;
   #state: ProgressState = 'probe';
+  /** The unacknowledged appends, oldest first. Invariant: empty unless the state is `replicate`. */
   #inFlight: InFlight[] = [];
   #inFlightBytes = 0;
 

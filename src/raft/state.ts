@@ -31,6 +31,7 @@ export interface RoundInFlight {
 
 /** State of a leader; dropped when it steps down. */
 export interface Leadership {
+  /** Invariant: contains exactly the other members of the latest configuration (R15). */
   readonly followers: Map<MemberId, Progress>;
   /** The index of the first entry of this term. No round begins until it is committed (R12). */
   readonly termStart: Index;
@@ -39,6 +40,7 @@ export interface Leadership {
   syncGoals: readonly [Index, Index];
   heartbeatElapsed: number;
   uncommittedBytes: number;
+  /** The target of a leadership transfer, or `NO_MEMBER`. Invariant: no proposal is accepted while it is set (R14). */
   leadTransferee: MemberId;
   transferElapsed: number;
   /** Number of times that a silent follower has returned. */
@@ -46,6 +48,7 @@ export interface Leadership {
   /** The newest round number. Every heartbeat and append carries it. */
   newestRound: number;
   round: RoundInFlight | undefined;
+  /** The followers' requests that wait for the next round. */
   pendingRequests: Map<MemberId, ReadIndexRequest>;
 }
 

@@ -1,4 +1,4 @@
-// Checks the rules by which leaders renew and end leases, over every interleaving within small bounds. README.md says what is modelled.
+// Checks the rules for lease renewal and expiry over every interleaving within small bounds. README.md describes the model.
 // One lease id, and a Raft cluster of three or four members. A breadth-first search over all states: the violation it prints is a shortest
 // one.
 
@@ -35,14 +35,14 @@ struct Option {
 };
 static const Option options[] = {
     {"ttl", &ttl, "granted time in ticks of real time"},
-    {"units", &units, "units of a recorded time in a tick"},
+    {"units", &units, "units of a checkpoint in a tick"},
     {"slowest", &slowest, "a member's clock moves at least so many steps in a tick"},
     {"fastest", &fastest, "... and at most so many; fastest / units is 1 + rho"},
     {"log", &logMax, "entries after the first grant"},
     {"terms", &termMax, "terms"},
-    {"renewals", &renewalMax, "renewals under way at once; their number in all is unbounded"},
+    {"renewals", &renewalMax, "renewals in flight at once; their number in all is unbounded"},
     {"members", &members, "voters and learners, 3 or 4"},
-    {"voters", &voters, "so many of them vote at first"},
+    {"voters", &voters, "initial number of voters"},
     {"changes", &changes, "entries that make a voter of a learner, or the other way round"},
     {"expires", &expires, "entries of this kind"},
     {"checkpoints", &checkpoints, "entries of this kind"},
@@ -51,16 +51,16 @@ static const Option options[] = {
     {"revokes", &revokes, "entries of this kind, by a user"},
     {"puts", &endingPuts, "entries that take the lease's last key, and so end it"},
     {"grants", &grants, "entries of this kind: the id again, after a revoke or a put"},
-    {"notes", &notes, "1: a recorded time runs on every member's clock; 0: from the promotion on"},
-    {"handOvers", &handOvers, "members that know from a leader what is left, at once; it tells them any number of times"},
-    {"toItself", &toItself, "1: a leader may tell itself, too"},
+    {"notes", &notes, "1: a checkpoint runs on every member's clock; 0: from the promotion on"},
+    {"handOvers", &handOvers, "members that hold a transferred TTL at once; transfers are unbounded"},
+    {"toItself", &toItself, "1: a leader may transfer to itself, too"},
     {"lag", &lag, "1: members apply what is committed at any later time; 0: followers at once"},
-    {"outbox", &outbox, "1: what is decided may wait before it enters the log"},
-    {"lateAnswers", &lateAnswers, "1: an answer leaves at any time after the step that decided it"},
-    {"raised", &raised, "1: a renewal under way raises the deadline when it arrives"},
-    {"handOverFirst", &handOverFirst, "1: a hand-over counts before what is recorded, too"},
-    {"bits", &bits, "room for 2^bits states, of 14 bytes each"},
-    {"seconds", &seconds, "give up after so long"},
+    {"outbox", &outbox, "1: a decision may wait before it enters the log"},
+    {"lateAnswers", &lateAnswers, "1: a response leaves at any time after the step that decided it"},
+    {"raised", &raised, "1: a renewal in flight raises the deadline when it arrives"},
+    {"handOverFirst", &handOverFirst, "1: a TTL transfer also takes precedence over a checkpoint"},
+    {"bits", &bits, "capacity for 2^bits states, of 14 bytes each"},
+    {"seconds", &seconds, "time limit"},
     {"trace", &trace, "0: do not print the steps to a violation"},
 };
 
@@ -90,25 +90,25 @@ static const GuardText guardTexts[GUARDS] = {
     {"pendingExpire", "no renewal while an expire is decided"},
     {"pendingCheckpoint", "no renewal while a checkpoint is decided"},
     {"pendingRevoke", "a renewal waits for a revoke that was proposed before it arrived"},
-    {"record", "no renewal while something is recorded"},
-    {"lookAgain", "a clear only removes the record: the renewal is looked at anew"},
-    {"leadership", "a renewal ends with the leadership it came to"},
-    {"oneStep", "the look and the new deadline are one step"},
+    {"record", "no renewal while a checkpoint is in force"},
+    {"lookAgain", "a clear only removes the checkpoint: the renewal is checked again"},
+    {"leadership", "a pending renewal is dropped when leadership is lost"},
+    {"oneStep", "the check and the new deadline are one step"},
     {"laterDeadline", "a renewal never brings a deadline forward"},
     {"dutyBegins", "deadlines begin when the leader's first entry is applied, not at the election"},
     {"dutyEnds", "deadlines are forgotten with the leadership"},
     {"stamp", "expire and checkpoint touch only the stamp they were decided for"},
-    {"decision", "what is decided counts before it is in the log"},
+    {"decision", "a decision counts before it is in the log"},
     {"margin", "times are stretched by 1 + rho"},
-    {"noteEnds", "a clear ends the note of a recorded time"},
-    {"noteBegins", "a note counts from its own checkpoint, not from the entry applied before it"},
-    {"noteApplied", "a note counts from the apply, not from the arrival in the log"},
-    {"pause", "no renewal after a hand-over"},
+    {"noteEnds", "a clear ends the countdown of a checkpoint"},
+    {"noteBegins", "a countdown runs from its own checkpoint, not from the entry applied before it"},
+    {"noteApplied", "a countdown runs from the apply, not from the arrival in the log"},
+    {"pause", "no renewal after a TTL transfer"},
     {"pauseCommitted", "... until a later entry is committed, not only appended"},
-    {"lastEntry", "a hand-over counts only if the log before the new term ends with its entry"},
+    {"lastEntry", "a TTL transfer counts only if the log before the new term ends with its entry"},
     {"lastTerm", "... of the same term, not only the same index"},
-    {"toldStamp", "a hand-over counts only for the stamp it names"},
-    {"leftRaised", "what is left includes what a renewal under way has raised"},
+    {"toldStamp", "a TTL transfer counts only for the stamp it names"},
+    {"leftRaised", "a transferred TTL includes renewals in flight"},
     {"oneChange", "no change of the voters before the one before it is committed"},
     {"ownFirst", "... and before an entry of the leader's own term is"},
     {"learnerRounds", "learners do not count when a round is answered"},
@@ -118,9 +118,9 @@ static const GuardText guardTexts[GUARDS] = {
     {"directory", "a member whose directory is lost never comes back"},
 };
 static bool removed[GUARDS];
-static inline bool kept(Guard guard) { return !removed[guard]; }
+static inline bool enabled(Guard guard) { return !removed[guard]; }
 
-/** All vote, for good. */
+/** Whether all members are voters and the membership never changes. */
 static bool fixed() { return changes == 0 && voters == members && members == 3; }
 
 // ── State ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -140,44 +140,44 @@ static Entry entry(Kind kind, int term, int stamp = 0, int remaining = 0) {
 }
 static bool same(Entry a, Entry b) { return memcmp(&a, &b, sizeof a) == 0; }
 
-/** What the log says of the lease. `life` counts its grants; a stamp is new with every grant and clear. */
+/** The replicated state of the lease. `life` numbers its incarnations. Every grant and clear issues a new stamp. */
 struct Lease {
-  u8 lives, stamp, stamps, life, lifes, remaining;
+  u8 isLive, stamp, stamps, life, grantCount, remaining;
 };
 
-/** A renewal under way at a member that led when it came. */
+/** A renewal in flight at a member that was the leader when it arrived. */
 struct Renewal {
   u8 here, term, confirmed, own;
-  /** Ticks until its sending + TTL, and the same by the member's clock. */
+  /** Ticks until send time + TTL, in real time and on the member's clock. */
   u8 left, localLeft;
-  /** The oldest life it may be answered for; lives that an expire ended before its sending + TTL, as bits. */
+  /** The oldest incarnation that it may renew, and a bit set of those that expired before send time + TTL. */
   u8 oldestLife, ended;
-  /** Only where a guard is removed or an answer is late: its clear (index + 1, or DONE), and whether it was looked at, for which life. */
-  u8 cleared, looked, life;
-  /** Until a quorum has answered its round: who has. Who voted when it came, where that guard is removed. */
-  Set answered : 4, firstVoters : 4;
-  /** It waits until so many entries are applied; 0 once they are. */
+  /** Only with a removed guard or late responses: its clear (index + 1, or DONE), whether it was checked, and for which incarnation. */
+  u8 cleared, checked, life;
+  /** The members that have acknowledged its unconfirmed round, and, if that guard is removed, the voters at its arrival. */
+  Set acks : 4, firstVoters : 4;
+  /** The number of entries that must be applied first, or 0 once they are. */
   u8 readIndex;
   /** The same for the response TTL 0; and whether the lease existed when the renewal arrived. */
   u8 goneIndex, existed;
 };
 constexpr int DONE = 15;
 
-/** What a leader said was left of the lease: `index` entries in its log, the last one of `term`. */
-struct HandOver {
-  u8 heard, index, term, stamp, left;
+/** A transferred remaining TTL. The sender's log had `index` entries, the last of them from `term`. */
+struct TtlTransfer {
+  u8 received, index, term, stamp, left;
 };
 
 struct Member {
   Entry log[logSpace];
   Entry waiting;
   u8 length, applied, committed, term;
-  /** Believes to lead; has its deadlines; what is left until the lease's one, by its own clock; the same without renewals under way. */
-  u8 leads, onDuty, deadline, earned;
-  /** A checkpoint is in force, and so much of it is left by this member's clock. */
-  u8 noted, note;
-  HandOver told;
-  /** Acknowledges nothing until so many entries are applied; another leader began with what this one told. */
+  /** Whether it acts as leader; whether it is promoted; the remaining TTL on its clock, with and without renewals in flight. */
+  u8 leads, promoted, deadline, earned;
+  /** Whether a checkpoint is in force, and its remaining TTL on this member's clock. */
+  u8 hasCountdown, countdown;
+  TtlTransfer transfer;
+  /** The applied count at which acknowledgements resume after a transfer, and whether a successor used the transferred TTL. */
   u8 pausedTo, followed;
   u8 earlierRound, sinceApply, arrived[logSpace];
   Renewal renewals[renewalSpace];
@@ -187,9 +187,9 @@ struct Member {
 };
 
 struct State {
-  /** Ticks until the latest acknowledged sending + TTL, by life. */
+  /** For each incarnation, the ticks until the latest acknowledged send time + TTL. */
   u8 promised[2];
-  /** What is on a quorum: the earliest moment at which anybody may apply it. */
+  /** The entries stored on a quorum, which any member may apply from then on. */
   Lease chosen;
   u8 chosenLength, chosenTerm;
   u8 expires, checkpoints, clears, empties, revokes, puts, grants, changes, spare;
@@ -219,11 +219,11 @@ static void violate(Property property, const char* text) {
 
 // ── Time: a tick is `units` long, and between `slowest` and `fastest` steps of a clock ──────────────────────────────────────────
 
-/** So many steps of the fastest clock last at least so many units. */
-static int stretched(int left) { return kept(MARGIN) ? (left * fastest + units - 1) / units : left; }
+/** Returns a number of steps that lasts at least this many units, even on the fastest clock. */
+static int addDrift(int left) { return enabled(MARGIN) ? (left * fastest + units - 1) / units : left; }
 /** Rounded up. */
-static int shrunk(int steps) { return kept(MARGIN) ? (steps * units + fastest - 1) / fastest : steps; }
-static int grantedSteps() { return stretched(ttl * units); }
+static int removeDrift(int steps) { return enabled(MARGIN) ? (steps * units + fastest - 1) / fastest : steps; }
+static int grantedSteps() { return addDrift(ttl * units); }
 
 // ── The replicated lease ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -231,11 +231,11 @@ static const Lease firstLease = {1, 0, 1, 0, 1, 0};
 
 /** True if the entry took effect. */
 static bool apply(Lease& lease, Entry e) {
-  bool meant = lease.lives && lease.stamp == e.stamp;
-  bool taken = lease.lives && (meant || !kept(STAMP));
+  bool meant = lease.isLive && lease.stamp == e.stamp;
+  bool taken = lease.isLive && (meant || !enabled(STAMP));
   switch (e.kind) {
     case EXPIRE:
-      if (taken) lease.lives = lease.remaining = 0;
+      if (taken) lease.isLive = lease.remaining = 0;
       return taken;
     case CHECKPOINT:
       if (taken) lease.remaining = e.remaining;
@@ -245,13 +245,13 @@ static bool apply(Lease& lease, Entry e) {
       return meant;
     case PUT:
     case REVOKE: {
-      bool lived = lease.lives;
-      lease.lives = lease.remaining = 0;
+      bool lived = lease.isLive;
+      lease.isLive = lease.remaining = 0;
       return lived;
     }
     case GRANT:
-      if (lease.lives || lease.lifes == 2) return false;
-      lease = Lease{1, lease.stamps, u8(lease.stamps + 1), lease.lifes, u8(lease.lifes + 1), 0};
+      if (lease.isLive || lease.grantCount == 2) return false;
+      lease = Lease{1, lease.stamps, u8(lease.stamps + 1), lease.grantCount, u8(lease.grantCount + 1), 0};
       return true;
   }
   return false;
@@ -266,14 +266,14 @@ static Lease leaseAt(const Member& m, int length) {
 
 static int lastTerm(const Member& m, int length) { return length > 0 ? m.log[length - 1].term : 1; }
 
-/** How many entries its log had when its term began: the place of its own first one. */
+/** The position of the first entry of the member's own term. */
 static int termStart(const Member& m) {
   int at = m.length;
   while (at > 0 && m.log[at - 1].term == m.term) at--;
   return at;
 }
 
-/** (i) of the ack rule: an entry of its own term is applied. The first leader needs none. */
+/** Whether an entry of the member's own term is applied. The first leader needs none. */
 static bool ownApplied(const Member& m) { return m.term == 1 || m.applied > termStart(m); }
 
 static bool holdsChosen(const State& s, const Member& m) {
@@ -285,7 +285,7 @@ static int chosenIn(const State& s, const Member& m) {
   if (holdsChosen(s, m)) return s.chosenLength;
   const Member* whole = std::find_if(s.begin(), s.end(), [&](const Member& other) { return holdsChosen(s, other); });
   int at = 0;
-  if (whole == s.end()) violate(R4, "what is chosen is nowhere");
+  if (whole == s.end()) violate(R4, "no member has the chosen entries");
   else while (at < s.chosenLength && at < m.length && same(m.log[at], whole->log[at])) at++;
   return at;
 }
@@ -303,7 +303,7 @@ static bool isQuorum(Set voters, Set set, bool learnersToo = false) { return 2 *
 /** The leader's first `length` entries are on a quorum. */
 static void choose(State& s, Member& leader, int length) {
   leader.committed = std::max<int>(leader.committed, length);
-  if (chosenIn(s, leader) < std::min<int>(length, s.chosenLength)) violate(R4, "two entries are chosen for one place");
+  if (chosenIn(s, leader) < std::min<int>(length, s.chosenLength)) violate(R4, "two entries are chosen for one index");
   for (; s.chosenLength < length; s.chosenLength++) {
     Entry e = leader.log[s.chosenLength];
     Lease before = s.chosen;
@@ -312,12 +312,12 @@ static void choose(State& s, Member& leader, int length) {
     if (!effective) continue;
     if ((e.kind == EXPIRE || e.kind == CHECKPOINT) && e.stamp != before.stamp) violate(L8, "an entry touched another stamp than its own");
     if (e.kind == EXPIRE) {
-      if (s.promised[before.life] > 0) violate(L1, "an expire is applied before an acknowledged sending + TTL");
+      if (s.promised[before.life] > 0) violate(L1, "an expire is applied before an acknowledged send time + TTL");
       for (Member& m : s)
         for (Renewal& r : m.renewals)
           if (r.here && r.left > 0) r.ended |= 1 << before.life;
     }
-    if (!s.chosen.lives) s.promised[before.life] = 0;
+    if (!s.chosen.isLive) s.promised[before.life] = 0;
     if (e.kind == GRANT) s.promised[s.chosen.life] = ttl;
   }
 }
@@ -328,7 +328,7 @@ static void commit(State& s, int n) {
   for (int length = m.length; length > m.committed && m.log[length - 1].term == m.term; length--) {
     Set holders = 1 << n;
     for (int f = 0; f < members; f++) holders |= (m.match[f] >= length) << f;
-    if (isQuorum(votersOf(s, m), holders, !kept(LEARNER_COPIES))) choose(s, m, length);
+    if (isQuorum(votersOf(s, m), holders, !enabled(LEARNER_COPIES))) choose(s, m, length);
   }
   for (u8& match : m.match)
     if (match <= m.committed) match = 0;
@@ -338,13 +338,13 @@ static void loseLeadership(Member& m) {
   m.leads = m.committed = m.pausedTo = m.followed = m.earlierRound = 0;
   m.waiting = entry(NOTHING, 0);
   for (u8& match : m.match) match = 0;
-  if (kept(DUTY_ENDS)) m.onDuty = m.deadline = m.earned = 0;
-  if (!kept(LEADERSHIP)) return;
+  if (enabled(DUTY_ENDS)) m.promoted = m.deadline = m.earned = 0;
+  if (!enabled(LEADERSHIP)) return;
   for (Renewal& r : m.renewals)
-    if (!r.looked) r = Renewal{};
+    if (!r.checked) r = Renewal{};
 }
 
-/** It answers a member of that term. */
+/** Updates a member that responds to a message of this term. */
 static void follow(Member& m, int term) {
   if (m.term >= term) return;
   if (m.leads) loseLeadership(m);
@@ -353,46 +353,46 @@ static void follow(Member& m, int term) {
 
 // ── Deadlines ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-/** Rule B: what it was told holds for the lease as the log before its term left it. */
-static bool mayUseTold(const Member& m, const Lease& lease) {
+/** Rule B: a transferred TTL applies to the lease as it was at the end of the previous term. */
+static bool mayUseTransfer(const Member& m, const Lease& lease) {
   int start = termStart(m);
-  if (!m.told.heard) return false;
-  if (kept(TOLD_STAMP) && m.told.stamp != lease.stamp) return false;
-  if (!kept(LAST_ENTRY)) return true;
-  return m.told.index == start && (!kept(LAST_TERM) || m.told.term == lastTerm(m, start));
+  if (!m.transfer.received) return false;
+  if (enabled(TOLD_STAMP) && m.transfer.stamp != lease.stamp) return false;
+  if (!enabled(LAST_ENTRY)) return true;
+  return m.transfer.index == start && (!enabled(LAST_TERM) || m.transfer.term == lastTerm(m, start));
 }
 
 /** The new leader's deadline, by its own clock from now on. */
 static int firstDeadline(const Member& m, const Lease& lease) {
-  if (!lease.lives) return 0;
-  if (handOvers && handOverFirst && mayUseTold(m, lease)) return m.told.left;
-  if (notes && m.noted) return m.note;
-  if (lease.remaining) return stretched(lease.remaining);
-  if (handOvers && mayUseTold(m, lease)) return m.told.left;
+  if (!lease.isLive) return 0;
+  if (handOvers && handOverFirst && mayUseTransfer(m, lease)) return m.transfer.left;
+  if (notes && m.hasCountdown) return m.countdown;
+  if (lease.remaining) return addDrift(lease.remaining);
+  if (handOvers && mayUseTransfer(m, lease)) return m.transfer.left;
   return grantedSteps();
 }
 
-static void beginDuty(State& s, Member& m) {
+static void promote(State& s, Member& m) {
   Lease lease = leaseAt(m, m.applied);
-  m.onDuty = 1;
+  m.promoted = 1;
   m.deadline = m.earned = firstDeadline(m, lease);
-  if (mayUseTold(m, lease))
-    for (Member& other : s) other.followed |= other.pausedTo && other.term == m.told.term;
-  // A leader of the past may come to this late; nothing it decides can be chosen any more.
-  bool newest = m.term >= s.chosenTerm && s.chosen.lives && s.chosen.life == lease.life;
-  if (lease.lives && newest && m.deadline < s.promised[lease.life] * fastest)
-    violate(L3, "a new leader's deadline is before an acknowledged sending + TTL");
+  if (mayUseTransfer(m, lease))
+    for (Member& other : s) other.followed |= other.pausedTo && other.term == m.transfer.term;
+  // A deposed leader may get here late, but its entries can no longer be chosen.
+  bool newest = m.term >= s.chosenTerm && s.chosen.isLive && s.chosen.life == lease.life;
+  if (lease.isLive && newest && m.deadline < s.promised[lease.life] * fastest)
+    violate(L3, "a new leader's deadline is before an acknowledged send time + TTL");
 }
 
-/** Rule A: each member notes by its own clock when it applied a checkpoint. */
-static void noteApplied(Member& m, int at, const Lease& after) {
+/** Rule A: each member records on its own clock when it applied a checkpoint. */
+static void updateCountdown(Member& m, int at, const Lease& after) {
   Entry e = m.log[at];
   if (e.kind == CHECKPOINT) {
-    int full = stretched(after.remaining);
-    m.noted = 1;
-    m.note = !kept(NOTE_APPLIED) ? m.arrived[at] : !kept(NOTE_BEGINS) ? std::max(0, full - m.sinceApply) : full;
-  } else if (e.kind != CLEAR || kept(NOTE_ENDS)) {
-    m.noted = m.note = 0;
+    int full = addDrift(after.remaining);
+    m.hasCountdown = 1;
+    m.countdown = !enabled(NOTE_APPLIED) ? m.arrived[at] : !enabled(NOTE_BEGINS) ? std::max(0, full - m.sinceApply) : full;
+  } else if (e.kind != CLEAR || enabled(NOTE_ENDS)) {
+    m.hasCountdown = m.countdown = 0;
   }
 }
 
@@ -402,17 +402,17 @@ static void applyTo(State& s, Member& m, int length) {
     int at = m.applied++;
     Lease before = leaseAt(m, at), after = before;
     bool effective = apply(after, m.log[at]);
-    if (effective && notes) noteApplied(m, at, after);
-    if (m.onDuty && effective && m.log[at].kind == GRANT) m.deadline = m.earned = grantedSteps();
-    if (m.onDuty && !after.lives) m.deadline = m.earned = 0;
+    if (effective && notes) updateCountdown(m, at, after);
+    if (m.promoted && effective && m.log[at].kind == GRANT) m.deadline = m.earned = grantedSteps();
+    if (m.promoted && !after.isLive) m.deadline = m.earned = 0;
     for (Renewal& r : m.renewals)
       if (r.here && r.cleared == at + 1) r.cleared = effective ? DONE : 0;
     if (at != ownFirst || m.term == 1) continue;
-    if (kept(DUTY_BEGINS)) beginDuty(s, m);
+    if (enabled(DUTY_BEGINS)) promote(s, m);
     for (Renewal& r : m.renewals)
       if (r.here && r.term == m.term) r.own = 1;
   }
-  if (!kept(NOTE_BEGINS)) m.sinceApply = 0;
+  if (!enabled(NOTE_BEGINS)) m.sinceApply = 0;
   for (Renewal& r : m.renewals) {
     if (m.applied >= r.readIndex) r.readIndex = 0;
     if (m.applied >= r.goneIndex) r.goneIndex = 0;
@@ -426,9 +426,9 @@ static void lead(State& s, int n, int term) {
   m.term = term;
   m.leads = 1;
   m.committed = chosenIn(s, m);
-  if (m.committed < s.chosenLength) violate(R4, "a leader lacks what is chosen");
+  if (m.committed < s.chosenLength) violate(R4, "a leader lacks a chosen entry");
   m.log[m.length++] = entry(EMPTY, term);
-  if (!kept(DUTY_BEGINS)) beginDuty(s, m);
+  if (!enabled(DUTY_BEGINS)) promote(s, m);
   commit(s, n);
 }
 
@@ -436,66 +436,66 @@ static void lead(State& s, int n, int term) {
 
 /** A clear of the lease is committed and not yet applied. Every later leader applies it before it sets a deadline. */
 static bool hasCommittedClear(const Member& m, const Lease& lease) {
-  for (int i = m.applied; i < (kept(CLEAR_COMMITTED) ? m.committed : m.length); i++)
-    if (m.log[i].kind == CLEAR && (m.log[i].stamp == lease.stamp || !kept(CLEAR_STAMP))) return true;
+  for (int i = m.applied; i < (enabled(CLEAR_COMMITTED) ? m.committed : m.length); i++)
+    if (m.log[i].kind == CLEAR && (m.log[i].stamp == lease.stamp || !enabled(CLEAR_STAMP))) return true;
   return false;
 }
 
-/** No checkpoint is in force, no expire is decided, and no hand-over is out. Other entries may be unapplied. */
+/** Requires that no checkpoint is in force and no expire or transfer is pending. Other entries may be unapplied. */
 static bool mayAcknowledge(const Member& m, const Renewal& r, const Lease& lease) {
-  int reached = kept(PAUSE_COMMITTED) ? m.committed : m.length;
+  int reached = enabled(PAUSE_COMMITTED) ? m.committed : m.length;
   if (reached < m.pausedTo || m.applied < r.readIndex) return false;
-  bool permitted = hasCommittedClear(m, lease) || (!kept(LOOK_AGAIN) && r.cleared == DONE);
-  if (kept(RECORD) && lease.remaining && !permitted) return false;
+  bool permitted = hasCommittedClear(m, lease) || (!enabled(LOOK_AGAIN) && r.cleared == DONE);
+  if (enabled(RECORD) && lease.remaining && !permitted) return false;
   auto decided = [&](Entry e) {
-    // What was decided about a life ends with it.
+    // Decisions about an incarnation are discarded when it is revoked.
     if (lease.life > 0 && e.stamp != lease.stamp) return false;
-    return (e.kind == EXPIRE && kept(PENDING_EXPIRE)) || (e.kind == CHECKPOINT && kept(PENDING_CHECKPOINT) && !permitted);
+    return (e.kind == EXPIRE && enabled(PENDING_EXPIRE)) || (e.kind == CHECKPOINT && enabled(PENDING_CHECKPOINT) && !permitted);
   };
   for (int i = m.applied; i < m.length; i++)
     if (decided(m.log[i])) return false;
-  return !kept(DECISION) || !decided(m.waiting);
+  return !enabled(DECISION) || !decided(m.waiting);
 }
 
 static void acknowledge(State& s, Renewal& r, int life) {
   if (life < r.oldestLife) violate(L2, "a renewal sent after the lease's end is acknowledged");
-  if (r.ended >> life & 1) violate(L1, "a renewal is acknowledged, and the lease was ended before its sending + TTL");
-  if (s.chosen.lives && s.chosen.life == life) s.promised[life] = std::max(s.promised[life], r.left);
+  if (r.ended >> life & 1) violate(L1, "a renewal is acknowledged, and the lease was ended before its send time + TTL");
+  if (s.chosen.isLive && s.chosen.life == life) s.promised[life] = std::max(s.promised[life], r.left);
   r = Renewal{};
 }
 
-/** Whose answers to a leader's round count. */
-static Set askedBy(const State& s, const Member& m, const Renewal& r) {
-  if (!kept(VOTERS_AT_END)) return r.firstVoters;
-  return votersOf(s, m, kept(NEWEST_VOTERS) ? m.length : termStart(m));
+/** The members whose acknowledgements count for a leader's round. */
+static Set roundVoters(const State& s, const Member& m, const Renewal& r) {
+  if (!enabled(VOTERS_AT_END)) return r.firstVoters;
+  return votersOf(s, m, enabled(NEWEST_VOTERS) ? m.length : termStart(m));
 }
 
-/** The round of a renewal is answered once a quorum has. */
+/** Confirms the round of a renewal once a quorum has acknowledged it. */
 static void completeRound(const State& s, const Member& m, Renewal& r) {
-  if (!isQuorum(askedBy(s, m, r), r.answered | 1 << (&m - s.member), !kept(LEARNER_ROUNDS))) return;
+  if (!isQuorum(roundVoters(s, m, r), r.acks | 1 << (&m - s.member), !enabled(LEARNER_ROUNDS))) return;
   r.confirmed = 1;
-  r.answered = r.firstVoters = 0;
+  r.acks = r.firstVoters = 0;
 }
 
 static void renew(Member& m, int steps) {
-  m.earned = kept(LATER_DEADLINE) ? std::max<int>(m.earned, steps) : steps;
-  m.deadline = kept(LATER_DEADLINE) ? std::max<int>(m.deadline, steps) : steps;
+  m.earned = enabled(LATER_DEADLINE) ? std::max<int>(m.earned, steps) : steps;
+  m.deadline = enabled(LATER_DEADLINE) ? std::max<int>(m.deadline, steps) : steps;
 }
 
 // ── Steps ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-/** A later leader may still have a log that ends as the hand-over says, or this one has it and is not yet on duty. */
+/** Whether a transferred TTL can still be used, by a later leader with a matching log or by one that is not yet promoted. */
 static bool mayCount(const State& s, const Member& m) {
-  const HandOver& told = m.told;
-  if (!told.heard || !kept(LAST_ENTRY)) return told.heard;
-  if (m.leads && !m.onDuty && told.index == termStart(m)) return true;
-  if (told.index < s.chosenLength) return false;
-  if (!kept(LAST_TERM)) return true;
-  auto ends = [&](const Member& other) { return other.length >= told.index && lastTerm(other, told.index) == told.term; };
-  return told.term >= s.chosenTerm && std::any_of(s.begin(), s.end(), ends);
+  const TtlTransfer& transfer = m.transfer;
+  if (!transfer.received || !enabled(LAST_ENTRY)) return transfer.received;
+  if (m.leads && !m.promoted && transfer.index == termStart(m)) return true;
+  if (transfer.index < s.chosenLength) return false;
+  if (!enabled(LAST_TERM)) return true;
+  auto ends = [&](const Member& other) { return other.length >= transfer.index && lastTerm(other, transfer.index) == transfer.term; };
+  return transfer.term >= s.chosenTerm && std::any_of(s.begin(), s.end(), ends);
 }
 
-/** How much of its log a follower may know to be chosen: not what a leader that it would still follow lacks. */
+/** The log prefix that a follower can know to be chosen. It excludes entries missing from a leader that it would still follow. */
 static int knownIn(const State& s, const Member& m) {
   int known = chosenIn(s, m);
   for (int n = 0; n < members && !fixed(); n++)
@@ -503,19 +503,19 @@ static int knownIn(const State& s, const Member& m) {
   return known;
 }
 
-/** After every step: what happens at once, and what cannot matter any more is forgotten, so that fewer states differ. */
-static void settle(State& s) {
+/** Runs after every step: applies immediate effects and clears irrelevant fields, which reduces the number of distinct states. */
+static void normalize(State& s) {
   for (Member& m : s) {
     if (!lag && !m.leads) applyTo(s, m, std::max<int>(m.applied, knownIn(s, m)));
-    if (!mayCount(s, m)) m.told = HandOver{};
-    if (kept(NOTE_APPLIED)) continue;
+    if (!mayCount(s, m)) m.transfer = TtlTransfer{};
+    if (enabled(NOTE_APPLIED)) continue;
     for (int i = 0; i < logSpace; i++)
       if (i < m.applied || i >= m.length) m.arrived[i] = 0;
   }
-  // A pause for a hand-over that cannot count any more is as if that was never sent.
+  // A transfer that can no longer be used is treated as never sent.
   for (Member& m : s) {
-    auto heard = [&](const Member& other) { return other.told.heard && other.told.term >= m.term; };
-    if (!m.followed && std::none_of(s.begin(), s.end(), heard)) m.pausedTo = 0;
+    auto received = [&](const Member& other) { return other.transfer.received && other.transfer.term >= m.term; };
+    if (!m.followed && std::none_of(s.begin(), s.end(), received)) m.pausedTo = 0;
   }
 }
 
@@ -529,25 +529,25 @@ static std::string nameAll(Set set) {
   return text.empty() ? "itself" : text;
 }
 
-/** Calls `visit` with each state that one step leads to, and with the words for that step while tracing. */
+/** Calls `visit` with each successor state and, while tracing, a description of the step. */
 template <class Visit>
 static void forEachStep(const State& s, Visit visit) {
   auto step = [&](auto change, auto words) {
     State next = s;
     why = nullptr;
     change(next);
-    settle(next);
+    normalize(next);
     visit(next, tracing ? words(next) : std::string());
   };
   auto name = [](int n) { return std::string(1, names[n]); };
   auto number = [](int n) { return std::to_string(n); };
 
-  // Time passes. A clock nobody reads stands still: its time makes no difference.
+  // Time passes. Clocks that nothing reads are not advanced.
   bool passes = s.promised[0] || s.promised[1];
   int least[memberSpace] = {}, most[memberSpace] = {};
   for (int n = 0; n < members; n++) {
     const Member& m = s.member[n];
-    bool read = m.deadline || m.note || m.told.left || (!kept(NOTE_BEGINS) && m.sinceApply < grantedSteps());
+    bool read = m.deadline || m.countdown || m.transfer.left || (!enabled(NOTE_BEGINS) && m.sinceApply < grantedSteps());
     for (u8 left : m.arrived) read |= left > 0;
     for (const Renewal& r : m.renewals) read |= r.localLeft > 0, passes |= r.left > 0;
     least[n] = read ? slowest : 0;
@@ -566,10 +566,10 @@ static void forEachStep(const State& s, Visit visit) {
                   for (u8& left : t.promised) less(left, 1);
                   for (int n = 0; n < members; n++) {
                     Member& m = t.member[n];
-                    for (u8* left : {&m.deadline, &m.earned, &m.note, &m.told.left}) less(*left, steps[n]);
+                    for (u8* left : {&m.deadline, &m.earned, &m.countdown, &m.transfer.left}) less(*left, steps[n]);
                     for (u8& left : m.arrived) less(left, steps[n]);
                     for (Renewal& r : m.renewals) less(r.left, 1), less(r.localLeft, steps[n]);
-                    if (!kept(NOTE_BEGINS)) m.sinceApply = std::min(grantedSteps(), m.sinceApply + steps[n]);
+                    if (!enabled(NOTE_BEGINS)) m.sinceApply = std::min(grantedSteps(), m.sinceApply + steps[n]);
                   }
                 },
                 [&](State&) {
@@ -579,10 +579,10 @@ static void forEachStep(const State& s, Visit visit) {
                 });
           }
 
-  // An election, at any moment: timeouts, transfers, pauses and partitions are all in here.
-  int newest = 0, underWay = 0, told = 0;
+  // An election can happen at any time. This covers timeouts, transfers, pauses and partitions.
+  int newest = 0, underWay = 0, transfer = 0;
   for (const Member& m : s) {
-    told += m.told.heard;
+    transfer += m.transfer.received;
     newest = std::max<int>(newest, m.term);
     for (const Renewal& r : m.renewals) underWay += r.here;
   }
@@ -611,30 +611,30 @@ static void forEachStep(const State& s, Visit visit) {
     auto change = [&](auto what) { return [n, what](State& t) { what(t, t.member[n]); }; };
     auto say = [&](std::string text) { return [&, text](State&) { return name(n) + " " + text; }; };
 
-    // A restart: what is only in memory is gone, and a recorded time counts from now on.
-    if (m.leads || m.told.heard || m.noted || (lag && m.applied))
+    // A restart loses the volatile state, and a checkpoint counts from now.
+    if (m.leads || m.transfer.received || m.hasCountdown || (lag && m.applied))
       for (int image = lag ? 0 : m.applied; image <= m.applied; image++)
         step(change([&](State&, Member& u) {
                if (u.leads) loseLeadership(u);
-               u.told = HandOver{};
+               u.transfer = TtlTransfer{};
                u.applied = image;
-               u.noted = notes && leaseAt(u, image).remaining > 0;
-               u.note = u.noted ? stretched(leaseAt(u, image).remaining) : 0;
-               for (int i = 0; i < logSpace && !kept(NOTE_APPLIED); i++) u.arrived[i] = stretched(u.log[i].remaining);
+               u.hasCountdown = notes && leaseAt(u, image).remaining > 0;
+               u.countdown = u.hasCountdown ? addDrift(leaseAt(u, image).remaining) : 0;
+               for (int i = 0; i < logSpace && !enabled(NOTE_APPLIED); i++) u.arrived[i] = addDrift(u.log[i].remaining);
              }),
              say("restarts"));
 
-    if (!kept(DIRECTORY))
+    if (!enabled(DIRECTORY))
       step(change([&](State&, Member& u) { u = Member{}, u.term = 1; }), say("loses its directory and comes back"));
 
-    // A follower applies, where that is not done at once.
+    // A follower applies entries, if applies may lag.
     if (lag && !m.leads && m.applied < knownIn(s, m))
       step(change([&](State& t, Member& u) { applyTo(t, u, u.applied + 1); }), say("applies entry " + number(m.applied + 1)));
 
     if (!m.leads) continue;
     step(change([](State&, Member& u) { loseLeadership(u); }), say("steps down"));
 
-    // Some of its log reaches another member.
+    // The leader replicates part of its log to another member.
     for (int f = 0; f < members; f++) {
       const Member& other = s.member[f];
       if (f == n || other.term > m.term) continue;
@@ -647,7 +647,7 @@ static void forEachStep(const State& s, Visit visit) {
                if (g.applied > known) violate(R4, "an applied entry is replaced");
                for (int i = known; i < logSpace; i++) {
                  g.log[i] = i < length ? u.log[i] : entry(NOTHING, 0);
-                 if (!kept(NOTE_APPLIED)) g.arrived[i] = stretched(g.log[i].remaining);
+                 if (!enabled(NOTE_APPLIED)) g.arrived[i] = addDrift(g.log[i].remaining);
                }
                g.length = length;
                u.match[f] = u.log[length - 1].term == u.term ? length : 0;
@@ -656,20 +656,20 @@ static void forEachStep(const State& s, Visit visit) {
              say("sends " + name(f) + " its log up to entry " + number(length)));
     }
 
-    // It applies what it knows to be committed; its first entry and all before it in one step.
-    int next = m.onDuty || lag ? m.applied + 1 : termStart(m) + 1;
+    // The leader applies committed entries. Its first entry and all earlier ones are applied in one step.
+    int next = m.promoted || lag ? m.applied + 1 : termStart(m) + 1;
     if (next <= m.committed)
       step(change([&](State& t, Member& u) { applyTo(t, u, next); }), [&](State&) {
-        return name(n) + " applies up to entry " + number(next) + (next == termStart(m) + 1 && m.term > 1 ? ", and is on duty" : "");
+        return name(n) + " applies up to entry " + number(next) + (next == termStart(m) + 1 && m.term > 1 ? ", and is promoted" : "");
       });
 
-    // It proposes. What waits in the outbox is appended by the leader that decided it, in that term.
+    // The leader proposes. A command in the outbox is appended only by the leader that decided it, in the same term.
     Lease lease = leaseAt(m, m.applied);
     bool room = m.length < logMax;
     auto append = [&](State& t, Member& u, Entry e) {
       u.log[u.length++] = e;
       commit(t, n);
-      if (!kept(NOTE_APPLIED)) u.arrived[u.length - 1] = stretched(e.remaining);
+      if (!enabled(NOTE_APPLIED)) u.arrived[u.length - 1] = addDrift(e.remaining);
     };
     auto propose = [&](Entry e, u8 State::* count) {
       std::string text = kindNames[e.kind] + (e.remaining ? " of " + number(e.remaining) : std::string());
@@ -684,14 +684,14 @@ static void forEachStep(const State& s, Visit visit) {
       expirePending |= m.log[i].kind == EXPIRE;
       checkpointPending |= m.log[i].kind == CHECKPOINT;
     }
-    if (m.onDuty && lease.lives) {
+    if (m.promoted && lease.isLive) {
       if (m.deadline == 0 && s.expires < expires && !expirePending) propose(entry(EXPIRE, m.term, lease.stamp), &State::expires);
       if (m.deadline > 0 && s.checkpoints < checkpoints)
-        propose(entry(CHECKPOINT, m.term, lease.stamp, std::min(shrunk(m.deadline), ttl * units)), &State::checkpoints);
+        propose(entry(CHECKPOINT, m.term, lease.stamp, std::min(removeDrift(m.deadline), ttl * units)), &State::checkpoints);
       if (s.clears < clears && room && (lease.remaining || checkpointPending)) {
         Entry clear = entry(CLEAR, m.term, lease.stamp);
-        if (kept(LOOK_AGAIN)) propose(clear, &State::clears);
-        for (int k = 0; k < renewalSpace && !kept(LOOK_AGAIN); k++)
+        if (enabled(LOOK_AGAIN)) propose(clear, &State::clears);
+        for (int k = 0; k < renewalSpace && !enabled(LOOK_AGAIN); k++)
           if (m.renewals[k].here && !m.renewals[k].cleared)
             step(change([&](State& t, Member& u) { t.clears++, append(t, u, clear), u.renewals[k].cleared = u.length; }),
                  say("appends clear for a renewal"));
@@ -702,58 +702,58 @@ static void forEachStep(const State& s, Visit visit) {
     if (s.puts < endingPuts) propose(entry(PUT, m.term), &State::puts);
     if (s.grants < grants && s.revokes + s.puts > 0) propose(entry(GRANT, m.term), &State::grants);
 
-    // It changes who votes, by one. Whether a learner is in sync only decides how soon it is promoted: that is left open here.
+    // The leader adds or removes one voter. Whether a learner is in sync affects only timing and is not modelled.
     Set voting = votersOf(s, m);
     int newestChange = m.length;
     while (newestChange > 0 && m.log[newestChange - 1].kind != VOTERS) newestChange--;
-    bool mayChange = (!kept(ONE_CHANGE) || newestChange <= m.committed) && (!kept(OWN_FIRST) || m.term == 1 || m.committed > termStart(m));
+    bool mayChange = (!enabled(ONE_CHANGE) || newestChange <= m.committed) && (!enabled(OWN_FIRST) || m.term == 1 || m.committed > termStart(m));
     for (int f = 0; f < members && mayChange && room && s.changes < changes; f++)
       if (f != n)
         step(change([&](State& t, Member& u) {
                t.changes++, append(t, u, entry(VOTERS, u.term, 0, voting ^ 1 << f));
                for (Renewal& r : u.renewals)
-                 if (r.here && !r.confirmed && kept(ROUND)) completeRound(t, u, r);
+                 if (r.here && !r.confirmed && enabled(ROUND)) completeRound(t, u, r);
              }),
              say("appends the voters " + nameAll(voting ^ 1 << f)));
 
-    // Rule B: it tells a member what is left. A message that is late only makes that member's deadline later.
-    if (m.onDuty && lease.lives)
+    // Rule B: the leader transfers the remaining TTL. A delayed message would only make the receiver's deadline later.
+    if (m.promoted && lease.isLive)
       for (int f = 0; f < members; f++)
-        if ((f != n || toItself) && told - s.member[f].told.heard < handOvers)
+        if ((f != n || toItself) && transfer - s.member[f].transfer.received < handOvers)
           step(change([&](State& t, Member& u) {
-                 int left = shrunk(kept(LEFT_RAISED) ? u.deadline : u.earned);
-                 t.member[f].told = HandOver{1, u.length, u8(lastTerm(u, u.length)), lease.stamp, u8(stretched(left))};
-                 if (kept(PAUSE)) u.pausedTo = u.length + 1;
+                 int left = removeDrift(enabled(LEFT_RAISED) ? u.deadline : u.earned);
+                 t.member[f].transfer = TtlTransfer{1, u.length, u8(lastTerm(u, u.length)), lease.stamp, u8(addDrift(left))};
+                 if (enabled(PAUSE)) u.pausedTo = u.length + 1;
                }),
                [&](State& t) {
-                 return name(n) + " hands over to " + name(f) + " at entry " + number(m.length) + ": " + number(t.member[f].told.left) + " left";
+                 return name(n) + " hands over to " + name(f) + " at entry " + number(m.length) + ": " + number(t.member[f].transfer.left) + " left";
                });
 
-    // A renewal arrives, sent at this very moment: the strongest case.
+    // A renewal arrives without network delay, which is the strictest case.
     if (underWay < renewalMax)
       step(change([&](State& t, Member& u) {
              Renewal* free = std::find_if(u.renewals, u.renewals + renewalSpace, [](const Renewal& r) { return !r.here; });
-             *free = Renewal{1, u.term, u8(!kept(FRESH_ROUND) && u.earlierRound), u8(ownApplied(u)), u8(ttl), u8(grantedSteps()), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0};
-             // It waits only for entries that end or grant this lease.
+             *free = Renewal{1, u.term, u8(!enabled(FRESH_ROUND) && u.earlierRound), u8(ownApplied(u)), u8(ttl), u8(grantedSteps()), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0};
+             // It waits only for entries that revoke or grant this lease.
              for (int i = u.applied; i < u.length; i++) {
-               if (u.log[i].kind == REVOKE && kept(PENDING_REVOKE)) free->readIndex = i + 1;
-               if (u.log[i].kind == PUT && i < u.committed && kept(READ_INDEX)) free->readIndex = i + 1;
-               if (u.log[i].kind == GRANT && i < u.committed && kept(GONE_INDEX)) free->goneIndex = i + 1;
+               if (u.log[i].kind == REVOKE && enabled(PENDING_REVOKE)) free->readIndex = i + 1;
+               if (u.log[i].kind == PUT && i < u.committed && enabled(READ_INDEX)) free->readIndex = i + 1;
+               if (u.log[i].kind == GRANT && i < u.committed && enabled(GONE_INDEX)) free->goneIndex = i + 1;
              }
-             free->existed = t.chosen.lives;
-             if (!kept(VOTERS_AT_END)) free->firstVoters = voting;
-             if (kept(ROUND) && !free->confirmed) completeRound(t, u, *free);
-             free->oldestLife = t.chosen.lives ? t.chosen.life : t.chosen.lifes;
-             if (raised && u.onDuty && lease.lives) u.deadline = std::max<int>(u.deadline, grantedSteps());
+             free->existed = t.chosen.isLive;
+             if (!enabled(VOTERS_AT_END)) free->firstVoters = voting;
+             if (enabled(ROUND) && !free->confirmed) completeRound(t, u, *free);
+             free->oldestLife = t.chosen.isLive ? t.chosen.life : t.chosen.grantCount;
+             if (raised && u.promoted && lease.isLive) u.deadline = std::max<int>(u.deadline, grantedSteps());
            }),
            say("gets a renewal"));
-    if (!kept(FRESH_ROUND) && !m.earlierRound)
+    if (!enabled(FRESH_ROUND) && !m.earlierRound)
       for (int f = 0; f < members; f++)
         if (f != n && s.member[f].term <= m.term && isQuorum(voting, 1 << n | 1 << f))
           step(change([&](State& t, Member& u) { follow(t.member[f], u.term), u.earlierRound = 1; }), say("has a round answered by " + name(f)));
   }
 
-  // Renewals under way.
+  // Renewals in flight.
   for (int n = 0; n < members; n++)
     for (int k = 0; k < renewalSpace; k++) {
       const Member& m = s.member[n];
@@ -763,39 +763,39 @@ static void forEachStep(const State& s, Visit visit) {
       auto change = [&](auto what) { return [n, k, what](State& t) { what(t, t.member[n], t.member[n].renewals[k]); }; };
       auto say = [&](std::string text) { return [&, text](State&) { return name(n) + " " + text; }; };
       step(change([](State&, Member&, Renewal& q) { q = Renewal{}; }), say("drops a renewal"));
-      if (!r.confirmed && kept(ROUND))
+      if (!r.confirmed && enabled(ROUND))
         for (int f = 0; f < members; f++)
-          if (f != n && s.member[f].term <= r.term && !(r.answered >> f & 1) && (askedBy(s, m, r) >> f & 1 || !kept(LEARNER_ROUNDS)))
-            step(change([&](State& t, Member& u, Renewal& q) { follow(t.member[f], q.term), q.answered |= 1 << f, completeRound(t, u, q); }),
+          if (f != n && s.member[f].term <= r.term && !(r.acks >> f & 1) && (roundVoters(s, m, r) >> f & 1 || !enabled(LEARNER_ROUNDS)))
+            step(change([&](State& t, Member& u, Renewal& q) { follow(t.member[f], q.term), q.acks |= 1 << f, completeRound(t, u, q); }),
                  say("has the round of a renewal answered by " + name(f)));
-      if (r.looked) {
+      if (r.checked) {
         step(change([&](State& t, Member& u, Renewal& q) {
-               if (!kept(ONE_STEP) && leads && u.onDuty) renew(u, q.localLeft);
+               if (!enabled(ONE_STEP) && leads && u.promoted) renew(u, q.localLeft);
                acknowledge(t, q, q.life);
              }),
              say("sends the answer OK"));
         continue;
       }
       Lease lease = leaseAt(m, m.applied);
-      bool confirmed = r.confirmed || !kept(ROUND);
-      bool own = r.own || !kept(OWN_ENTRY);
-      if (!lease.lives && confirmed && own && leads && !r.goneIndex)
+      bool confirmed = r.confirmed || !enabled(ROUND);
+      bool own = r.own || !enabled(OWN_ENTRY);
+      if (!lease.isLive && confirmed && own && leads && !r.goneIndex)
         step(change([](State& t, Member&, Renewal& q) {
-               if (q.existed && t.chosen.lives && t.chosen.life == q.oldestLife) violate(L2, "TTL 0 for a lease that existed throughout");
+               if (q.existed && t.chosen.isLive && t.chosen.life == q.oldestLife) violate(L2, "TTL 0 for a lease that existed throughout");
                q = Renewal{};
              }),
              say("responds with TTL 0"));
-      if (!lease.lives || !confirmed || !own) continue;
-      if (leads ? !mayAcknowledge(m, r, lease) : kept(LEADERSHIP)) continue;
-      if (lateAnswers || !kept(ONE_STEP))
+      if (!lease.isLive || !confirmed || !own) continue;
+      if (leads ? !mayAcknowledge(m, r, lease) : enabled(LEADERSHIP)) continue;
+      if (lateAnswers || !enabled(ONE_STEP))
         step(change([&](State&, Member& u, Renewal& q) {
-               q.looked = 1, q.life = lease.life;
-               if (kept(ONE_STEP) && u.onDuty) renew(u, q.localLeft);
+               q.checked = 1, q.life = lease.life;
+               if (enabled(ONE_STEP) && u.promoted) renew(u, q.localLeft);
              }),
-             say("looks at a renewal: OK"));
+             say("checks a renewal: OK"));
       else
         step(change([&](State& t, Member& u, Renewal& q) {
-               if (leads && u.onDuty) renew(u, q.localLeft);
+               if (leads && u.promoted) renew(u, q.localLeft);
                acknowledge(t, q, lease.life);
              }),
              say("acknowledges a renewal"));
@@ -821,12 +821,12 @@ static u64 fingerprint(const void* bytes, size_t left) {
 }
 static u64 fingerprint(const State& s) { return fingerprint(&s, sizeof s - (memberSpace - members) * sizeof(Member)); }
 
-/** Each set of members that a member's state names becomes what `renamed` makes of it. */
+/** Maps every member set in a member's state through `renamed`. */
 template <class Renamed>
 static void renameSets(Member& m, Renamed renamed) {
   for (int i = 0; i < m.length; i++)
     if (m.log[i].kind == VOTERS) m.log[i].remaining = renamed(m.log[i].remaining);
-  for (Renewal& r : m.renewals) r.answered = renamed(r.answered), r.firstVoters = renamed(r.firstVoters);
+  for (Renewal& r : m.renewals) r.acks = renamed(r.acks), r.firstVoters = renamed(r.firstVoters);
 }
 
 static void exchange(State& s, int a, int b) {
@@ -838,7 +838,7 @@ static void exchange(State& s, int a, int b) {
   for (Member& m : s) renameSets(m, renamed), std::swap(m.match[a], m.match[b]);
 }
 
-/** Members are alike: of the states that differ only in who is who, one is looked at, or few where members name each other. */
+/** Symmetry reduction: of the states that differ only by a permutation of members, only one or a few are explored. */
 static void sortMembers(State& s) {
   for (Member& m : s)
     if (memcmp(&m.renewals[0], &m.renewals[1], sizeof(Renewal)) < 0) std::swap(m.renewals[0], m.renewals[1]);
@@ -865,13 +865,13 @@ static void sortMembers(State& s) {
   sort([&](int a, int b) { return keys[a] > keys[b]; });
 }
 
-/** Fingerprints of all states seen, and from which one and by which of its steps each was reached first. */
+/** The fingerprints of all visited states, each with the predecessor and step that first reached it. */
 struct Seen {
   u64 size = 1ull << bits;
   u64* prints = static_cast<u64*>(calloc(size, sizeof(u64)));
   u32* from = static_cast<u32*>(malloc(size * sizeof(u32)));
   u16* by = static_cast<u16*>(malloc(size * sizeof(u16)));
-  /** The place of a new state, or -1. */
+  /** Returns the position of a new state, or -1 if it was already visited. */
   int64_t add(u64 print, u32 parent, int ordinal) {
     u64 at = print & (size - 1);
     for (; prints[at]; at = (at + 1) & (size - 1))
@@ -888,10 +888,10 @@ static std::string describe(const State& s) {
     int n = names.find("ABCD"[who]);
     const Member& m = s.member[n];
     text += std::string(1, names[n]) + "[term " + std::to_string(m.term);
-    if (m.onDuty) text += ", on duty, " + std::to_string(m.deadline) + " left";
+    if (m.promoted) text += ", on duty, " + std::to_string(m.deadline) + " left";
     else if (m.leads) text += ", leads";
-    if (m.noted) text += ", note " + std::to_string(m.note);
-    if (m.told.heard) text += ", told " + std::to_string(m.told.left);
+    if (m.hasCountdown) text += ", note " + std::to_string(m.countdown);
+    if (m.transfer.received) text += ", told " + std::to_string(m.transfer.left);
     text += ":";
     for (int i = 0; i < m.length; i++) {
       if (i == m.applied) text += " |";
@@ -908,7 +908,7 @@ static State firstState() {
   memset(&s, 0, sizeof s);
   for (Member& m : s) m.term = 1;
   s.firstVoters = (1 << voters) - 1;
-  s.member[0].leads = s.member[0].onDuty = 1;
+  s.member[0].leads = s.member[0].promoted = 1;
   s.member[0].deadline = s.member[0].earned = grantedSteps();
   s.promised[0] = ttl;
   s.chosen = firstLease;
@@ -983,18 +983,18 @@ static int search() {
 
 // ── Command line ────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-static int usage(const std::string& mistake) {
-  FILE* out = mistake.empty() ? stdout : stderr;
-  if (!mistake.empty()) fprintf(out, "lease: %s\n\n", mistake.c_str());
+static int usage(const std::string& message) {
+  FILE* out = message.empty() ? stdout : stderr;
+  if (!message.empty()) fprintf(out, "lease: %s\n\n", message.c_str());
   fprintf(out, "Usage: lease [name=value ...] [without=guard ...] [only=property ...]\n\n");
   for (const Option& o : options) fprintf(out, "  %-16s %s (default %d)\n", o.name, o.meaning, *o.value);
   fprintf(out, "\nGuards:\n");
   for (const GuardText& g : guardTexts) fprintf(out, "  %-18s %s\n", g.name, g.meaning);
   fprintf(out, "\nProperties: L1, L2, L3, L8, and always R4. Exit code 0: holds, 1: violated, 2: wrong usage, 3: unfinished.\n");
-  return mistake.empty() ? 0 : 2;
+  return message.empty() ? 0 : 2;
 }
 
-static bool take(const std::string& name, const std::string& value) {
+static bool parseOption(const std::string& name, const std::string& value) {
   static bool chosen = false;
   if (name == "without")
     for (int g = 0; g < GUARDS; g++)
@@ -1017,7 +1017,7 @@ int main(int count, char** words) {
     std::string word = words[i];
     size_t equals = word.find('=');
     if (word == "--help") return usage("");
-    if (equals == std::string::npos || !take(word.substr(0, equals), word.substr(equals + 1))) return usage("what is \"" + word + "\"?");
+    if (equals == std::string::npos || !parseOption(word.substr(0, equals), word.substr(equals + 1))) return usage("what is \"" + word + "\"?");
   }
   bool fits = ttl >= 1 && units >= 1 && fastest >= units && slowest <= fastest && ttl * units <= 15 && logMax <= logSpace && termMax <= 7 &&
               renewalMax <= renewalSpace && clears + grants <= 6 && bits >= 10 && bits <= 31 && members >= 3 && members <= memberSpace &&

@@ -264,6 +264,14 @@ export class Primary<Key> {
       this.#queries.block(slot, query);
       return undefined;
     }
+    return this.#renew(leaderState, slot, receiptMs, grantedMs);
+  }
+
+  /**
+   * Renews a lease for which `#mayRenew` holds, and returns the acknowledgement. Neither this leader nor a later one expires the lease
+   * until its full TTL has passed since `receiptMs` (L1).
+   */
+  #renew(leaderState: LeaderState, slot: number, receiptMs: number, grantedMs: number): LeaseResponse {
     leaderState.renew(slot, receiptMs);
     if (this.#renewResponse.grantedMs !== grantedMs)
       this.#renewResponse = { type: 'alive', grantedMs, remainingMs: grantedMs };

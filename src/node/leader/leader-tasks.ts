@@ -31,7 +31,7 @@ export interface QueryKey {
 }
 
 /** A received query; it is its own key, so that a renewal costs only one object. */
-export class ReceivedQuery implements QueryKey, LeaseQuery<QueryKey> {
+class ReceivedQuery implements QueryKey, LeaseQuery<QueryKey> {
   readonly member: MemberId;
   readonly boot: number;
   readonly seq: number;

@@ -57,8 +57,8 @@ export const promotedLate = [
   ),
   edit(
     leaderTasks,
-    'if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm) return;',
-    'if (this.#wonTerm === 0 || entry.term !== this.#wonTerm || this.primary.term === entry.term) return;',
+    'if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm)',
+    'if (this.#wonTerm === 0 || entry.term !== this.#wonTerm || this.primary.term === entry.term)',
   ),
 ];
 

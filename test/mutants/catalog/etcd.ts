@@ -37,7 +37,7 @@ const queuedExpires = (onLoss: string): ReturnType<typeof edit>[] => [
         edit(
           proposer,
           '    while (proposals.unsent().length > 0) {\n',
-          `${onLoss}    while (proposals.held().length > 0) {\n`,
+          `${onLoss}    while (proposals.unsent().length > 0) {\n`,
         ),
       ]),
 ];
@@ -149,7 +149,7 @@ export const etcdMutants: readonly Mutant[] = [
       edit(
         leaderTasks,
         '    const waiting = this.primary.demote().map((query) => query.key);\n',
-        `    const late = this.primary.aside();
+        `    const late = this.primary.blockedRenewals();
     const waiting = this.primary
       .demote()
       .map((query) => query.key)
@@ -160,7 +160,7 @@ export const etcdMutants: readonly Mutant[] = [
       edit(
         leaderTasks,
         '  #isPromoting = false;\n  readonly observer',
-        "  #isPromoting = false;\n  readonly #late: ReturnType<Primary<QueryKey>['takeAnswers']> = [];\n  readonly observer",
+        "  #isPromoting = false;\n  readonly #late: ReturnType<Primary<QueryKey>['takeResponses']> = [];\n  readonly observer",
       ),
       edit(
         leaderTasks,
@@ -169,21 +169,21 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         primary,
-        '  /** Everything that may be answered in this step, in order. The',
+        '  takeResponses(nowMs',
         `  /** etcd's lessor.Renew, after the clear has failed. */
-  aside(): AddressedResponse<Key>[] {
-    return this.#queries.aside().map(({ key, id }) => {
+  blockedRenewals(): AddressedResponse<Key>[] {
+    return this.#queries.blockedRenewals().map(({ key, id }) => {
       const grantedMs = this.#table.grantedMsAt(this.#table.slotOf(id));
       return { key, response: { type: 'alive', grantedMs, remainingMs: grantedMs } };
     });
   }
 
-  /** Everything that may be answered in this step, in order. The`,
+  takeResponses(nowMs`,
       ),
       edit(
         'src/lessor/primary/query-queue.ts',
         '  /** Calls `visit` with every query that waits. */\n',
-        "  aside(): LeaseQuery<Key>[] {\n    return [...this.#blocked.values()].flat().filter(({ kind }) => kind === 'keepAlive');\n  }\n\n  /** Calls `visit` with every query that waits. */\n",
+        "  blockedRenewals(): LeaseQuery<Key>[] {\n    return [...this.#blocked.values()].flat().filter(({ kind }) => kind === 'keepAlive');\n  }\n\n  /** Calls `visit` with every query that waits. */\n",
       ),
     ],
     caughtBy: ['L1', 'L6', 'L2'],

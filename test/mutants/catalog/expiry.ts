@@ -54,7 +54,7 @@ export const expiryMutants: readonly Mutant[] = [
       }, dueMs - this.#readMs),
     );`,
       ),
-      edit(expiry, '  /** Watches the lease from now on;', '  #readMs = 0;\n  /** Watches the lease from now on;'),
+      edit(expiry, '  track(slot: number', '  #readMs = 0;\n  track(slot: number'),
       edit(expiry, '    this.#restoreRequeued();\n', '    this.#readMs = nowMs;\n    this.#restoreRequeued();\n'),
     ],
     caughtBy: ['L1', 'L11'],
@@ -207,8 +207,8 @@ export const expiryMutants: readonly Mutant[] = [
     edits: [
       edit(
         leaderTasks,
-        '    this.#leaseHistory.recordRevocation(lessor.idAt(slot)',
-        "    if (revocation.cause !== 'expired') this.#leaseHistory.recordRevocation(lessor.idAt(slot)",
+        '    this.#leaseHistory.recordRevocation(',
+        "    if (revocation.cause !== 'expired') this.#leaseHistory.recordRevocation(",
       ),
       edit(
         leaderTasks,

@@ -2,7 +2,7 @@
 import { edit, type Mutant, type SearchName } from '../mutant.ts';
 
 function mutant(id: string, what: string, search: SearchName, file: string, find: string, replace: string): Mutant {
-  return { id, what, edits: [edit(`src/${file}`, find, replace)], caughtBy: ['V13'], searches: [search] };
+  return { id, what, edits: [edit(file, find, replace)], caughtBy: ['V13'], searches: [search] };
 }
 
 export const healthMutants: readonly Mutant[] = [
@@ -10,7 +10,7 @@ export const healthMutants: readonly Mutant[] = [
     'P1',
     'a member that is cut off keeps renewals waiting',
     'sim:degraded',
-    'node/clients.ts',
+    'src/node/requests/client-requests.ts',
     'this.leaseQueries.abandon(cutOffMs, nowMs);',
     '',
   ),
@@ -18,7 +18,7 @@ export const healthMutants: readonly Mutant[] = [
     'P2',
     'any report counts as proof that both directions work',
     'sim:degraded',
-    'node/health/peer-health.ts',
+    'src/node/health/peer-health.ts',
     'this.report = report;',
     'this.report = report; this.#intervalsWithoutUsableEcho = 0;',
   ),
@@ -26,7 +26,7 @@ export const healthMutants: readonly Mutant[] = [
     'P3',
     'a follower that reaches a majority but not the leader keeps its clients',
     'sim:degraded',
-    'node/health/health.ts',
+    'src/node/health/health.ts',
     'if (!hasQuorum(configuration, isReachable)) return true;',
     'return !hasQuorum(configuration, isReachable);',
   ),
@@ -34,7 +34,7 @@ export const healthMutants: readonly Mutant[] = [
     'P4',
     'followers keep a leader whose responses are late',
     'sim:degraded',
-    'node/health/health.ts',
+    'src/node/health/health.ts',
     'this.#leaderMonitor.check(this.#peers);',
     '',
   ),
@@ -42,7 +42,7 @@ export const healthMutants: readonly Mutant[] = [
     'P5',
     'a leader ignores its slow disk',
     'scenario:slow-leader',
-    'node/health/slow-leader.ts',
+    'src/node/health/slow-leader.ts',
     'own.diskMs + own.linkMs',
     'own.linkMs',
   ),
@@ -50,7 +50,7 @@ export const healthMutants: readonly Mutant[] = [
     'P6',
     'a slow leader hands over to equally slow followers',
     'scenario:all-slow',
-    'node/health/slow-leader.ts',
+    'src/node/health/slow-leader.ts',
     'isOutperformed ? latencyMs : 0',
     'latencyMs',
   ),
@@ -58,7 +58,7 @@ export const healthMutants: readonly Mutant[] = [
     'P7',
     'a leader with a stuck write hands over to equally slow followers',
     'scenario:all-slow',
-    'raft/transfer.ts',
+    'src/raft/transfer.ts',
     ' && hasFastSuccessor(core, leadership)',
     '',
   ),
@@ -66,7 +66,7 @@ export const healthMutants: readonly Mutant[] = [
     'P8',
     'no cooldown follows a transfer',
     'scenario:slowness-follows-the-leader',
-    'node/health/slow-leader.ts',
+    'src/node/health/slow-leader.ts',
     'this.#cooldown = cooldownIntervals;',
     '',
   ),

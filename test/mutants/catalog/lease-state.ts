@@ -118,7 +118,7 @@ export const leaseStateMutants: readonly Mutant[] = [
       ),
       edit(
         checkpoints,
-        'if (this.#wheel.has(slot)) this.#wheel.postpone(slot, receiptMs + firstCheckpointDelayMs(this.#table.grantedMsAt(slot)));',
+        'this.#wheel.postpone(slot, receiptMs + firstCheckpointDelayMs(this.#table.grantedMsAt(slot)));',
         'if (receiptMs < 0) this.#wheel.postpone(slot, receiptMs);',
       ),
     ],

@@ -21,8 +21,8 @@ export const modelMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/lessor/primary/decisions.ts',
-        '  /** LeaseHistory a decision about',
-        '  expires(slot: number): boolean {\n    return this.#codes.get(slot) === CODES.expire;\n  }\n\n  /** LeaseHistory a decision about',
+        '  has(slot: number',
+        '  expires(slot: number): boolean {\n    return this.#codes.get(slot) === CODES.expire;\n  }\n\n  has(slot: number',
       ),
       edit(
         primary,

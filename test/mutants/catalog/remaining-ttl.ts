@@ -19,8 +19,8 @@ export const remainingTtlMutants: readonly Mutant[] = [
     edits: [
       edit(
         remainingTtls,
-        'if (this.#transferEnd?.index !== before.index || this.#transferEnd.term !== before.term) this.#transferEnd = undefined;',
-        'if (before.index < 0) this.#transferEnd = undefined;',
+        'if (this.#transferEnd?.index !== before.index || this.#transferEnd.term !== before.term)',
+        'if (before.index < 0)',
       ),
     ],
     caughtBy: ['L1', 'L3'],
@@ -32,8 +32,8 @@ export const remainingTtlMutants: readonly Mutant[] = [
     edits: [
       edit(
         remainingTtls,
-        'if (this.#transferEnd === undefined || this.#transferStamps.get(slot) !== this.#table.stampAt(slot)) return undefined;',
-        'if (this.#transferEnd === undefined || this.#transferStamps.get(slot) === 0) return undefined;',
+        'if (this.#transferEnd === undefined || this.#transferStamps.get(slot) !== this.#table.stampAt(slot))',
+        'if (this.#transferEnd === undefined || this.#transferStamps.get(slot) === 0)',
       ),
     ],
     caughtBy: ['L1', 'L3'],

@@ -22,7 +22,7 @@ const noRecheckAfterClear = [
   edit(primary, '  #nowMs = 0;\n', '  #nowMs = 0;\n  readonly #permitted = new Set<number>();\n'),
   edit(
     primary,
-    "    assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease has nothing recorded');\n",
+    "    assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease still has a checkpoint');\n",
     '    this.#permitted.add(slot);\n',
   ),
   edit(

@@ -23,7 +23,7 @@ interface Member {
   /** The applied entries, formatted. */
   applied: string[];
   wanted: MemberId[];
-  installing: { readonly image: FakeBackend } | undefined;
+  installing: { readonly backend: FakeBackend } | undefined;
 }
 
 /** Runs the lines that begin with `>`, and returns the text with their current output. Comments (`#`) and empty lines are kept. */
@@ -159,7 +159,7 @@ class Scenario {
       }
     },
     /** flush 1: saves the applied state to the backend. compact 1 5: drops the log up to index 5. */
-    image: ([selector]) => {
+    flush: ([selector]) => {
       for (const member of this.#select(selector)) this.#flushBackend(member);
     },
     compact: ([selector, index]) => {
@@ -168,7 +168,7 @@ class Scenario {
         member.disk.dropUpTo(Number(index));
       }
     },
-    'lose-image': ([selector]) => {
+    'lose-backend': ([selector]) => {
       for (const member of this.#select(selector)) member.disk.backend = undefined;
     },
     /** snapshot 1 3 [fail]: delivers the snapshot from member 1 to member 3, or fails it. */
@@ -177,11 +177,11 @@ class Scenario {
     /** installed 3: completes the installation. */
     installed: ([selector]) => {
       for (const member of this.#select(selector)) {
-        const { image } = member.installing as { image: FakeBackend };
+        const { backend } = member.installing as { backend: FakeBackend };
         member.installing = undefined;
         this.#do(member, (raft) => {
           raft.finishInstall();
-          this.#print(`${member.id} installed ${image.meta.index}/${image.meta.term}`);
+          this.#print(`${member.id} installed ${backend.meta.index}/${backend.meta.term}`);
         });
       }
     },
@@ -257,7 +257,7 @@ class Scenario {
     if (ready.write !== undefined) member.disk.begin(ready.write);
     if (ready.roundsLost) this.#print(`${member.id} rounds lost`);
     if (ready.readState !== undefined)
-      this.#print(`${member.id} answers tickets up to ${ready.readState.upTo}: index ${ready.readState.index}`);
+      this.#print(`${member.id} confirms tickets up to ${ready.readState.upTo}: index ${ready.readState.index}`);
     for (const to of ready.snapshotsWanted) {
       member.wanted.push(to);
       this.#print(`${member.id} wants a snapshot sent to ${to}`);
@@ -288,7 +288,7 @@ class Scenario {
       this.#do(member, (raft) => raft.step(message));
       const after = member.raft.status();
       if (after.invalidMessages > invalidMessages)
-        this.#print(`${member.id} refuses ${formatMessage(message)}: ${after.lastInvalidReason}`);
+        this.#print(`${member.id} rejects ${formatMessage(message)}: ${after.lastInvalidReason}`);
     }
   }
 
@@ -297,13 +297,13 @@ class Scenario {
     const index = raft.applying;
     const meta = { index, term: raft.termAt(index) as number, configuration: raft.configuration };
     member.disk.backend = { meta, digest: 0 };
-    this.#print(`image at ${index}/${meta.term}`);
+    this.#print(`backend at ${index}/${meta.term}`);
   }
 
   #snapshot(sender: Member, receiver: Member, arrives: boolean): void {
     const { backend } = sender.disk;
     const raft = sender.raft as Raft;
-    if (backend === undefined) throw new Error('there is no image to send');
+    if (backend === undefined) throw new Error('there is no backend to send');
     const header: SnapshotHeader = { from: sender.id, to: receiver.id, term: raft.term, meta: backend.meta };
     sender.wanted = sender.wanted.filter((id) => id !== receiver.id);
     this.#do(sender, (core) => core.reportSnapshot(receiver.id, backend.meta.index, arrives));
@@ -312,12 +312,12 @@ class Scenario {
     this.#printRole(receiver, receiver.raft);
     this.#print(
       log === undefined
-        ? `${receiver.id} refuses it`
+        ? `${receiver.id} rejects it`
         : `${receiver.id} installs ${backend.meta.index}/${backend.meta.term} + [${log.entries.map(formatEntry).join(' ')}]`,
     );
     if (log === undefined) return;
     receiver.disk.install(backend, log);
-    receiver.installing = { image: backend };
+    receiver.installing = { backend };
   }
 
   #select(selector: string | undefined): Member[] {
@@ -396,8 +396,8 @@ function formatState(raft: Raft): string {
   const { role, term, vote, leader, base, lastIndex, commit, applying, needsSnapshot } = raft.status();
   const log: string[] = [];
   for (let index = base.index + 1; index <= lastIndex; index++) log.push(`${index}/${raft.termAt(index)}`);
-  const image = needsSnapshot ? ' needs a snapshot' : '';
-  return `${role} term ${term} vote ${vote} leader ${leader} log (${base.index}/${base.term}) ${log.join(' ')} commit ${commit} applied ${applying}${image}`;
+  const suffix = needsSnapshot ? ' needs a snapshot' : '';
+  return `${role} term ${term} vote ${vote} leader ${leader} log (${base.index}/${base.term}) ${log.join(' ')} commit ${commit} applied ${applying}${suffix}`;
 }
 
 function formatDisk(disk: FakeDisk): string {
