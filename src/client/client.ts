@@ -97,13 +97,13 @@ export class Client extends LeaseClient implements AsyncDisposable {
   /** Creates a client, which connects on its first call. Throws a `LeaseError` (`invalid_argument`) that names any invalid option. */
   constructor(options: ClientOptions) {
     const { endpoints, connect, clock, auth, timeoutMs, connectMs, namespace, ...routing } = resolveOptions(options);
-    const members = new Balancer(endpoints, connect, clock, connectMs);
-    const tokens = auth === undefined ? undefined : new Tokens(members, auth, clock);
+    const balancer = new Balancer(endpoints, connect, clock, connectMs);
+    const tokens = auth === undefined ? undefined : new Tokens(balancer, auth, clock);
     const closed = new AbortController();
-    const calls = new Calls(members, clock, tokens, timeoutMs, closed.signal);
-    const streams = new Streams(members, calls);
-    if (routing.prefer === 'leader') preferLeader(clock, members, calls);
-    if (routing.discover) discover(clock, members, calls, endpoints, routing.secure);
+    const calls = new Calls(balancer, clock, tokens, timeoutMs, closed.signal);
+    const streams = new Streams(balancer, calls);
+    if (routing.prefer === 'leader') preferLeader(clock, balancer, calls);
+    if (routing.discover) discover(clock, balancer, calls, endpoints, routing.secure);
     super({
       calls,
       streams,
@@ -111,11 +111,11 @@ export class Client extends LeaseClient implements AsyncDisposable {
       namespace,
       timeoutMs,
       closed: closed.signal,
-      explain: (message) => members.explain(message),
+      explain: (message) => balancer.explain(message),
     });
-    this.#balancer = members;
+    this.#balancer = balancer;
     this.#closed = closed;
-    this.#closingCalls = new Calls(members, clock, tokens, closeMsMax);
+    this.#closingCalls = new Calls(balancer, clock, tokens, closeMsMax);
     this.#kv = new Kv(this.core, this.leasedTxns);
     this.#locking = new Locking(this.leaseParts, this.lanes, (ttl, settings) => this.lease({ ttl, ...settings }));
   }

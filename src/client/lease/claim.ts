@@ -14,7 +14,7 @@ export type ClaimOptions = Omit<LeaseOptions, 'id' | 'exact'>;
 const [compareEqual, compareCreate] = [0, 1];
 
 export async function claimKey(
-  parts: LeaseContext & { readonly lanes: WatchStreamPool },
+  context: LeaseContext & { readonly lanes: WatchStreamPool },
   txns: LeasedTxns,
   key: KeyLike,
   value: ValueLike,
@@ -22,7 +22,7 @@ export async function claimKey(
 ): Promise<Lease | undefined> {
   // The caller may reuse its buffer before the watch begins.
   const keyCopy = Uint8Array.from(toBytes(key));
-  const fullKey = wireKey(keyCopy, parts.core.namespace);
+  const fullKey = wireKey(keyCopy, context.core.namespace);
   const bytes = toBytes(value);
   const buildTxn = (lease: bigint) => ({
     compare: [{ key: fullKey, result: compareEqual, target: compareCreate, createRevision: 0n }],
@@ -30,9 +30,9 @@ export async function claimKey(
   });
   const { response, granted } = await txns.run(ttl, buildTxn, settings);
   if (!response.succeeded) return undefined;
-  const lease = new Lease(parts, granted, label);
+  const lease = new Lease(context, granted, label);
   if (!lease.held()) throw withFlags(lease.signal.reason, { mayHaveApplied: true });
-  void revokeWhenKeyLost(lease, parts.lanes, keyCopy, getHeader(response).revision);
+  void revokeWhenKeyLost(lease, context.lanes, keyCopy, getHeader(response).revision);
   return lease;
 }
 

@@ -313,7 +313,7 @@ const idleTimeoutMs = 1_000;
  * Spreads missed renewals over time after a new stream opens. Leases that are urgent, awaited or unconfirmed stay in `ready`, as does the
  * one nearest to its deadline, which tests whether the member responds. The rest are rescheduled.
  */
-export function spreadMissedRenewals(ready: ReadyQueue, schedule: Schedule, clock: Clock): void {
+function spreadMissedRenewals(ready: ReadyQueue, schedule: Schedule, clock: Clock): void {
   const nowMs = clock.monotonicMs();
   let mostUrgent: TrackedLease | undefined;
   let leastRemainingMs = Number.POSITIVE_INFINITY;

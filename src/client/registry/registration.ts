@@ -36,8 +36,8 @@ const ttlDefault: Duration = '15s';
 
 /**
  * A key that exists as long as its process is alive. If it is lost, because its lease ended or another client deleted it, it is put again
- * under a new lease, with exponential backoff and jitter. Registering takes the key from any other holder. A registration whose key was taken
- * waits until the key is free: the last client to register keeps it.
+ * under a new lease, with exponential backoff and jitter. Registering takes the key from any other holder. A registration whose key was
+ * taken waits until the key is free: the last client to register keeps it.
  * @example
  * await using me = await client.register('workers/7', address, { ttl: '10s' });
  * me.addEventListener('lost', ({ reason }) => log.warn({ reason }));

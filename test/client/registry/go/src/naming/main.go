@@ -2,8 +2,8 @@
 //
 //	naming <host:port,…> <service>
 //
-// Does what it is told on standard input, a line each, and answers with a line: `list` the endpoints, `add KEY ADDR` one
-// under a lease, `who` answers the call of a channel that its resolver has found the way for.
+// Reads one command per line from standard input, and prints one line for each. `list` lists the endpoints, `add KEY ADDR`
+// registers one under a lease, and `who` calls the service through the resolver.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Bytes as they are.
+// A codec that passes bytes through.
 type raw struct{}
 
 func (raw) Marshal(v interface{}) ([]byte, error)      { return *v.(*[]byte), nil }
@@ -37,7 +37,7 @@ func main() {
 	must(err)
 	builder, err := resolver.NewBuilder(client)
 	must(err)
-	// Unasked, Go names the service as the authority, and servers on Node's HTTP/2 take none with a slash.
+	// By default Go uses the service name as the authority, and Node's HTTP/2 server rejects one with a slash.
 	options := []grpc.DialOption{grpc.WithResolvers(builder), grpc.WithInsecure(), grpc.WithAuthority("users")}
 	channel, err := grpc.Dial("etcd:///"+service, options...)
 	must(err)
