@@ -88,13 +88,13 @@ export function renderChart(timeline: Timeline, width: number): string {
   plot('Unrenewed leases: expiry lag', timeline.lags, linearAxis(timeline.lags));
 
   const seconds = endMs / 1_000;
-  const background = timeline.strikes.map(({ fromMs, toMs }) => {
+  const backdrop = timeline.strikes.map(({ fromMs, toMs }) => {
     const size = `width="${round(Math.max(1, x(toMs) - x(fromMs)))}" height="${y - headingHeight}"`;
     return `<rect class="shade" x="${x(fromMs)}" y="${headingHeight}" ${size}/>`;
   });
   const step = tickSeconds.find((each) => (seconds / each) * 60 <= width - gutter) ?? 86_400;
   for (let second = 0; second <= seconds; second += step) {
-    background.push(`<path class="rule" d="M${x(1_000 * second)} ${headingHeight}V${y}"/>`);
+    backdrop.push(`<path class="rule" d="M${x(1_000 * second)} ${headingHeight}V${y}"/>`);
     parts.push(text(x(1_000 * second), y + 14, formatClock(1_000 * second), 'middle'));
   }
   for (const { atMs, text: label } of timeline.violations.slice(0, 100))
@@ -102,7 +102,7 @@ export function renderChart(timeline: Timeline, width: number): string {
       `<path class="violation" d="M${x(atMs)} ${headingHeight}V${y}"><title>${escapeHtml(`${formatClock(atMs)} ${label}`)}</title></path>`,
     );
   const box = `viewBox="0 0 ${width} ${y + 24}" width="${width}" height="${y + 24}"`;
-  return `<svg xmlns="http://www.w3.org/2000/svg" ${box} role="img" aria-label="Timeline">\n${[...background, ...parts].join('\n')}\n</svg>`;
+  return `<svg xmlns="http://www.w3.org/2000/svg" ${box} role="img" aria-label="Timeline">\n${[...backdrop, ...parts].join('\n')}\n</svg>`;
 }
 
 export function escapeHtml(content: string): string {

@@ -3,7 +3,7 @@
  *
  *     run   bytes before the checksum u32 · versions, ascending · CRC-32 of all that · zeros up to a multiple of 4 KiB
  *
- * The versions are encoded as in `storage/format/record-pack.ts`. No write touches a page of an earlier one, which a power cut could damage.
+ * The versions are encoded as in a `RecordPack`. No write touches a page of an earlier one, which a power cut could damage.
  */
 
 import { BufferView } from '../../../base/binary/buffer-view.ts';
