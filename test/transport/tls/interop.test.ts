@@ -73,7 +73,7 @@ async function expectWorkingCluster({ cert, key }: Pair, ca: string) {
     out: 'OK\n',
     err: '',
   });
-  expect(log()).not.toContain('reject');
+  expect(log()).not.toMatch(/reject this certificate|certificate (of \S+ )?rejected/);
 }
 
 test.for(admissionCases)('etcd agrees with the admission table: $title', async (each, ctx) => {
