@@ -16,11 +16,11 @@ export interface DataFormat {
 
 /** Consecutive and ascending. Append new formats at the end. */
 export const dataFormats: readonly DataFormat[] = [
-  { number: 1, release: '0.1.0', allows: 'log format 1, image format 3, peer protocol 1' },
+  { number: 1, release: '0.1.0', allows: 'log format 1, backend format 3, peer protocol 1' },
   {
     number: 2,
     release: '0.2.0',
-    allows: 'IDENTITY with a release; an image taken over from format 2; changed member lists',
+    allows: 'IDENTITY with a release; a backend migrated from format 2; membership changes',
   },
   { number: 3, release: '0.2.0', allows: 'users, roles and callers' },
   { number: 4, release: '0.2.0', allows: 'causes of deletions, txns that make leases, freeze' },

@@ -193,7 +193,7 @@ export interface FreezeCheckpoint {
   readonly leftMs: number;
 }
 
-/** Moves the store to a higher revision and compacts all history. A member proposes it during a recovery (`server/bootstrap/revision-bump.ts`). */
+/** Moves the store to a higher revision and compacts all history. A member proposes it during a recovery. */
 export interface Bump {
   readonly type: 'bump';
   readonly revision: number;

@@ -30,13 +30,13 @@ export class FakeMember implements ObservedRaftMember {
   vote: MemberId = 0n;
   leader: MemberId = 0n;
   commit: Index = 1;
-  handedOut: Index = 1;
+  applying: Index = 1;
   log: Term[] = [0, 1];
   disk: Term[] = [0, 1];
   /** The index that the member believes is synced. */
   persistedIndex: Index = 1;
   hardState: HardState = { term: 1, vote: 0n, commit: 1 };
-  transferTarget: MemberId = 0n;
+  leadTransferee: MemberId = 0n;
   ownTermCommitted = true;
   configuration: Configuration = { voters, learners: [] };
   configurationIndex: Index = 1;
@@ -77,7 +77,7 @@ export class FakeMember implements ObservedRaftMember {
         return member.commit;
       },
       get applying() {
-        return member.handedOut;
+        return member.applying;
       },
       get lastIndex() {
         return member.log.length - 1;
@@ -86,7 +86,7 @@ export class FakeMember implements ObservedRaftMember {
         return member.persistedIndex;
       },
       get leadTransferee() {
-        return member.transferTarget;
+        return member.leadTransferee;
       },
       get ownTermCommitted() {
         return member.ownTermCommitted;
@@ -110,7 +110,7 @@ export class FakeMember implements ObservedRaftMember {
     this.log = [0];
     this.disk = [0];
     this.commit = 0;
-    this.handedOut = 0;
+    this.applying = 0;
     this.persistedIndex = 0;
     this.enterTerm(0);
   }
@@ -194,7 +194,7 @@ export class FakeCluster {
 
   commitTo(member: FakeMember, commit: Index): void {
     member.commit = commit;
-    member.handedOut = commit;
+    member.applying = commit;
     this.turn(member);
   }
 }

@@ -211,7 +211,7 @@ export const badRaftHistories: readonly HistoryCase[] = [
   }),
   bad('an entry is appended during a leadership transfer', 'R14', (cluster) => {
     cluster.elect(cluster.one, 2);
-    cluster.one.transferTarget = 2n;
+    cluster.one.leadTransferee = 2n;
     cluster.messages.sent({ type: 'timeoutNow', from: 1n, to: 2n, term: 2 }, cluster.one);
     cluster.turn(cluster.one);
     cluster.append(cluster.one, 2, 'x');
@@ -310,10 +310,10 @@ export const legalRaftHistories: readonly HistoryCase[] = [
       { type: 'roundReply', from: 1n, to: 3n, term: 2, boot: 4, context: 77, index: 2 },
       cluster.one,
     );
-    cluster.one.transferTarget = 2n;
+    cluster.one.leadTransferee = 2n;
     cluster.messages.sent({ type: 'timeoutNow', from: 1n, to: 2n, term: 2 }, cluster.one);
     cluster.turn(cluster.one);
-    cluster.one.transferTarget = 0n;
+    cluster.one.leadTransferee = 0n;
     cluster.append(cluster.one, 2, 'x');
     cluster.turn(cluster.one);
   }),
