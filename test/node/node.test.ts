@@ -102,8 +102,8 @@ test('V3: without a quorum, every request fails with noLeader or timedOut', () =
   leader.enqueue({ type: 'leaseQuery', kind: 'keepAlive', id: 1n, timeoutMs: 3_000, reply: (a) => responses.push(a) });
   sim.run(3_500);
   expect(responses).toHaveLength(3);
-  expect(responses).toContainEqual({ type: 'unavailable', why: 'timedOut' });
-  expect(responses).toContainEqual({ type: 'unavailable', why: 'noLeader' });
+  expect(responses).toContainEqual({ type: 'unavailable', reason: 'timedOut' });
+  expect(responses).toContainEqual({ type: 'unavailable', reason: 'noLeader' });
 });
 
 test('stop fails pending requests and rejects new ones', () => {
@@ -115,8 +115,8 @@ test('stop fails pending requests and rejects new ones', () => {
   member.enqueue({ type: 'barrier', timeoutMs: 3_000, reply: (a) => responses.push(a) });
   sim.run(10);
   expect(responses).toEqual([
-    { type: 'unavailable', why: 'stopped' },
-    { type: 'unavailable', why: 'stopped' },
+    { type: 'unavailable', reason: 'stopped' },
+    { type: 'unavailable', reason: 'stopped' },
   ]);
 });
 

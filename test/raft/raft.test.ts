@@ -73,7 +73,7 @@ describe('Raft', () => {
     const member = new RaftHarness(
       initialState(3, [entry(2, 1), entry(3, 1)], { hardState: { term: 1, vote: 0n, commit: 2 } }),
     );
-    expect(() => member.raft.compact(3)).toThrow('not applied');
+    expect(() => member.raft.compact(3)).toThrow('beyond the applied index');
     member.raft.compact(2);
     member.raft.compact(1);
     expect([member.raft.base, member.raft.termAt(1)]).toEqual([{ index: 2, term: 1 }, undefined]);

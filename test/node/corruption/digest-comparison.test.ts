@@ -109,7 +109,7 @@ const gone = { isHealthy: false } as const;
 test.each([
   ['the dissenter discarded its state and the others cannot report', true, discarded, behind, gone],
   ['a voter may still report', false, discarded, behind, {}],
-  ['a voter has not been heard yet', false, discarded, behind, { able: false, awaited: true }],
+  ['a voter has not been heard yet', false, discarded, behind, { isHealthy: false, isHealthUnknown: true }],
   ['the dissenter keeps its state', false, {}, behind, gone],
   ['the dissenter is only unreachable', false, gone, behind, gone],
   ['the dissenter has only fallen behind', false, behind, behind, gone],
