@@ -22,7 +22,9 @@ unless you revoke its lease. A disconnected client still considers its locks los
     if (forMs === undefined || forMs < 1) throw badArgs(`bad duration ${text}: write 20m, 90s or 1h`);
     const request = { forMs: BigInt(Math.round(forMs)), why: context.values.text('why') };
     const message = await sendFreeze(context, request);
-    const notice = `lease expiry is suspended for ${formatDuration(forMs)}; failed holders are not replaced until then. \`leasectl lease thaw\` resumes it`;
+    const notice =
+      `lease expiry is suspended for ${formatDuration(forMs)}; failed holders are not replaced until then. ` +
+      '`leasectl lease thaw` resumes it';
     context.output.show(confirmationView(message, notice));
   },
 };

@@ -46,7 +46,8 @@ function formatMembership(payload: Uint8Array): readonly [string, JsonObject] {
   if (membership === undefined) return ['members in an unknown format', {}];
   const members = membership.members.map(({ id, name, peerUrls }) => {
     const isLearner = membership.configuration.learners.includes(id);
-    const text = `${isLearner ? 'learner' : 'member'} id=${formatId(id)} name=${quoteIfNeeded(name)} peer-urls=${quoteIfNeeded(peerUrls.join(','))}`;
+    const urls = quoteIfNeeded(peerUrls.join(','));
+    const text = `${isLearner ? 'learner' : 'member'} id=${formatId(id)} name=${quoteIfNeeded(name)} peer-urls=${urls}`;
     return { text, json: { id, name, peerUrls, isLearner } };
   });
   return [members.map(({ text }) => text).join('; '), { members: members.map(({ json }) => json) }];

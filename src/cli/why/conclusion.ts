@@ -29,8 +29,10 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
     `the leader failed: ${failedLeader.name} was the leader until ${formatTime(failedLeader.agoMs)} and ${failedLeader.reason}`;
   const formatInterval = ({ fromAgoMs, toAgoMs }: Interval): string =>
     `from ${formatTime(fromAgoMs)} to ${formatTime(toAgoMs)}`;
-  if (leaderless !== undefined && isLong(leaderless))
-    return `${leaderFailure === undefined ? 'no' : `${leaderFailure}. No`} leader was available ${formatInterval(leaderless)}, so it could not be renewed`;
+  if (leaderless !== undefined && isLong(leaderless)) {
+    const opening = leaderFailure === undefined ? 'no' : `${leaderFailure}. No`;
+    return `${opening} leader was available ${formatInterval(leaderless)}, so it could not be renewed`;
+  }
   const isShort = end.grantedMs < safeTtlMsMin;
   const tooShort = 'gave up a lease whose TTL is too short for a leader change';
   if (renewal === undefined || isSuperseded(renewal, end, timeline)) {
@@ -39,7 +41,10 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
     return `${leaderFailure}. No renewal reached another member after that: the client ${client}`;
   }
   if (isolation !== undefined && isLong(isolation))
-    return `${renewal.member}, which the client used, was cut off from the others ${formatInterval(isolation)}; another member would have renewed it`;
+    return (
+      `${renewal.member}, which the client used, was cut off from the others ${formatInterval(isolation)}; ` +
+      'another member would have renewed it'
+    );
   if (
     failedLeader !== undefined &&
     isShort &&
@@ -73,7 +78,10 @@ function describeClient({ client, member, isGrant }: Renewal, backAgoMs: number,
       if (isGrant) return `it was never renewed, although the client that created it was reachable from ${member}`;
       return `the client was reachable from ${member}, but stopped renewing: it abandoned the lease or renewed too late`;
     case 'stopped':
-      return `the client was paused: its host acknowledged a ping from ${member}, but the process did not respond${reappearance}. ${proxyCaveat}`;
+      return (
+        `the client was paused: its host acknowledged a ping from ${member}, ` +
+        `but the process did not respond${reappearance}. ${proxyCaveat}`
+      );
     case 'cut':
       return `the client was cut off: packets from ${member} did not reach its host, or the host was down${reappearance}`;
     case 'silent':

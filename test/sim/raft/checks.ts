@@ -76,7 +76,7 @@ export class RaftSimChecks extends RaftChecks {
   }
 
   /** Records that the proposer saw the entry committed, and would have acknowledged it. */
-  acknowledged(entry: Entry): void {
+  acknowledgedToClient(entry: Entry): void {
     this.#acknowledged.set(entry.index, entry.term);
   }
 

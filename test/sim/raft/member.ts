@@ -173,7 +173,7 @@ export class RaftSimMember implements ObservedRaftMember {
       changes?.applied(this.membership);
     }
     checks.appliedAll(entry, this.#digest);
-    if (raft.role === 'leader' && entry.term === raft.term) checks.acknowledged(entry);
+    if (raft.role === 'leader' && entry.term === raft.term) checks.acknowledgedToClient(entry);
   }
 
   #write(group: WriteGroup): void {
