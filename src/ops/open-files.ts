@@ -23,7 +23,8 @@ export function connectionCapacity(openFiles: number): number {
 export function openFilesWarning(openFiles = openFilesMax()): string | undefined {
   const capacity = connectionCapacity(openFiles);
   if (capacity >= connectionsMax) return undefined;
-  const remedy = `for ${connectionsMax}, raise it to ${connectionsMax + reservedDescriptors} (LimitNOFILE= in a unit, ulimit -n in a shell)`;
+  const needed = connectionsMax + reservedDescriptors;
+  const remedy = `for ${connectionsMax}, raise it to ${needed} (LimitNOFILE= in a unit, ulimit -n in a shell)`;
   return `this process may open ${openFiles} files, which is enough for ${capacity} client connections; ${remedy}`;
 }
 

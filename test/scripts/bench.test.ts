@@ -35,14 +35,14 @@ test('a benchmark accepts only its own flags, with valid values', () => {
 test.concurrent.each(['moved', 'killed', 'stopped'])(
   'abandoned leases expire, and none early, while the leader is %s',
   { timeout: 120_000 },
-  async (trouble) => {
-    const groups = await runScenario({ target: 'leasehold', fault: trouble, ttlSeconds: 2, renewedLeases: 20 });
-    expect(groups).toHaveLength(trouble === 'killed' ? 2 : 1);
+  async (fault) => {
+    const groups = await runScenario({ target: 'leasehold', fault, ttlSeconds: 2, renewedLeases: 20 });
+    expect(groups).toHaveLength(fault === 'killed' ? 2 : 1);
     for (const { lateSeconds, early, unexpired } of groups)
-      expect({ count: lateSeconds.length, early, stillThere: unexpired }).toEqual({
+      expect({ count: lateSeconds.length, early, unexpired }).toEqual({
         count: 10,
         early: 0,
-        stillThere: 0,
+        unexpired: 0,
       });
   },
 );

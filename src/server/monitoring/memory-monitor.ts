@@ -10,7 +10,7 @@ const shortageMsMin = 900;
 /** Released bytes that trigger a collection, which takes about 10 ms. During a shortage, any amount does. */
 const garbageBytesMax = 64 * 1024 * 1024;
 
-interface StateMemory extends Pick<KeyTable, 'roomBytes'> {
+interface StateMemory extends Pick<KeyTable, 'availableBytes'> {
   readonly blocks: Pick<Blocks, 'releasedBytes'>;
 }
 

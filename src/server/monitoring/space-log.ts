@@ -31,6 +31,7 @@ type Cause = 'disk' | 'memory' | 'limit' | 'quota' | 'other member' | 'alarm';
 const nearlyFull = 0.9;
 const largeRequestBytes = 4 * 1024 * 1024;
 const disarm = 'leasectl alarm disarm';
+const alarmText = `puts and grants are rejected until the NOSPACE alarm is disarmed: ${disarm}`;
 
 export class SpaceLog {
   /** The cause last logged, and the cause last sampled. Without an alarm, a change is logged after two equal samples. */
@@ -110,7 +111,7 @@ function describeCause(cause: Cause, sample: SpaceSample, wasLogged: boolean): O
       };
     case 'alarm':
       return {
-        text: `${wasLogged ? 'space is available again, but puts' : 'puts'} and grants are rejected until the NOSPACE alarm is disarmed: ${disarm}`,
+        text: wasLogged ? `space is available again, but ${alarmText}` : alarmText,
         fields: { sizeBytes, quotaBytes },
       };
   }

@@ -95,7 +95,7 @@ export class SpaceMonitor {
       config.autoCompaction === undefined
         ? 'auto-compaction is off: set --auto-compaction-retention, or have a client compact'
         : 'keep less history (--auto-compaction-retention), or raise --quota-backend-bytes';
-    const text = `at the current growth rate the quota will be full in about ${formatRoughDuration(fullInMs)}, and writes will be rejected; ${remedy}`;
+    const text = `at the current growth rate the quota will be full in about ${formatRoughDuration(fullInMs)}; ${remedy}`;
     log.warn(text, { sizeBytes, quotaBytes: options.quotaBytes });
   }
 

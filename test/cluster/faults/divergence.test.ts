@@ -49,24 +49,24 @@ test.each(['follower', 'leader'])(
     await cluster.ready(60_000);
     const leader = await cluster.leader();
     const others = cluster.members.filter((member) => member !== leader);
-    const [strange, healthy] = (role === 'leader' ? [leader, others[0]] : others) as [MemberProcess, MemberProcess];
-    const [faultyClient, healthyClient] = [connectTo(strange), connectTo(healthy)];
+    const [faulty, healthy] = (role === 'leader' ? [leader, others[0]] : others) as [MemberProcess, MemberProcess];
+    const [faultyClient, healthyClient] = [connectTo(faulty), connectTo(healthy)];
     const watch = faultyClient.client.watch();
     watch.send({ createRequest: { key: bytes('other') } });
     await watch.next();
 
-    writeFileSync(`${trigger}.${strange.name}`, '');
+    writeFileSync(`${trigger}.${faulty.name}`, '');
     await insist(() => healthyClient.put('k', 'right'));
     await insist(async () => expect(await localValue(faultyClient)).toBe('strange'));
-    rmSync(`${trigger}.${strange.name}`);
+    rmSync(`${trigger}.${faulty.name}`);
 
     expect(await watch.raw.status).toEqual(corrupt);
     // Log lines are written asynchronously.
-    await insist(async () => expect(strange.logTail(50)).toContain('the state of this member differs'));
+    await insist(async () => expect(faulty.logTail(50)).toContain('the state of this member differs'));
     // Kill the follower during its recovery, and restart it without the fault.
     if (role === 'follower') {
-      await strange.stop('SIGKILL');
-      strange.start();
+      await faulty.stop('SIGKILL');
+      faulty.start();
     }
     const endpoints = `--endpoints=${healthy.endpoint}`;
     await insist(async () =>

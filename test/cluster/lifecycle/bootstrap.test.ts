@@ -84,9 +84,9 @@ test('members find each other by the SRV records of a domain', async () => {
   const records = [first, second].map((port) => ({ target: 'localhost', port }));
   const names = new DnsServer({ '_etcd-server._tcp.example.test': records });
   try {
-    const strange = { STRANGE_DNS: await names.listen() };
+    const faultEnv = { STRANGE_DNS: await names.listen() };
     const members = ['a', 'b'].map((name, i) => member(name, ports.slice(2 * i), '--discovery-srv=example.test'));
-    for (const one of members) one.start(strange);
+    for (const one of members) one.start(faultEnv);
     await Promise.all(members.map(ready));
     await insist(() => connectTo(members[0] as MemberProcess).put('kept'));
     expect(await insist(() => connectTo(members[1] as MemberProcess).count('kept'))).toBe(1);

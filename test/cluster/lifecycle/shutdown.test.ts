@@ -65,9 +65,9 @@ test('SIGTERM while querying peers at bootstrap exits with 0 and leaves no data 
   const [bootstrapping, ...others] = cluster.members as [MemberProcess, ...MemberProcess[]];
   for (const member of cluster.members) await member.stop('SIGKILL');
   for (const { dataDir } of cluster.members) rmSync(dataDir, { recursive: true, force: true });
-  const before = countLogged(bootstrapping, 'waiting for an answer');
+  const before = countLogged(bootstrapping, 'waiting for a response');
   bootstrapping.start();
-  await waitUntil(() => countLogged(bootstrapping, 'waiting for an answer') > before, 'it asks');
+  await waitUntil(() => countLogged(bootstrapping, 'waiting for a response') > before, 'it queries its peers');
   expect(await terminate(bootstrapping)).toBe('0');
   expect(existsSync(bootstrapping.dataDir)).toBe(false);
   for (const member of [bootstrapping, ...others]) member.start();
@@ -194,7 +194,7 @@ test('SIGTERM while sending or receiving a snapshot exits with 0, and the transf
   lagging.start();
   await waitUntil(() => countLogged(lagging, 'receiving a snapshot') > transfersBefore, 'the snapshot comes');
   expect(await terminate(lagging)).toBe('0');
-  expect(countLogged(leader, '"sent a snapshot"'), 'it was under way').toBe(0);
+  expect(countLogged(leader, '"sent a snapshot"'), 'the transfer was still in flight').toBe(0);
 
   lagging.start();
   await waitUntil(() => countLogged(lagging, 'receiving a snapshot') > transfersBefore + 1, 'it comes again');

@@ -32,8 +32,8 @@ test('garbage is collected after a large release, after any release during a sho
   const collect = (): void => void collections++;
   const monitor = new MemoryMonitor(() => availableBytes, limitBytes, collect);
   const state = { blocks: { releasedBytes: 0 }, availableBytes: limitBytes };
-  const collectionsWith = (givenUpBytes: number, now = state): number => {
-    now.blocks.releasedBytes = givenUpBytes;
+  const collectionsWith = (releasedBytes: number, now = state): number => {
+    now.blocks.releasedBytes = releasedBytes;
     monitor.check(0, now);
     return collections;
   };
