@@ -53,7 +53,7 @@ export class Tokens {
     return Buffer.concat([header, this.#sign(tokenKey, header, text), text]).toString('base64url');
   }
 
-  /** The token's user, or undefined if it is forged or expired. Restarts its TTL. `Authorizer` checks that the password is still current. */
+  /** Returns the user and restarts the TTL; undefined if forged or expired. `Authorizer` checks that the password is still current. */
   read({ tokenKey }: AuthSettings, token: string): Caller | undefined {
     return this.#use(tokenKey, token)?.caller;
   }
